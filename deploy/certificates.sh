@@ -7,9 +7,10 @@
 #   deploy/certificates.sh DIRECTORY ID=NAME[,NAME...] ID=NAME[,NAME...] ...
 #
 # ID is the id of a replica, and NAME a host name or address by which clients reach it, by itself or by
-# a load balancer. The keys of both authorities (ca.key, peer-ca.key) belong on no replica.
+# a load balancer. All replicas also get one name in common, which gRPC's own load balancing needs:
+# $SHARED_NAME, or else `stint`. The keys of both authorities (ca.key, peer-ca.key) belong on no replica.
 set -euo pipefail
-[ "$#" -ge 2 ] || { sed -n '2,11s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ "$#" -ge 2 ] || { sed -n '2,/^set /s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 umask 077
 mkdir -p "$1"
 cd "$1"
@@ -51,7 +52,7 @@ authority peer-ca
 for replica in "$@"; do
   id=${replica%%=*} names=
   [[ $id =~ ^[0-9a-f]{12}$ && $replica = *=?* ]] || { echo "$replica: write it as ID=NAME,NAME" >&2; exit 2; }
-  for name in $(tr ',' ' ' <<< "${replica#*=}"); do
+  for name in $(tr ',' '\n' <<< "${replica#*=},${SHARED_NAME:-stint}" | awk '!seen[$0]++'); do
     # An address is digits and dots, or has a colon.
     if [[ $name =~ ^[0-9.]+$ || $name = *:* ]]; then names+=",IP:$name"; else names+=",DNS:$name"; fi
   done

@@ -12,6 +12,7 @@ spec:
       targetPort: client
 ---
 # For replicas: each by its name, ready or not, since they are ready only once they have found each other.
+# Also for gRPC clients that balance and check health by themselves: its own name has the addresses of all.
 apiVersion: v1
 kind: Service
 metadata:
