@@ -1,0 +1,59 @@
+"""Generates `stint.v0` from the repository's proto/ whenever the package is built."""
+
+import shutil
+import tempfile
+from importlib import resources
+from pathlib import Path
+from typing import Any
+
+from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet, ServiceDescriptorProto
+from grpc_tools import protoc
+from hatchling.builders.hooks.plugin.interface import BuildHookInterface
+
+
+class Generate(BuildHookInterface):  # type: ignore[type-arg]
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
+        root = Path(self.root)
+        if (root / "PKG-INFO").exists():
+            return  # A source distribution has the generated files, and no proto/.
+        package = root / "src/stint/v0"
+        shutil.rmtree(package, ignore_errors=True)
+        files = compile_protos((root / "../../proto").resolve(), root / "src")
+        (package / "__init__.py").write_text(messages(files), encoding="utf-8")
+        (package / "rpc.py").write_text(methods(files), encoding="utf-8")
+
+
+def compile_protos(proto: Path, out: Path) -> list[FileDescriptorProto]:
+    sources = sorted(str(path) for path in proto.glob("stint/v0/*.proto"))
+    with tempfile.TemporaryDirectory() as work:
+        described = Path(work, "descriptors")
+        options = [f"-I{proto}", f"-I{resources.files('grpc_tools') / '_proto'}", "--include_source_info"]
+        outputs = [f"--{kind}_out={out}" for kind in ("python", "pyi", "grpc_python")]
+        if protoc.main(["protoc", *options, *outputs, f"--descriptor_set_out={described}", *sources]):
+            raise RuntimeError(f"{proto}: cannot compile it; the package is built within the whole repository")
+        return list(FileDescriptorSet.FromString(described.read_bytes()).file)
+
+
+def messages(files: list[FileDescriptorProto]) -> str:
+    lines = ['"""All messages of the API. Generated."""']
+    for file in files:
+        lines += [f"from .{Path(file.name).stem}_pb2 import {m.name} as {m.name}" for m in file.message_type]
+    return "\n".join(lines) + "\n"
+
+
+def methods(files: list[FileDescriptorProto]) -> str:
+    lines = ['"""All calls of the API. Generated."""', "import stint._method as _method", "import stint.v0 as v0"]
+    for file in files:
+        comments = {tuple(place.path): place.leading_comments for place in file.source_code_info.location}
+        for s, service in enumerate(file.service):
+            lines.append(f"class {service.name}:")
+            for m, method in enumerate(service.method):
+                comment = comments[file.SERVICE_FIELD_NUMBER, s, ServiceDescriptorProto.METHOD_FIELD_NUMBER, m]
+                # The last line of the comment of a call is its path over HTTP.
+                is_read = comment.strip().rpartition("\n")[2].strip().startswith("GET /")
+                kind = "Streaming" if method.server_streaming else "Unary"
+                path = f"/{file.package}.{service.name}/{method.name}"
+                types = ", ".join(name.removeprefix(".stint.") for name in (method.input_type, method.output_type))
+                lines.append(f"    {method.name} = _method.{kind}({path!r}, {types}, {is_read=})")
+                lines.append(f"    {comment.strip()!r}")
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,98 @@
+"""The two clients. The blocking one runs the coroutines of the other, on a wire that never suspends them."""
+
+import functools
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
+from typing import Concatenate, ParamSpec, Self, TypeVar, Unpack, cast
+
+from ._crons import Crons, Declarations
+from ._jobs import Jobs
+from ._settings import Options
+from ._watch import Watch
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class AsyncClient(Jobs, Crons, Declarations, Watch):
+    """A cluster, for the tasks of one event loop. Without arguments, the one that the command line would use."""
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class NeverSuspended(AsyncClient):
+    _is_blocking = True
+
+
+def run(work: Awaitable[T]) -> T:
+    try:
+        next(work.__await__())
+    except StopIteration as end:
+        return cast(T, end.value)
+    raise AssertionError("the blocking client awaited something other than its wire")
+
+
+def blocking(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]]) -> Callable[Concatenate["Client", P], T]:
+    @functools.wraps(method)
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+def iterating(
+    method: Callable[Concatenate[AsyncClient, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
+    @functools.wraps(method)
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        items = method(self._inner, *args, **kwargs)
+        try:
+            while True:
+                yield run(anext(items))
+        except StopAsyncIteration:
+            return
+        finally:
+            run(items.aclose())
+
+    return call
+
+
+class Client:
+    """A cluster, for any number of threads. Without arguments, the one that the command line would use."""
+
+    def __init__(self, address: str | Sequence[str] | None = None, **options: Unpack[Options]) -> None:
+        self._inner = NeverSuspended(address, **options)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    close = blocking(AsyncClient.close)
+    call = blocking(AsyncClient.call)
+    pages = iterating(AsyncClient.pages)
+    stream = iterating(AsyncClient.stream)
+
+    submit = blocking(AsyncClient.submit)
+    job = blocking(AsyncClient.job)
+    jobs = iterating(AsyncClient.jobs)
+    cancel = blocking(AsyncClient.cancel)
+    delete = blocking(AsyncClient.delete)
+    retry = blocking(AsyncClient.retry)
+    wait = blocking(AsyncClient.wait)
+    logs = iterating(AsyncClient.logs)
+    watch = iterating(AsyncClient.watch)
+
+    put_cron = blocking(AsyncClient.put_cron)
+    cron = blocking(AsyncClient.cron)
+    crons = iterating(AsyncClient.crons)
+    pause_cron = blocking(AsyncClient.pause_cron)
+    resume_cron = blocking(AsyncClient.resume_cron)
+    run_cron = blocking(AsyncClient.run_cron)
+    delete_cron = blocking(AsyncClient.delete_cron)
+    apply = blocking(AsyncClient.apply)
+    export = blocking(AsyncClient.export)

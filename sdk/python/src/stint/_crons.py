@@ -1,0 +1,97 @@
+"""What a cluster runs by itself: single crons, and declarations of everything."""
+
+from collections.abc import AsyncGenerator, Iterable, Mapping
+from contextlib import aclosing
+from typing import Literal
+
+from . import _limits as limits
+from . import _values as values
+from . import v0
+from ._calls import Calls
+from .v0 import rpc
+
+
+class Crons(Calls):
+    async def put_cron(
+        self,
+        action: str,
+        schedule: str,
+        parameters: Mapping[str, str] | None = None,
+        *,
+        name: str = "",
+        time_zone: str = "",
+        retries: int | None = None,
+        capacity: Mapping[str, int] | None = None,
+        deadline: values.Duration | None = None,
+        stop_timeout: values.Duration | None = None,
+        missed: Literal["one", "skip", "all"] | None = None,
+        missed_window: values.Duration | None = None,
+        overlap: Literal["allow", "skip", "replace"] | None = None,
+        jitter: values.Duration | None = None,
+        only: str | Iterable[str] = (),
+        except_: str | Iterable[str] = (),
+        paused: bool | None = None,
+    ) -> v0.Cron:
+        """Creates a cron, or replaces all of it but its id, pause and history."""
+        request = v0.PutCronRequest(
+            action=action,
+            schedule=schedule,
+            parameters=values.parameters(parameters),
+            name=name,
+            time_zone=time_zone,
+            retries=retries,
+            no_retries=retries == 0,
+            capacity_map=values.capacity(capacity),
+            deadline=values.duration(deadline),
+            stop_timeout=values.duration(stop_timeout),
+            missed=missed,
+            missed_window=values.duration(missed_window),
+            overlap=overlap,
+            jitter=values.duration(jitter),
+            only=values.words(only),
+            paused=paused,
+        )
+        getattr(request, "except").extend(values.words(except_))
+        return await self.call(rpc.Crons.PutCron, request)
+
+    async def cron(self, action: str, name: str = "") -> v0.Cron:
+        """The cron of this name, or the one without."""
+        return await self.call(rpc.Crons.GetCron, v0.GetCronRequest(action=action, name=name))
+
+    async def crons(self) -> AsyncGenerator[v0.Cron, None]:
+        """All crons, with and without a name."""
+        async with aclosing(self.pages(rpc.Crons.ListCrons, v0.ListCronsRequest(all=True))) as pages:
+            async for page in pages:
+                for cron in page.crons:
+                    yield cron
+
+    async def pause_cron(self, action: str, name: str = "") -> v0.Cron:
+        """Lets its ticks wait."""
+        return await self.call(rpc.Crons.PauseCron, v0.PauseCronRequest(action=action, name=name))
+
+    async def resume_cron(self, action: str, name: str = "") -> v0.Cron:
+        """Lets its ticks go on."""
+        return await self.call(rpc.Crons.ResumeCron, v0.ResumeCronRequest(action=action, name=name))
+
+    async def run_cron(self, action: str, name: str = "") -> v0.Job:
+        """Creates one of its jobs now. Raises `OutcomeUnknown` if the answer is lost."""
+        return await self.call(rpc.Crons.RunCron, v0.RunCronRequest(action=action, name=name))
+
+    async def delete_cron(self, action: str, name: str = "") -> None:
+        """Removes it; its jobs stay. Raises `OutcomeUnknown` if the answer is lost."""
+        await self.call(rpc.Crons.DeleteCron, v0.DeleteCronRequest(action=action, name=name))
+
+
+class Declarations(Calls):
+    async def apply(
+        self, text: str, *, set: str = "", prune: bool = False, dry_run: bool = False, plan: str = ""
+    ) -> v0.DeclareResponse:
+        """Makes the cluster as a text in TOML says; with the `plan` of a dry run only by the changes that it showed."""
+        request = v0.DeclareRequest(text=text, set=set, prune=prune, dry_run=dry_run, plan=plan)
+        return await self.call(rpc.Declarations.Declare, request, timeout=max(self._timeout, limits.DECLARE_MAX))
+
+    async def export(self, *, set: str = "", action: str = "") -> str:
+        """What is declared, as a text that `apply` takes."""
+        request = v0.GetDeclarationsRequest(set=set, action=action)
+        timeout = max(self._timeout, limits.DECLARE_MAX)
+        return (await self.call(rpc.Declarations.GetDeclarations, request, timeout=timeout)).text

@@ -1,0 +1,100 @@
+"""The client while all is well with the cluster."""
+
+import asyncio
+import pickle
+import subprocess
+import sys
+from datetime import UTC, datetime, timedelta
+from typing import assert_type
+
+from cluster import PATIENCE, Cluster, equal, raises
+
+from stint import AsyncClient, Client, errors, rpc, v0
+
+LATER = datetime(2090, 1, 1, tzinfo=UTC)
+
+
+def both_clients_have_the_same_methods_and_types(cluster: Cluster, client: Client) -> None:
+    equal(*({name for name in dir(kind) if not name.startswith("_")} for kind in (Client, AsyncClient)))
+
+    async def ask() -> None:
+        async with AsyncClient(timeout=PATIENCE) as other:
+            caller = assert_type(await other.call(rpc.Tokens.GetCaller, v0.GetCallerRequest()), v0.Caller)
+        # The blocking one also works where a loop runs, as in a notebook.
+        equal(assert_type(client.call(rpc.Tokens.GetCaller, v0.GetCallerRequest()), v0.Caller), caller)
+        equal(assert_type(next(client.watch()), v0.WatchResponse).kind, "bookmark")
+
+    asyncio.run(ask())
+    with raises(TypeError, "takes DeleteJobRequest"):
+        client.call(rpc.Jobs.DeleteJob, v0.GetJobRequest())  # type: ignore[misc]
+
+
+def jobs_are_waited_for_and_listed_to_the_end(cluster: Cluster, client: Client) -> None:
+    failing = client.submit("fail", retries=1, deadline=timedelta(minutes=10))
+    last = client.wait(failing.id, follow_retries=True)
+    equal((last.status, last.retry_from_id, last.retries_left, last.deadline), ("error", failing.id, 0, "600000ms"))
+    equal(client.retry(last.id).retry_from_id, last.id)
+
+    ids = [client.submit("noop", {"paged": ""}, scheduled_at=LATER + timedelta(days=n)).id for n in range(12)]
+    equal([job.id for job in client.jobs(text="paged", status=["waiting"], oldest_first=True)], ids)
+    pages = client.pages(rpc.Jobs.ListJobs, v0.ListJobsRequest(text="paged", order="oldest", start=1, limit=5))
+    equal([job.id for page in pages for job in page.jobs], ids[1:])
+    with raises(errors.StillWaiting, "still waiting"):
+        client.wait(ids[0], timeout=0.1)
+    client.delete(ids[0])
+    equal(client.wait(ids[0]).status, "deleted")
+
+
+def crons_and_declarations_are_put_and_read(cluster: Cluster, client: Client) -> None:
+    text = '[calendars.holidays]\ndates = ["2090-01-01"]\n'
+    assert client.apply(text, set="shop", dry_run=True).changed
+    assert "holidays" not in client.export()
+    client.apply(text, set="shop")
+    assert "holidays" in client.export(set="shop")
+    with raises(errors.InvalidParameters, "text:"):
+        client.apply("".join(f'[actions.a{n}]\nshell = "true"\ndeadline = "{"ü" * 20}"\n' for n in range(200)))
+
+    cron = client.put_cron("count", "@yearly", {"N": "1"}, name="one", retries=0, except_=["holidays"])
+    equal((cron.no_retries, getattr(cron, "except")), (True, ["holidays"]))
+    equal([each.id for each in client.crons()], [client.cron("count", "one").id])
+    assert client.pause_cron("count", "one").is_paused
+    assert not client.resume_cron("count", "one").is_paused
+
+
+def errors_have_types_and_say_what_is_wrong(cluster: Cluster, client: Client) -> None:
+    with raises(errors.NotFound, "unheard-of") as missing:
+        client.submit("unheard-of")
+    equal(pickle.loads(pickle.dumps(missing.exception)).code, "NO_SUCH_ACTION")
+    with raises(errors.InvalidParameters, "soon") as invalid:
+        client.submit("noop", deadline="soon")
+    equal(invalid.exception.detail["field"], "deadline")
+    with raises(errors.NotFound, "job"):
+        next(client.logs("0" * 32, follow=True))
+    with raises(ValueError, "no time zone"):
+        client.submit("noop", scheduled_at=datetime(2090, 1, 1))
+    with raises(ValueError, "no address"):
+        Client("localhost")
+    with raises(errors.NotAuthenticated, "token"), Client(token="", timeout=PATIENCE) as other:
+        other.submit("noop")
+    with raises(errors.Unreachable, "VERIFY_FAILED"), Client(ca=cluster.work / "peer-ca.pem") as other:
+        other.submit("noop")
+    with raises(errors.Unreachable, "Hostname"), Client(server_name="another") as other:
+        other.submit("noop")
+
+    saved = cluster.work / "saved.token"
+    saved.write_text((cluster.work / "admin.token").read_text(), encoding="utf-16", newline="\r\n")
+    with Client(token="wrong", token_file=saved, server_name="stint", timeout=PATIENCE) as other:
+        other.submit("noop")
+
+
+def a_program_exits_with_a_watch_left_open(cluster: Cluster, client: Client) -> None:
+    subprocess.run([sys.executable, "-c", "import stint; watch = stint.Client().watch(); next(watch)"], check=True)
+
+
+TESTS = [
+    both_clients_have_the_same_methods_and_types,
+    jobs_are_waited_for_and_listed_to_the_end,
+    crons_and_declarations_are_put_and_read,
+    errors_have_types_and_say_what_is_wrong,
+    a_program_exits_with_a_watch_left_open,
+]

@@ -1,0 +1,111 @@
+"""Nothing is lost, and nothing happens twice, when answers and replicas are lost."""
+
+import asyncio
+import os
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
+from itertools import islice, takewhile
+
+from cluster import PATIENCE, Cluster, equal, raises
+from everyday import LATER
+from lossy import lossy
+
+from stint import AsyncClient, Client, errors, rpc, v0
+
+
+def a_lost_answer_is_asked_for_again_only_where_that_is_safe(cluster: Cluster, client: Client) -> None:
+    cron = client.put_cron("noop", "0 0 0 29 2 *", {"once": ""})
+    with lossy(client) as proxy:
+        addresses = f"{proxy},{os.environ['STINT_ADDRESS']}"
+        with cluster.client(addresses) as unlucky:
+            job = unlucky.submit("noop", {"keyed": ""}, scheduled_at=LATER)
+        equal([each.id for each in client.jobs(text="keyed")], [job.id])
+        with cluster.client(addresses) as unlucky:
+            unlucky.cancel(job.id)
+        with cluster.client(proxy) as unlucky, raises(errors.OutcomeUnknown, "look before"):
+            unlucky.run_cron("noop")
+        # None if the proxy's own call met an election.
+        assert [each.cron_id for each in client.jobs(text="once")] in ([cron.id], [])
+
+        with cluster.client(proxy) as unlucky, raises(errors.OutcomeUnknown, "idempotency_key") as unknown:
+            request = v0.SubmitJobRequest(action="noop", parameters={"entries": {"given-up": ""}})
+            while True:  # A busy machine may not get as far as sending it.
+                with suppress(errors.Unreachable):
+                    unlucky.call(rpc.Jobs.SubmitJob, request, timeout=0.5)
+        job = client.submit("noop", {"given-up": ""}, idempotency_key=unknown.exception.idempotency_key)
+        equal([each.id for each in client.jobs(text="given-up")], [job.id])
+
+    with Client(proxy, timeout=0.2) as nobody, raises(errors.Unreachable, "no replica"):
+        nobody.run_cron("noop")
+
+
+def a_watch_that_breaks_within_an_entry_tells_each_event_once(cluster: Cluster, client: Client) -> None:
+    ids = {client.submit("noop", {"bulk": ""}, scheduled_at=LATER).id for _ in range(4)}
+    watch = client.watch("jobs")
+    next(watch)
+    list(client.pages(rpc.Jobs.BulkJobs, v0.BulkJobsRequest(operation="cancel", filter={"text": "bulk"})))
+    events = list(islice((event for event in watch if event.name in ids and event.kind == "job_ended"), 4))
+    equal(events[0].index, events[-1].index)
+
+    with lossy(client) as proxy, cluster.client(f"{proxy},{os.environ['STINT_ADDRESS']}") as unlucky:
+        again = unlucky.watch("jobs", from_index=events[0].index)
+        equal(list(islice((event for event in again if event.name in ids), 4)), events)
+
+
+def submissions_watches_and_output_outlive_the_leader(cluster: Cluster, client: Client) -> None:
+    leader = cluster.leader()
+    client.call(rpc.Workers.DrainWorker, v0.DrainWorkerRequest(id=leader))
+    talk = client.submit("talk").id
+    accepted: list[str] = []
+
+    def is_last(event: v0.WatchResponse) -> bool:
+        return (event.kind, event.name) == ("job_ended", talk)
+
+    def to_the_end(watch: Iterator[v0.WatchResponse]) -> list[v0.WatchResponse]:
+        return [event for event in takewhile(lambda event: not is_last(event), watch) if event.kind != "bookmark"]
+
+    async def submit(one: Callable[..., Awaitable[v0.Job]]) -> None:
+        for _ in range(15):
+            accepted.append((await one("noop", {"crowd": ""}, scheduled_at=LATER)).id)
+            if len(accepted) == 60:
+                cluster.kill(leader)
+
+    async def run() -> None:
+        async with AsyncClient(cluster.beginning_with(leader), timeout=PATIENCE) as aio:
+            with cluster.client(cluster.beginning_with(leader)) as sync:
+                # All four streams are open at the leader before it dies.
+                watch, logs = sync.watch("jobs"), sync.logs(talk, follow=True)
+                aio_watch, aio_logs = aio.watch("jobs"), aio.logs(talk, follow=True)
+                lines, aio_lines = [next(logs)], [await anext(aio_logs)]
+                start, aio_events = next(watch).next, [await anext(aio_watch)]
+
+                threads = (
+                    submit(lambda *args, **more: asyncio.to_thread(sync.submit, *args, **more)) for _ in range(6)
+                )
+                await asyncio.gather(*threads, *(submit(aio.submit) for _ in range(6)))
+                # A line that the dead leader cannot have sent.
+                next(sync.logs(talk, follow=True, offset=sync.job(talk).line_count))
+                await aio.cancel(talk)
+
+                lines += logs
+                aio_lines += [line async for line in aio_logs]
+                events = to_the_end(watch)
+                while not is_last(aio_events[-1]):
+                    aio_events.append(await anext(aio_watch))
+
+        equal(sorted(job.id for job in client.jobs(text="crowd")), sorted(accepted))
+        equal(events, to_the_end(client.watch("jobs", from_index=start)))
+        for seen in (events, aio_events):
+            crowd = (event for event in seen if "crowd" in event.job.parameters.entries)
+            equal(sorted(event.name for event in crowd), sorted(accepted))
+        equal([line.line_num for line in lines], list(range(client.job(talk).line_count)))
+        equal([lines, aio_lines], [list(client.logs(talk))] * 2)
+
+    asyncio.run(run())
+
+
+TESTS = [
+    a_lost_answer_is_asked_for_again_only_where_that_is_safe,
+    a_watch_that_breaks_within_an_entry_tells_each_event_once,
+    submissions_watches_and_output_outlive_the_leader,
+]

@@ -1,0 +1,33 @@
+"""The programs in docs/ run as they are written there."""
+
+import os
+import re
+import subprocess
+import sys
+
+from cluster import IDS, ROOT, Cluster, equal
+
+from stint import Client
+
+
+def blocks(page: str, language: str) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.DOTALL | re.MULTILINE)
+
+
+def the_programs_of_the_manual_run(cluster: Cluster, client: Client) -> None:
+    said = subprocess.check_output([sys.executable, "-c", "".join(blocks("python.md", "python"))], text=True)
+    equal(said.split(), ["1", "2", "3", "done", "done", "done", "False", "True"])
+
+
+def plain_grpcio_submits_while_the_first_replica_is_dead(cluster: Cluster, client: Client) -> None:
+    (cluster.work / "proto").symlink_to(ROOT / "proto")
+    (cluster.work / "service.json").write_text(*blocks("grpc.md", "json"))
+    (cluster.work / "plain.py").write_text(*blocks("grpc.md", "python"))
+    (generate,) = (block for block in blocks("grpc.md", "sh") if "protoc" in block)
+    cluster.kill(IDS[0])
+    without_package = os.environ | {"PYTHONPATH": ""}
+    id = subprocess.check_output(["sh", "-ec", generate + "python plain.py"], cwd=cluster.work, env=without_package)
+    equal(client.job(id.decode().strip()).action, "noop")
+
+
+TESTS = [the_programs_of_the_manual_run, plain_grpcio_submits_while_the_first_replica_is_dead]
