@@ -1,19 +1,23 @@
 //! What the specification costs: each step in the life of a job, over a queue of 10,000; and that a claim
-//! costs the same for any length of the queue.
+//! costs the same for any length of the queue, with concurrency keys as without.
 //!
 //! `cargo bench -p stint-core --bench apply`
 
 #![expect(
     clippy::disallowed_types,
-    reason = "what is measured and what prepares it share a state; the core itself does not"
+    clippy::print_stdout,
+    reason = "a benchmark shares a state, reads a clock and prints; the core itself does not"
 )]
 
 use std::hint::black_box;
+use std::num::NonZeroU32;
+use std::time::Instant;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use stint_core::{
-    ActionOffer, CapacityMap, Command, Epoch, Event, Exit, ExitCause, Finished, Incarnation, JobId,
-    JobSpec, NewJob, Outcome, Registration, Span, State, Timestamp, WorkerId,
+    ActionLimits, ActionOffer, CapacityMap, Command, Declare, DeclaredChange, Epoch, Event, Exit,
+    ExitCause, Finished, Incarnation, JobId, JobSpec, KeyPart, Level, NewJob, Outcome, PerKey,
+    Registration, Rule, Span, State, Timestamp, WorkerId,
 };
 
 const QUEUED: u64 = 10_000;
@@ -27,6 +31,8 @@ struct Bench {
     next: u64,
     /// How many kinds of capacity maps its jobs have.
     shapes: u64,
+    /// For how many customers they are; with none they have no parameters.
+    customers: u64,
     worker: WorkerId,
 }
 
@@ -35,7 +41,8 @@ const EPOCH: Epoch = Epoch(1);
 impl Bench {
     fn new(queued: u64, shapes: u64) -> Self {
         let worker = WorkerId::new(1).expect("a small number");
-        let mut bench = Self { state: State::default(), next: 0, shapes, worker };
+        let mut bench = Self { state: State::default(), next: 0, shapes, customers: 0, worker };
+        bench.apply(Command::RaiseLevel { to: Level::NEWEST });
         bench.apply(Command::Register(Registration {
             worker,
             incarnation: Incarnation(1),
@@ -61,7 +68,9 @@ impl Bench {
         let id = JobId::from_bytes((u128::from(self.next) << 64).to_be_bytes());
         let need = (self.shapes > 1).then(|| ("cpu".to_owned(), 1 + self.next % self.shapes));
         let capacity_map = need.map(|need| [need].into_iter().collect::<CapacityMap>());
-        let spec = JobSpec { capacity_map, ..JobSpec::of("noop") };
+        let customer = self.next.checked_rem(self.customers);
+        let parameters = customer.map(|n| [("customer".to_owned(), format!("c-{n}"))].into());
+        let spec = JobSpec { parameters, capacity_map, ..JobSpec::of("noop") };
         self.apply(Command::Submit(NewJob::new(id, self.state.sequence(), spec)))
     }
 
@@ -129,5 +138,46 @@ fn queues(criterion: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, apply, queues);
+/// The same 100,000 jobs of 10,000 customers, without a limit and with one job at a time for each. The two take
+/// turns, so that whatever else the machine does meets both alike.
+fn keys(_: &mut Criterion) {
+    let mut both = [false, true].map(|has_keys| {
+        let mut bench = Bench { customers: 10_000, ..Bench::new(0, 1) };
+        if has_keys {
+            let key = vec![KeyPart::Parameter("customer".to_owned())];
+            let per_key = Some(PerKey { key, max_running: NonZeroU32::MIN });
+            let rule = Rule::Limits("noop".into(), ActionLimits { per_key, ..Default::default() });
+            let changes = vec![DeclaredChange::PutRule(Box::new(rule))];
+            bench.apply(Command::Declare(Box::new(Declare {
+                set: String::new(),
+                revision: 0,
+                changes,
+            })));
+        }
+        (0..100_000).for_each(|_| drop(bench.submit()));
+        (bench, Vec::new(), Vec::new())
+    });
+    for _ in 0..5_000 {
+        for (bench, claims, lives) in &mut both {
+            let began = Instant::now();
+            let runs = bench.claim(BATCH);
+            claims.push(began.elapsed());
+            assert_eq!(u32::try_from(runs.len()), Ok(BATCH));
+            bench.finish(runs);
+            (0..BATCH).for_each(|_| drop(bench.submit()));
+            lives.push(began.elapsed());
+        }
+    }
+    let [(_, claims, lives), (_, keyed_claims, keyed_lives)] = both;
+    for (what, times) in [("claim", [claims, keyed_claims]), ("life", [lives, keyed_lives])] {
+        let [plain, keyed] = times.map(|mut all| {
+            let middle = all.len() / 2;
+            *all.select_nth_unstable(middle).1 / BATCH
+        });
+        let ratio = keyed.div_duration_f64(plain);
+        println!("{what} of a job: {plain:?} without keys, {keyed:?} with keys: {ratio:.2} times");
+    }
+}
+
+criterion_group!(benches, keys, apply, queues);
 criterion_main!(benches);

@@ -5,22 +5,27 @@ use crate::state::State;
 
 mod action_config;
 mod advance;
+mod alarm;
 mod bulk;
 mod calendar;
 mod cancel;
+mod check;
 mod claim;
 mod compaction;
 mod cron;
 mod declare;
 mod family;
 mod finish;
+mod health;
 mod lease;
 mod level;
 mod lines;
 mod members;
+mod notify;
 mod offer;
 mod pause;
 mod refound;
+mod rule;
 mod settings;
 mod submit;
 mod token;
@@ -77,6 +82,11 @@ impl State {
             Command::PutActionConfig(config) => action_config::put(self, t, config),
             Command::DeleteActionConfig { action } => action_config::delete(self, t, &action),
             Command::Declare(new) => declare::declare(self, t, *new),
+            Command::Report { check, report } => check::report(self, t, &check, report),
+            Command::SetCheckSecret { check, hash } => check::set_secret(self, &check, hash),
+            Command::TestNotifier { notifier, job, drawn } => {
+                notify::test(self, t, &notifier, (job, drawn))
+            }
             Command::PutSettings(change) => settings::put(self, t, change),
             Command::Compact(step) => compaction::compact(self, t, *step),
             Command::Close { hash } => Ok(token::close(self, t, hash)),
@@ -90,6 +100,8 @@ impl State {
             Command::Notch => Ok(level::notch(self)),
         };
         self.follow_declarations(&events);
+        health::forget_gone(self, &events);
+        rule::announce_room(self, &mut events);
         Outcome { reply, events }
     }
 }

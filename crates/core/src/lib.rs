@@ -32,6 +32,8 @@
 //! 6. Whatever a client can send ends in a [`Refusal`], never in a panic.
 //! 7. Of an action and a unique key, at most one job is alive ([`Policy`]).
 //! 8. No attempt of a job begins at or after its `expires_at`.
+//! 9. No claim exceeds a [`Limit`] that is declared at its entry.
+//! 10. A job that fails for good is told once by each of its notifiers, alone or counted in a [`Storm`].
 //!
 //! [`invariant::check`] states them as code.
 //!

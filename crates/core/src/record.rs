@@ -1,6 +1,7 @@
 //! Plain types: commands, the records that the state keeps, replies and events. They know no state.
 
 mod action;
+mod alert;
 mod backoff;
 pub(crate) mod bounds;
 mod calendar;
@@ -15,6 +16,7 @@ mod event;
 mod family;
 #[cfg(test)]
 mod fuzz;
+mod health;
 mod id;
 mod job;
 mod left_out;
@@ -22,12 +24,15 @@ mod level;
 pub mod limits;
 mod lines;
 mod members;
+mod notification;
 mod outcome;
 mod parameters;
 mod pause;
 mod policy;
+mod rule;
 mod settings;
 mod status;
+mod throttle;
 mod time;
 mod token;
 mod worker;
@@ -35,6 +40,7 @@ mod worker;
 pub use action::{
     ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Defaults, OnWorkerLoss,
 };
+pub use alert::{Alerts, Notifier, Notify, Occasion, SENDER_PREFIX, Subject};
 pub use backoff::Backoff;
 pub use bounds::offers_within_limits;
 pub use calendar::{Calendar, Day, KeptDays};
@@ -50,6 +56,7 @@ pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
 pub use environment::{can_be_told, variable_of};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
+pub use health::{Alarm, Failing, Health, LastRun, Report};
 pub use id::{
     ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
     WorkerId,
@@ -59,13 +66,16 @@ pub use left_out::{AllLeftOut, LeftOut};
 pub use level::{LEVELS, Level};
 pub use lines::{Line, Stream};
 pub use members::{Invitation, MembersChange, MembersRefusal, Taker};
+pub use notification::{Notification, Storm};
 pub(crate) use outcome::{Answer, Events};
 pub use outcome::{Outcome, Refusal, Reply};
 pub use parameters::{Names, Parameters};
 pub use pause::{Pause as QueuePause, QueueStatus};
 pub use policy::{Policy, Priority};
+pub use rule::{DeclaredRule, Rule, RuleKey, SET_DEFAULT};
 pub use settings::{Change, Settings, SettingsChange};
 pub use status::Status;
+pub use throttle::{ActionLimits, Bucket, KeyPart, Limit, PerKey, Rate};
 pub use time::{ParseTimeoutError, Span, Timeout, Timestamp};
 pub use token::{FIRST_USER, NewToken, RUN_TOKEN_PREFIX, Role, Token, TokenHash};
 pub use worker::{Draining, Worker, WorkerStatus};

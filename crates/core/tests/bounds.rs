@@ -1,6 +1,9 @@
 //! What the bounds of the core promise: each holds exactly, whatever is sent ends in a refusal,
 //! and a checkpoint that was taken in the middle of things goes on as the state would have.
 
+#[path = "simulation/rng.rs"]
+mod rng;
+
 mod bounds {
     mod abuse;
     mod calendars;
@@ -14,5 +17,8 @@ mod bounds {
     mod names;
     mod policies;
     mod room;
+    mod rules;
+    mod throttled;
     mod tokens;
+    mod told;
 }

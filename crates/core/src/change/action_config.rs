@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::change::offer;
-use crate::change::submit::action_is_known;
+use crate::change::submit::action_is_open;
 use crate::record::bounds::{parameters_within_limits, shown};
 use crate::record::{ActionConfig, Answer, Event, Events, JobSpec, Refusal, Reply, limits};
 use crate::state::State;
@@ -17,7 +17,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) 
     if former.is_some_and(|former| **former == config) {
         return Ok(Reply::Ok);
     }
-    action_is_known(state, &config.action)?;
+    action_is_open(state, &config.action)?;
     parameters_within_limits(config.parameters.as_ref())?;
     offer::is_for_a_process(state, &config.action, config.parameters.as_ref())?;
     if former.is_none() && state.action_configs.len() >= limits::ACTION_CONFIGS_MAX {

@@ -1,8 +1,8 @@
-//! Time passes: what is due can be claimed, and what nobody has claimed in time ends.
+//! Time passes: what is due can be claimed, what nobody has claimed in time ends, and alarms are raised.
 
 use std::sync::Arc;
 
-use crate::change::family;
+use crate::change::{alarm, family, notify};
 use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
 use crate::state::{ListKey, State};
 
@@ -10,6 +10,16 @@ use crate::state::{ListKey, State};
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_some(state, events);
+    promote_some(state, events);
+    notify::end_storms(state, events);
+    alarm::raise_due(state, events);
+    if state.gates.open(state.now) {
+        events.push(Event::LimitFreed);
+    }
+}
+
+/// Moves what is due into the queue.
+fn promote_some(state: &mut State, events: &mut Events) {
     for _ in 0..limits::PROMOTIONS_PER_ENTRY_MAX {
         match state.later.first().copied() {
             Some(key) if key.scheduled_at <= state.now => {

@@ -7,7 +7,8 @@ use crate::record::{
 use crate::state::State;
 
 /// Gives the worker the jobs that come first in the queue, that it offers the action of, and that
-/// fit beside what it runs: each under a new lease. One that has expired ends instead.
+/// fit beside what it runs and within the limits of the cluster: each under a new lease. One that has
+/// expired ends instead.
 pub(crate) fn claim(
     state: &mut State,
     events: &mut Events,
@@ -54,6 +55,7 @@ pub(crate) fn claim(
             worker.runs.insert(job.id, lease);
             worker.capacity_in_use.take(&job.need());
         });
+        state.gates.count_start(&job.spec.action, now);
         events.push(Event::Claimed(job));
     }
     Ok(Reply::Claimed { count })

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::submit::action_is_known;
+use crate::change::submit::action_is_open;
 use crate::change::{calendar, offer};
 use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits, shown};
 use crate::record::{
@@ -91,7 +91,7 @@ fn within_limits(state: &State, new: &NewCron) -> Result<(), Refusal> {
     }
     let set_bytes = new.set.as_ref().map_or(0, String::len);
     at_most("name of the set", count(set_bytes), count(limits::NAME_BYTES_MAX))?;
-    action_is_known(state, &new.spec.action)?;
+    action_is_open(state, &new.spec.action)?;
     run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
     at_most("bytes of the schedule", count(new.schedule.len()), count(limits::SCHEDULE_BYTES_MAX))?;
     let zone_bytes = new.time_zone.as_ref().map_or(0, String::len);

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::change::{action_config, calendar, cron};
+use crate::change::{action_config, calendar, cron, rule};
 use crate::record::bounds::{at_most, count, declared_within_limits, shown};
 use crate::record::{
-    Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, Event, Events,
-    Refusal, Reply, limits,
+    Answer, BUILT_IN_ACTIONS, Calendar, Declare, DeclaredAction, DeclaredChange, DeclaredRule,
+    Event, Events, Refusal, Reply, limits,
 };
 use crate::state::State;
 
@@ -26,24 +26,33 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
     let mut formers = Vec::with_capacity(new.changes.len());
     let (last_generation, said) = (state.last_generation, events.len());
     let (mut is_of_actions, number) = (false, state.revision + 1);
-    for change in new.changes {
+    let mut made = new.changes.into_iter().try_for_each(|change| {
         let is_of_action = matches!(
             change,
             DeclaredChange::PutAction { .. } | DeclaredChange::RemoveAction { .. }
         );
         let subject = change.subject();
         formers.push(Former::of(state, &change));
-        match make(state, events, change, (&new.set, number)) {
-            Ok(is_change) => is_of_actions |= is_change && is_of_action,
-            Err(refusal) => {
-                // The last one first: two changes may be of one thing.
-                formers.into_iter().rev().for_each(|former| former.put_back(state));
-                state.last_generation = last_generation;
-                events.truncate(said);
-                let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
-                return Err(Refusal::Change { of, refusal: Box::new(refusal) });
-            }
-        }
+        let is_change = make(state, events, change, (&new.set, number)).map_err(|refusal| {
+            let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
+            Refusal::Change { of, refusal: Box::new(refusal) }
+        })?;
+        is_of_actions |= is_change && is_of_action;
+        Ok(())
+    });
+    let is_of_rules = formers.iter().any(|former| former.rule().is_some());
+    if is_of_rules {
+        made = made.and_then(|()| rule::are_whole(state));
+    }
+    if let Err(refusal) = made {
+        // The last one first: two changes may be of one thing.
+        formers.into_iter().rev().for_each(|former| former.put_back(state));
+        state.last_generation = last_generation;
+        events.truncate(said);
+        return Err(refusal);
+    }
+    if is_of_rules {
+        rule::take_effect(state, events, formers.iter().filter_map(Former::rule));
     }
     if is_of_actions {
         state.declared_number = number;
@@ -86,6 +95,10 @@ fn make(
         DeclaredChange::RemoveCalendar { name } => {
             calendar::remove(state, events, &name).map(|()| Reply::Ok)
         }
+        DeclaredChange::PutRule(new) => {
+            rule::put(state, DeclaredRule { set: set.to_owned(), rule: *new }).map(|()| Reply::Ok)
+        }
+        DeclaredChange::RemoveRule(key) => return Ok(state.rules.remove(&key).is_some()),
     }?;
     Ok(true)
 }

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{cancel, finish};
+use crate::change::{cancel, finish, health};
 use crate::record::bounds::at_most;
 use crate::record::{
     Answer, Ending, Epoch, Event, Events, JobId, LeaseId, Parent, Refusal, Reply, Status,
@@ -101,9 +101,10 @@ fn carry_out(state: &mut State, events: &mut Events, id: JobId, ending: Ending) 
     if retry.is_some() {
         state.change(id, |job| job.retried_by = retry);
     }
-    state.leave(events, id, status);
-    if let Some(retry) = retry {
-        finish::retry(state, events, &job, retry);
+    let ended = state.leave(events, id, status);
+    match retry {
+        Some(retry) => finish::retry(state, events, &job, retry),
+        None => health::job_ended(state, events, &ended),
     }
     let is_tried_again = retry.is_some();
     let Some(parent) = job.parent else { return };

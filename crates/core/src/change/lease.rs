@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, finish};
+use crate::change::{family, finish, notify};
 use crate::record::bounds::{at_most, capacity_within_limits};
 use crate::record::{
-    Answer, AttemptEnd, CapacityMap, Draining, Epoch, Event, Events, JobId, OnWorkerLoss, Refusal,
-    Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
+    Answer, AttemptEnd, CapacityMap, Draining, Epoch, Event, Events, JobId, Occasion, OnWorkerLoss,
+    Refusal, Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
     offers_within_limits,
 };
 use crate::state::State;
@@ -221,6 +221,10 @@ fn lose_runs(state: &mut State, events: &mut Events, id: WorkerId, loss: Loss) {
 /// Takes one run from its worker: the job ends, or somebody else can claim it.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     let job = finish::end_run(state, id, loss.attempt_end());
+    if let Some(worker) = job.worker.filter(|_| loss == Loss::Death) {
+        let detail = format!("worker {worker} died while it ran the job");
+        notify::tell_of(state, events, &job, Occasion::WorkerLost, detail);
+    }
     let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
     let (status, now) = (loss.status(), state.now);
     if job.status == Status::CancelRequest {

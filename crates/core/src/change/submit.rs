@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, offer};
+use crate::change::{alarm, family, offer};
 use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits, shown};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Former, Job, JobId, JobSpec, Level, More,
-    NewJob, Parameters, Policy, Refusal, Reply, Span, Status, Timestamp, limits,
+    NewJob, Parameters, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp,
+    limits,
 };
 use crate::state::State;
 
@@ -99,6 +100,21 @@ pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: Jo
     state.insert(events, job);
 }
 
+/// The job of a notification, which goes before others. What is wrong with it shows when it fails.
+pub(crate) fn notification(
+    state: &mut State,
+    events: &mut Events,
+    id: JobId,
+    mut spec: JobSpec,
+    retries: Option<u32>,
+) -> Arc<Job> {
+    let (retries, given) = offer::complete(state, &mut spec, retries);
+    let (policy, now) = (Policy { priority: Priority::MAX, ..Policy::default() }, state.now);
+    let job =
+        create(state, (id, id, None), (spec, policy), (given, None), now, (retries, retries), None);
+    state.insert(events, job)
+}
+
 /// An id that follows from another, an instant and a reason, and that no job has.
 ///
 /// The first that is derived is taken only if somebody guessed it, or if the same job failed at
@@ -123,7 +139,7 @@ fn create(
     cron: Option<CronLink>,
 ) -> Job {
     state.last_job += 1;
-    Job {
+    let mut job = Job {
         id,
         retry_from,
         spec,
@@ -138,12 +154,17 @@ fn create(
         from_config: given.parameters.into_iter().collect(),
         left_out: given.left_out,
         more: More { former, parent, cron, ..More::default() }.into(),
-    }
+    };
+    alarm::set(state, &mut job);
+    job
 }
 
 fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     let action = &new.spec.action;
-    action_is_known(state, action)?;
+    match new.retry_from {
+        Some(_) => action_is_known(state, action)?,
+        None => action_is_open(state, action)?,
+    }
     run_within_limits(&new.spec, new.retries.unwrap_or(0))?;
     policy_within_limits(state, new)?;
     if state.jobs.len() >= limits::LIVE_JOBS_MAX {
@@ -184,6 +205,14 @@ pub(crate) fn action_is_known(state: &State, action: &str) -> Result<(), Refusal
     } else {
         Err(Refusal::NoSuchAction(shown(action)))
     }
+}
+
+/// Whether clients may say what the jobs of an action are: those of a sender are the cluster's own.
+pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal> {
+    if action.starts_with(SENDER_PREFIX) {
+        return Err(Refusal::NoSuchAction(shown(action)));
+    }
+    action_is_known(state, action)
 }
 
 /// Whether a new job's parameters find room beside those of all live jobs.

@@ -1,10 +1,10 @@
 //! Whether what clients and workers send is within the limits.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{
-    ActionOffer, Calendar, CapacityMap, DeclaredAction, DeclaredOffer, JobSpec, Parameters,
-    Refusal, limits,
+    ActionOffer, Alerts, Calendar, CapacityMap, DeclaredAction, DeclaredOffer, JobSpec, Parameters,
+    Refusal, Rule, limits,
 };
 
 pub(crate) fn at_most(what: &'static str, got: u64, limit: u64) -> Result<(), Refusal> {
@@ -92,6 +92,35 @@ pub(crate) fn calendar_within_limits(calendar: &Calendar) -> Result<(), Refusal>
     at_most("name of a calendar", count(calendar.name.len()), count(limits::NAME_BYTES_MAX))?;
     let days = count(calendar.days.len());
     at_most("list of days of a calendar", days, count(limits::CALENDAR_DAYS_MAX))
+}
+
+/// Whether there may be such a rule.
+pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
+    let longest = rule.names().into_iter().map(str::len).max().unwrap_or(0);
+    at_most("name in a rule", count(longest), count(limits::NAME_BYTES_MAX))?;
+    match rule {
+        Rule::Notifier(_, notifier) => {
+            let (bytes, most) = (notifier.parameters.bytes(), limits::NOTIFIER_PARAMETER_BYTES_MAX);
+            at_most("bytes of parameters of a notifier", bytes, most)?;
+            parameters_within_limits(Some(&notifier.parameters))
+        }
+        Rule::Pool(..) => Ok(()),
+        Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => {
+            let most = notify.values().map(BTreeSet::len).max().unwrap_or(0);
+            at_most("list of notifiers to tell", count(most), count(limits::NOTIFY_NAMES_MAX))
+        }
+        Rule::Limits(_, all) => {
+            at_most("list of limits in use", count(all.uses.len()), count(limits::USES_MAX))?;
+            let Some(per_key) = &all.per_key else { return Ok(()) };
+            at_most(
+                "list of parts of a key",
+                count(per_key.key.len()),
+                count(limits::KEY_PARTS_MAX),
+            )?;
+            let running = per_key.max_running.get().into();
+            at_most("max_running_per_key", running, limits::RUNNING_PER_KEY_MAX.into())
+        }
+    }
 }
 
 /// Whether a worker may say so much of the declared actions.

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::record::{
     ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer, Epoch,
     Firing, Former, Incarnation, JobId, JobSpec, LeaseId, Level, Line, MembersChange, NewCron,
-    NewToken, Parent, Policy, SettingsChange, Span, Timestamp, TokenHash, TokenId, WorkerId,
+    NewToken, Parent, Policy, Report, SettingsChange, Span, Timestamp, TokenHash, TokenId,
+    WorkerId,
 };
 
 /// A change that is proposed to the cluster. Once committed, every replica applies it.
@@ -85,7 +86,7 @@ pub enum Command {
         worker: WorkerId,
         /// Its life.
         epoch: Epoch,
-        /// How many it can take, at most [`crate::limits::CLAIM_MAX`].
+        /// How many it can take, at most [`crate::limits::CLAIM_MAX`]; with none it gets notifications alone.
         max: u32,
     },
     /// A worker hands in output of a job.
@@ -185,6 +186,29 @@ pub enum Command {
     /// An administrator has the cluster's actions, crons and action configs be as a text declares them.
     /// In a box, because it is rare.
     Declare(Box<Declare>),
+    /// A job that runs elsewhere says how it is doing.
+    Report {
+        /// The name of its check.
+        check: String,
+        /// What it says.
+        report: Report,
+    },
+    /// An administrator gives a check a URL, in the place of its former one.
+    SetCheckSecret {
+        /// The name of the check.
+        check: String,
+        /// By which the secret in the URL is known again.
+        hash: TokenHash,
+    },
+    /// A client wants a message sent, to see whether it arrives.
+    TestNotifier {
+        /// The name of the notifier.
+        notifier: String,
+        /// The job, drawn by the gateway.
+        job: JobId,
+        /// See [`NewJob::drawn`].
+        drawn: u64,
+    },
     /// An operator changes settings of the cluster; those that are not named stay.
     PutSettings(SettingsChange),
     /// A job of [`crate::COMPACTION_ACTION`] removes jobs that are over from history. In a box, because
@@ -257,7 +281,10 @@ impl Command {
             | Self::RevokeToken { .. }
             | Self::Members(_)
             | Self::RaiseLevel { .. } => Level::FIRST,
-            Self::Declare(_) => Level::THIRD,
+            Self::Declare(new) => new.needs_level(),
+            Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
+                Level::FOURTH
+            }
             Self::Offer(new) => new.declared.as_ref().map_or(Level::FIRST, |_| Level::THIRD),
             Self::Submit(new) => new.needs_level(),
             Self::Bulk(bulk) => bulk.needs_level(),

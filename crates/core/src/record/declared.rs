@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{ActionConfig, ActionOffer, CronKey, Day, Firing, NewCron};
+use crate::record::{
+    ActionConfig, ActionOffer, CronKey, Day, Firing, Level, NewCron, Rule, RuleKey,
+};
 
 /// An action of the whole cluster: any worker that accepts it can run its jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +81,19 @@ pub enum DeclaredChange {
         /// Its name.
         name: String,
     },
+    /// A rule is declared, or becomes another. What it names has to be there after all changes.
+    PutRule(Box<Rule>),
+    /// A rule goes.
+    RemoveRule(RuleKey),
+}
+
+impl Declare {
+    pub(crate) fn needs_level(&self) -> Level {
+        let is_of_rule = |change: &DeclaredChange| {
+            matches!(change, DeclaredChange::PutRule(_) | DeclaredChange::RemoveRule(_))
+        };
+        if self.changes.iter().any(is_of_rule) { Level::FOURTH } else { Level::THIRD }
+    }
 }
 
 impl DeclaredChange {
@@ -88,6 +103,8 @@ impl DeclaredChange {
             Self::PutAction { name, .. } | Self::RemoveAction { name } => {
                 format!("the action \"{name}\"")
             }
+            Self::PutRule(rule) => rule.key().to_string(),
+            Self::RemoveRule(key) => key.to_string(),
             Self::PutCron(new) => of_cron(&new.key()),
             Self::DeleteCron { cron, .. } => of_cron(cron),
             Self::PutActionConfig(config) => format!("the action config of \"{}\"", config.action),

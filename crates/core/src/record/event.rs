@@ -74,6 +74,10 @@ pub enum Event {
     CalendarChanged(String),
     /// The calendar of this name was removed.
     CalendarDeleted(String),
+    /// Rules were added, changed or removed.
+    RulesDeclared,
+    /// Jobs that have waited for a limit may be claimed now.
+    LimitFreed,
     /// Settings of the cluster have changed; all of them are told.
     SettingsChanged(Settings),
     /// A token was created; the first one closes the cluster.
@@ -140,13 +144,15 @@ impl Event {
             Self::ActionsDeclared { .. } => ("actions_declared", Topic::Internal),
             Self::CalendarChanged(_) => ("calendar_changed", Topic::Internal),
             Self::CalendarDeleted(_) => ("calendar_deleted", Topic::Internal),
+            Self::RulesDeclared => ("rules_declared", Topic::Internal),
+            Self::LimitFreed => ("limit_freed", Topic::Internal),
             Self::SettingsChanged(_) => ("settings_changed", Topic::Internal),
             Self::TokenCreated(_) => ("token_created", Topic::Internal),
             Self::TokenRevoked(_) => ("token_revoked", Topic::Internal),
         }
     }
 
-    /// Whether what the cluster declares has changed: its actions, crons, action configs or calendars.
+    /// Whether what the cluster declares has changed: its actions, crons, action configs, calendars or rules.
     pub(crate) fn is_of_declarations(&self) -> bool {
         matches!(
             self,
@@ -157,6 +163,7 @@ impl Event {
                 | Self::ActionConfigDeleted(_)
                 | Self::CalendarChanged(_)
                 | Self::CalendarDeleted(_)
+                | Self::RulesDeclared
         )
     }
 

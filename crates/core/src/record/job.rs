@@ -3,8 +3,8 @@
 use std::ops::{Deref, DerefMut};
 
 use crate::record::{
-    ActionTraits, AllLeftOut, CapacityMap, Children, CronId, Ending, Epoch, JobId, LeaseId,
-    LeftOut, Names, NewJob, OnWorkerLoss, Parameters, Policy, Status, Timeout, Timestamp,
+    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, Ending, Epoch, JobId, LeaseId,
+    LeftOut, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status, Timeout, Timestamp,
     TokenHash, WorkerId,
 };
 
@@ -102,6 +102,10 @@ pub struct More {
     /// The cron that it comes from; `None` if a client has submitted it. A retry has what the job
     /// had that it retries.
     pub cron: Option<CronLink>,
+    /// By when it is to start or, once it runs, to end.
+    pub alarm: Alarm,
+    /// How long each of its runs may take before that is told.
+    pub slow: Option<Span>,
 }
 
 /// What was tried before a job that retries another.
@@ -131,6 +135,8 @@ impl More {
         ending: None,
         token: None,
         cron: None,
+        alarm: Alarm::Off,
+        slow: None,
     };
 }
 
@@ -382,11 +388,13 @@ impl Job {
     pub(crate) fn begin_attempt(&mut self, attempt: Attempt) {
         self.worker = Some(attempt.worker);
         self.attempt_count = attempt.number;
+        self.alarm = Alarm::after(attempt.started_at, self.slow);
         self.attempts.push(attempt);
     }
 
     pub(crate) fn end_attempt(&mut self, now: Timestamp, end: AttemptEnd) {
         let id = self.id;
+        self.alarm = Alarm::Off;
         if let Some(attempt) = self.attempts.last_mut() {
             assert!(attempt.end.is_none(), "job {id}: its attempt ended twice");
             attempt.end = Some((now, end));

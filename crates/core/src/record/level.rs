@@ -21,6 +21,7 @@ pub const LEVELS: &[&str] = &[
     "what jobs and crons say of retries, parameters that no process can be told, crons that stay what they \
      are when they are put again, and what a replica's disk has confirmed",
     "several crons of one action, each with a name, and actions and calendars that are declared in the cluster",
+    "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
     #[cfg(feature = "next-level")]
     "a counter that nobody needs, by which tests see a cluster rise to another level",
 ];
@@ -39,8 +40,11 @@ impl Level {
     /// Named crons, declared actions and calendars.
     pub const THIRD: Self = Self(3);
 
+    /// Rules, and the health of actions, schedules and checks.
+    pub const FOURTH: Self = Self(4);
+
     /// The newest level that this version knows.
-    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 4 } else { 3 });
+    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 5 } else { 4 });
 
     /// The level of this number; there is none below the first.
     pub const fn new(number: u32) -> Self {

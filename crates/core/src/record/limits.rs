@@ -266,3 +266,37 @@ pub const EVERY_MAX: Span = Span::from_ms(10 * 365 * 24 * 60 * 60 * 1_000);
 /// on. The time-zone rules of the build end with 2099, and the `cron` crate with 2100. It also
 /// bounds the search for a tick: the rarest, 29 February on one weekday, comes every 28 years.
 pub const SCHEDULE_END: Timestamp = Timestamp::from_ms(4_102_444_800_000);
+
+/// Rules of all kinds: enough for limits and alerts of every action, and alerts of every cron.
+pub const RULES_MAX: usize = 131_072;
+
+/// Notifiers: some for each team of a large house.
+pub const NOTIFIERS_MAX: usize = 256;
+
+/// Notifiers that tell of one occasion. Each is a job that one entry creates.
+pub const NOTIFY_NAMES_MAX: usize = 16;
+
+/// Bytes of the parameters that a notifier gives to each of its jobs.
+pub const NOTIFIER_PARAMETER_BYTES_MAX: u64 = 16 * 1024;
+
+/// Live jobs of a notifier's action beyond which notifications are folded. They do not count against
+/// [`LIVE_JOBS_MAX`] when they are created: a full queue is when they are needed.
+pub const NOTIFICATIONS_WAITING_MAX: usize = 1_000;
+
+/// Messages that one notifier sends at once; mail servers limit the connections of a client.
+pub const SENDING_MAX: u32 = 4;
+
+/// Alarms that one entry raises, and storms that it ends. The others follow in the next.
+pub const ALARMS_PER_ENTRY_MAX: usize = 256;
+
+/// Bytes of output that a check reports with a failure: fifty long lines.
+pub const REPORT_OUTPUT_BYTES_MAX: usize = 8 * 1024;
+
+/// Shared limits that one action uses. A claim asks each.
+pub const USES_MAX: usize = 16;
+
+/// Texts and parameters that a concurrency key is put together from.
+pub const KEY_PARTS_MAX: usize = 16;
+
+/// The largest `max_running_per_key`. So many jobs of a key are kept in a plain list.
+pub const RUNNING_PER_KEY_MAX: u32 = 10_000;

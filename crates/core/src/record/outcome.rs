@@ -5,7 +5,8 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::record::{
-    CronKey, Epoch, Event, Job, JobId, LeaseId, MembersRefusal, Timestamp, TokenId, WorkerId,
+    CronKey, Epoch, Event, Job, JobId, LeaseId, MembersRefusal, RuleKey, Timestamp, TokenId,
+    WorkerId,
 };
 
 /// All that applying one command gives.
@@ -258,6 +259,9 @@ pub enum Refusal {
         /// The first of those crons.
         cron: CronKey,
     },
+    /// There is no such notifier, shared limit or check.
+    #[error("{0} is not declared; check its name, or declare it with `stint apply`")]
+    Undeclared(RuleKey),
     /// Every worker has this action already.
     #[error("action \"{0}\": it is built in; give yours another name")]
     BuiltInAction(String),

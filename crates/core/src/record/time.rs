@@ -31,6 +31,11 @@ impl Timestamp {
         Self(self.0.saturating_add(span.0))
     }
 
+    /// How long it is after another; no time if it is not.
+    pub const fn since(self, earlier: Self) -> Span {
+        Span(self.0.saturating_sub(earlier.0))
+    }
+
     /// Whole days since the Unix epoch: the period that a job's output is stored under.
     pub fn day(self) -> u32 {
         u32::try_from(self.0 / 86_400_000).unwrap_or(u32::MAX)
@@ -53,6 +58,20 @@ impl Span {
     /// Its length in milliseconds.
     pub const fn as_ms(self) -> u64 {
         self.0
+    }
+}
+
+/// As a duration is written: `1h30m`.
+impl fmt::Display for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut rest = self.0;
+        for (unit, name) in [(3_600_000, "h"), (60_000, "m"), (1_000, "s"), (1, "ms")] {
+            if rest >= unit {
+                write!(f, "{}{name}", rest / unit)?;
+                rest %= unit;
+            }
+        }
+        if self.0 == 0 { f.write_str("0s") } else { Ok(()) }
     }
 }
 

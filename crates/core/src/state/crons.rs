@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::record::{Cron, CronKey, Timestamp};
+use crate::record::{Cron, CronId, CronKey, Timestamp};
 
 /// An idle cron costs nothing here: only the first that is due is ever looked at.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -11,12 +11,20 @@ pub(crate) struct Crons {
     by_key: BTreeMap<CronKey, Arc<Cron>>,
     /// When each is due that is not paused and has a next tick.
     due: BTreeSet<(Timestamp, CronKey)>,
+    /// Jobs know their cron by its id.
+    by_id: BTreeSet<(CronId, CronKey)>,
     bytes: u64,
 }
 
 impl Crons {
     pub(crate) fn get(&self, key: &CronKey) -> Option<&Arc<Cron>> {
         self.by_key.get(key)
+    }
+
+    /// Which of the crons of an action has this id.
+    pub(crate) fn key_of(&self, action: &str, id: CronId) -> Option<CronKey> {
+        let (found, key) = self.by_id.range((id, CronKey::from(action))..).next()?;
+        (*found == id && key.action == action).then(|| key.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -46,12 +54,14 @@ impl Crons {
         if let Some(due) = cron.due() {
             self.due.insert((due, key.clone()));
         }
+        self.by_id.insert((cron.id, key.clone()));
         self.by_key.insert(key, cron);
         former
     }
 
     pub(crate) fn remove(&mut self, key: &CronKey) -> Option<Arc<Cron>> {
         let cron = self.by_key.remove(key)?;
+        self.by_id.remove(&(cron.id, key.clone()));
         self.bytes = self.bytes.saturating_sub(cron.bytes());
         if let Some(due) = cron.due() {
             self.due.remove(&(due, key.clone()));

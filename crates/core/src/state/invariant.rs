@@ -124,6 +124,9 @@ pub enum Violation {
         "a cron names a calendar that is not there, or the calendars are too many or too large"
     )]
     Calendars,
+    /// A rule names one that is not there, or a limit has not counted the jobs that run.
+    #[error("a rule names one that is not declared, or a limit has not counted the jobs that run")]
+    Rules,
     /// There are more invitations, or removed replicas, than are remembered.
     #[error("more invitations or removed replicas than are remembered")]
     Members,
@@ -184,6 +187,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     check_family(state)?;
     check_configuration(state)?;
     check_declared(state)?;
+    if !state.are_rules_right() {
+        return Err(Violation::Rules);
+    }
     if !state.members.are_within_limits() {
         return Err(Violation::Members);
     }

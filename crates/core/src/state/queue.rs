@@ -5,88 +5,123 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use crate::record::{
-    BUILT_IN_ACTIONS, CapacityMap, Job, JobId, QueuePause, QueueStatus, Timestamp, Worker, WorkerId,
+    BUILT_IN_ACTIONS, CapacityMap, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
 };
 use crate::state::State;
+
+mod keyed;
+mod pick;
+
+use keyed::Keyed;
 
 /// The order of claims: [`Job::place`], which is the time with the head start of the priority, and
 /// then the order of creation.
 pub(crate) type Order = (Timestamp, u64);
-type Line = BTreeMap<Order, JobId>;
+
+/// The jobs of one shape.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Line {
+    /// Each with the number of its concurrency key, so that a claim need not read its parameters.
+    open: BTreeMap<Order, (JobId, u64)>,
+    /// How many more wait for their keys.
+    parked: usize,
+}
+
+impl Line {
+    fn len(&self) -> usize {
+        self.open.len() + self.parked
+    }
+}
+
+/// The lines of one action.
+type Lines = BTreeMap<CapacityMap, Line>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
-    shapes: BTreeMap<String, BTreeMap<CapacityMap, Line>>,
+    shapes: BTreeMap<String, Lines>,
+    /// By action.
+    keyed: BTreeMap<String, Keyed>,
 }
 
 impl Queue {
     pub(crate) fn insert(&mut self, job: &Job) {
-        let shapes = match self.shapes.get_mut(&job.spec.action) {
-            Some(shapes) => shapes,
+        let lines = match self.shapes.get_mut(&job.spec.action) {
+            Some(lines) => lines,
             None => self.shapes.entry(job.spec.action.clone()).or_default(),
         };
-        shapes.entry(job.need()).or_default().insert(job.place(), job.id);
+        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
+            keyed.insert(lines, job);
+        } else {
+            lines.entry(job.need()).or_default().open.insert(job.place(), (job.id, 0));
+        }
     }
 
-    /// Takes the job out, and says whether it was in.
+    /// Takes the job out, and says whether it was in. If it runs now, it counts for its key.
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
-        let Some(shapes) = self.shapes.get_mut(&job.spec.action) else { return false };
+        let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
         let need = job.need();
-        let Some(line) = shapes.get_mut(&need) else { return false };
-        let was_in = line.remove(&job.place()).is_some();
-        if line.is_empty() {
-            shapes.remove(&need);
+        let open = lines.get_mut(&need).and_then(|line| line.open.remove(&job.place()));
+        let mut was_in = open.is_some();
+        match (self.keyed.get_mut(&job.spec.action), open) {
+            (Some(keyed), Some((_, key))) => keyed.remove_open(lines, job, key),
+            (Some(keyed), None) => was_in = keyed.remove_parked(lines, job),
+            (None, _) => {}
         }
-        if shapes.is_empty() {
+        if lines.get(&need).is_some_and(|line| line.len() == 0) {
+            lines.remove(&need);
+        }
+        if lines.is_empty() {
             self.shapes.remove(&job.spec.action);
         }
         was_in
     }
 
-    pub(crate) fn contains(&self, job: &Job) -> bool {
-        self.shapes
-            .get(&job.spec.action)
-            .and_then(|shapes| shapes.get(&job.need()))
-            .is_some_and(|line| line.contains_key(&job.place()))
+    /// Counts for its key a job that runs, or one that does no longer.
+    pub(crate) fn count_run(&mut self, job: &Job) {
+        if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
+            keyed
+                .count_run(self.shapes.get_mut(&job.spec.action).unwrap_or(&mut Lines::new()), job);
+        }
     }
 
-    /// The jobs that a claim takes: at most `max`, in order, of these actions, all fitting
-    /// together into what `in_use` leaves of `capacity`.
-    pub(crate) fn pick<'a>(
-        &'a self,
-        actions: impl Iterator<Item = &'a str>,
-        capacity: &CapacityMap,
-        mut in_use: CapacityMap,
-        max: usize,
-    ) -> Vec<JobId> {
-        let mut heads = BTreeMap::new();
-        for shapes in actions.filter_map(|action| self.shapes.get(action)) {
-            for (need, line) in shapes {
-                let mut rest = line.iter();
-                if capacity.fits(&in_use, need)
-                    && let Some((order, id)) = rest.next()
-                {
-                    heads.insert(*order, (*id, need, rest));
-                }
+    /// Orders an action by another key, or by none. These are its jobs, but for those that are for later.
+    pub(crate) fn set_per_key<'a>(
+        &mut self,
+        action: &str,
+        limit: Option<PerKey>,
+        jobs: impl Iterator<Item = &'a Arc<Job>>,
+    ) {
+        self.shapes.remove(action);
+        self.keyed.remove(action);
+        self.keyed.extend(limit.map(|limit| (action.to_owned(), Keyed::new(limit))));
+        for job in jobs {
+            if job.is_claimable() {
+                self.insert(job);
+            } else if job.run().is_some() {
+                self.count_run(job);
             }
         }
-        let mut picked = Vec::new();
-        while picked.len() < max
-            && let Some((_, (id, need, mut rest))) = heads.pop_first()
-        {
-            // What does not fit now does not fit later in this claim: use only grows.
-            if !capacity.fits(&in_use, need) {
-                continue;
-            }
-            in_use.take(need);
-            picked.push(id);
-            if let Some((order, id)) = rest.next() {
-                heads.insert(*order, (*id, need, rest));
-            }
-        }
-        picked
+    }
+
+    pub(crate) fn per_key(&self, action: &str) -> Option<&PerKey> {
+        self.keyed.get(action).map(|keyed| &keyed.limit)
+    }
+
+    pub(crate) fn keyed_actions(&self) -> impl Iterator<Item = &String> {
+        self.keyed.keys()
+    }
+
+    /// Whether the job waits for others of its key.
+    pub(crate) fn is_parked(&self, job: &Job) -> bool {
+        self.keyed.get(&job.spec.action).is_some_and(|keyed| keyed.is_parked(job))
+    }
+
+    pub(crate) fn contains(&self, job: &Job) -> bool {
+        let line = self.shapes.get(&job.spec.action).and_then(|lines| lines.get(&job.need()));
+        line.is_some_and(|line| line.open.contains_key(&job.place()) || self.is_parked(job))
     }
 
     /// The actions that have jobs here.
@@ -103,11 +138,11 @@ impl Queue {
 
     /// How many jobs of the action there are.
     pub(crate) fn len_of(&self, action: &str) -> usize {
-        self.shapes.get(action).map_or(0, |shapes| shapes.values().map(BTreeMap::len).sum())
+        self.shapes.get(action).map_or(0, |shapes| shapes.values().map(Line::len).sum())
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.shapes.values().flat_map(BTreeMap::values).map(BTreeMap::len).sum()
+        self.shapes.values().flat_map(BTreeMap::values).map(Line::len).sum()
     }
 }
 
@@ -155,31 +190,6 @@ impl State {
             running,
             oldest_due: oldest.map(|job| job.scheduled_at),
         }
-    }
-
-    /// The jobs that a claim of this worker takes: at most `max`.
-    pub(crate) fn pick(&self, worker: &Worker, max: usize) -> Vec<JobId> {
-        if worker.draining.is_some() {
-            return Vec::new();
-        }
-        let own = worker.actions.keys().map(String::as_str);
-        // Of the declared actions only those are looked at that have jobs which wait.
-        let queues = worker.declared.iter().flat_map(|_| self.queue.actions());
-        let is_declared = |action: &&str| {
-            !worker.actions.contains_key(*action)
-                && self.declared_offer_by(worker, action).is_some()
-        };
-        let actions = own
-            .chain(queues.filter(is_declared))
-            .filter(|action| !self.paused.contains_key(*action));
-        self.queue.pick(actions, worker.capacity(), worker.capacity_in_use.clone(), max)
-    }
-
-    /// Whether the worker would get a job if it asked now. Costs less than an entry in the log.
-    pub fn has_work_for(&self, worker: WorkerId) -> bool {
-        self.workers.get(&worker).is_some_and(|w| {
-            w.is_alive_in(w.epoch) && w.is_confirmed && !self.pick(w, 1).is_empty()
-        })
     }
 }
 

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::record::{CapacityMap, Job, JobId, Timestamp, Worker, WorkerId, WorkerStatus, limits};
+use crate::record::{
+    CapacityMap, Job, JobId, RuleKey, Timestamp, Worker, WorkerId, WorkerStatus, limits,
+};
+use crate::state::gates::Passed;
 use crate::state::{ListKey, State};
 
 /// Why a job that can be claimed is not claimed.
@@ -27,6 +30,27 @@ pub enum WaitReason {
     },
     /// The workers that could run it take no more jobs: at most [`limits::WAIT_NAMES_MAX`] of them.
     Draining(Vec<WorkerId>),
+    /// As many jobs run as its action allows, or a limit that this shares with others.
+    Limit {
+        /// The action or the shared limit.
+        of: RuleKey,
+        /// How many that is.
+        max_running: u32,
+    },
+    /// As many jobs of its concurrency key run, or are next, as may run at once.
+    Key {
+        /// The beginning of the key.
+        key: String,
+        /// How many that is.
+        max_running: u32,
+    },
+    /// As many jobs have started as a rate allows.
+    Rate {
+        /// The action or the shared limit.
+        of: RuleKey,
+        /// When the next one may.
+        until: Timestamp,
+    },
     /// Nothing is in its way: it is about to be claimed.
     Soon,
 }
@@ -42,6 +66,13 @@ impl fmt::Display for WaitReason {
             Self::NoWorkerHas(need) => write!(f, "no live worker has the capacity {}", Sum(need)),
             Self::CapacityInUse { need, .. } => write!(f, "the capacity {} is in use", Sum(need)),
             Self::Draining(_) => f.write_str("the workers that could run it are draining"),
+            Self::Limit { of, max_running } => {
+                write!(f, "{of} is at its max_running of {max_running}")
+            }
+            Self::Key { key, max_running } => {
+                write!(f, "the key {key:?} is at its max_running_per_key of {max_running}")
+            }
+            Self::Rate { of, .. } => write!(f, "{of} has used up its rate for now"),
             Self::Soon => f.write_str("it is about to be claimed"),
         }
     }
@@ -87,12 +118,13 @@ impl<'a> Waits<'a> {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }
         let kind = (job.spec.action.clone(), job.need());
-        if let Some(known) = self.known.get(&kind) {
-            return Some(known.clone());
-        }
-        let reason = state.why_due(&kind.0, &kind.1);
-        self.known.insert(kind, reason.clone());
-        Some(reason)
+        let reason =
+            self.known.entry(kind).or_insert_with_key(|(action, need)| state.why_due(action, need));
+        // That no worker could run it matters more than that it would have to wait anyway.
+        let has_workers = matches!(reason, WaitReason::Soon | WaitReason::CapacityInUse { .. });
+        Some(
+            has_workers.then(|| state.why_limited(job)).flatten().unwrap_or_else(|| reason.clone()),
+        )
     }
 }
 
@@ -130,6 +162,17 @@ impl State {
             }
         }
         all
+    }
+
+    /// The limit of the cluster that a job waits for, if there is one.
+    fn why_limited(&self, job: &Job) -> Option<WaitReason> {
+        let action = &job.spec.action;
+        if let Some(limit) = self.queue.per_key(action).filter(|_| self.queue.is_parked(job)) {
+            let key = limit.pieces(job.spec.parameters.as_ref()).flat_map(str::chars);
+            let key = key.take(limits::NAME_BYTES_MAX).collect();
+            return Some(WaitReason::Key { key, max_running: limit.max_running.get() });
+        }
+        self.gates.closed(self.gates.of(action), &Passed::new(), self.now)
     }
 
     /// Why a job of this action and this need waits although it is due.

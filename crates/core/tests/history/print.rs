@@ -161,6 +161,8 @@ impl Names {
             Event::ActionConfigDeleted(config) => format!("deleted config {}", configured(config)),
             Event::ActionsDeclared { number } => format!("actions declared, up to number {number}"),
             Event::CalendarChanged(name) => format!("calendar {name}"),
+            Event::RulesDeclared => "declared rules".to_owned(),
+            Event::LimitFreed => "freed a limit".to_owned(),
             Event::CalendarDeleted(name) => format!("deleted calendar {name}"),
             Event::SettingsChanged(settings) => format!("settings {}", set(settings)),
             Event::TokenCreated(token) => format!("token {}", given(token)),

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::change::{cancel, submit};
+use crate::change::{cancel, notify, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Answer, Cron, CronLink, Events, Fate, Firing, JobId, Missed, NewJob, Overlap, Passed, Reply,
-    Skip, SkipReason, TickRecord, Timestamp, limits,
+    Answer, Cron, CronLink, Events, Fate, Firing, JobId, Missed, NewJob, Notification, Occasion,
+    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, limits,
 };
 use crate::state::State;
 
@@ -33,6 +33,9 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
         decide(state, events, cron, firing)
     };
     events.extend(records.iter().map(|record| cron.ticked(*record)));
+    for what in records.iter().filter_map(|record| skipped(cron, record)) {
+        notify::tell(state, events, &what);
+    }
     state.crons.change(&firing.cron, |cron| {
         cron.last_tick = firing.last();
         cron.next_run = firing.next_run;
@@ -40,6 +43,18 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
             cron.history.add(record);
         }
     });
+}
+
+/// What people are told of ticks that became no job, unless they have wanted that themselves.
+fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
+    let Fate::Skipped(Skip { reason, job }) = record.fate else { return None };
+    if matches!(reason, SkipReason::Calendar | SkipReason::Paused) {
+        return None;
+    }
+    let ticks = if record.count == 1 { "tick" } else { "ticks" };
+    let detail = format!("{} {ticks} skipped: {}", record.count, reason.name());
+    let what = Notification::new(Occasion::Skipped, Subject::Schedule(cron.key()), record.last);
+    Some(Notification { job, detail, ..what })
 }
 
 /// What is told of ticks on a day that the cron's calendars leave out, in time or not.

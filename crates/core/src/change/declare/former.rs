@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange};
+use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange, DeclaredRule, RuleKey};
 use crate::state::{Both, State};
 
 /// What one change can take the place of; `None` where nothing was.
@@ -12,6 +12,7 @@ pub(super) enum Former {
     Cron(CronKey, Option<Arc<Cron>>),
     Config(String, Option<Arc<ActionConfig>>),
     Calendar(String, Option<Arc<Calendar>>),
+    Rule(RuleKey, Option<Arc<DeclaredRule>>),
 }
 
 impl Former {
@@ -20,6 +21,8 @@ impl Former {
             DeclaredChange::PutAction { name, .. } | DeclaredChange::RemoveAction { name } => {
                 Self::Action(name.clone(), state.declared.both(name))
             }
+            DeclaredChange::PutRule(rule) => Self::of_rule(state, rule.key()),
+            DeclaredChange::RemoveRule(key) => Self::of_rule(state, key.clone()),
             DeclaredChange::PutCron(new) => Self::of_cron(state, new.key()),
             DeclaredChange::DeleteCron { cron, .. } => Self::of_cron(state, cron.clone()),
             DeclaredChange::PutActionConfig(config) => Self::of_config(state, &config.action),
@@ -39,9 +42,21 @@ impl Former {
         Self::Config(action.to_owned(), state.action_configs.get(action).cloned())
     }
 
+    fn of_rule(state: &State, key: RuleKey) -> Self {
+        let rule = state.rule(&key).cloned();
+        Self::Rule(key, rule)
+    }
+
+    /// What it is, if it is of a rule.
+    pub(super) fn rule(&self) -> Option<(&RuleKey, Option<&DeclaredRule>)> {
+        if let Self::Rule(key, rule) = self { Some((key, rule.as_deref())) } else { None }
+    }
+
     pub(super) fn put_back(self, state: &mut State) {
         match self {
             Self::Action(name, both) => state.declared.put_back(&name, both),
+            Self::Rule(key, Some(rule)) => drop(state.rules.insert(key, rule)),
+            Self::Rule(key, None) => drop(state.rules.remove(&key)),
             Self::Cron(_, Some(cron)) => drop(state.crons.put(cron)),
             Self::Cron(key, None) => drop(state.crons.remove(&key)),
             Self::Config(action, Some(config)) => {

@@ -91,6 +91,9 @@ impl Model {
                 Ok(Reply::Ok)
             }
             DeclaredChange::RemoveCalendar { name } => self.remove_calendar(name),
+            DeclaredChange::PutRule(_) | DeclaredChange::RemoveRule(_) => {
+                unreachable!("rules have histories of their own")
+            }
         }
     }
 

@@ -1,0 +1,73 @@
+//! What was expected by an instant has not come: a start, an end, a success.
+//!
+//! The instants are in the state, so an alarm is raised once, by whichever entry first carries a later time.
+
+use crate::change::notify;
+use crate::record::{
+    Alarm, Events, Job, JobId, Notification, Occasion, Subject, Timestamp, limits,
+};
+use crate::state::State;
+
+/// Gives a new job the alarms of its schedule or action.
+pub(crate) fn set(state: &State, job: &mut Job) {
+    if state.rules.is_empty() {
+        return;
+    }
+    let subject = state.subject_of(job);
+    let late = state.span_of(&subject, |alerts| alerts.late);
+    let slow = state.span_of(&subject, |alerts| alerts.slow);
+    if late.is_some() || slow.is_some() {
+        (job.alarm, job.slow) = (Alarm::after(due_at(job), late), slow);
+    }
+}
+
+/// A tick that is made up for has been due all the time; a job that a client dates back has not.
+fn due_at(job: &Job) -> Timestamp {
+    if job.cron.is_some() { job.scheduled_at } else { job.scheduled_at.max(job.created_at) }
+}
+
+/// Raises those that are due.
+pub(crate) fn raise_due(state: &mut State, events: &mut Events) {
+    let now = state.now;
+    for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
+        if let Some((at, subject)) = state.healths.first_due().filter(|(at, _)| *at <= now).cloned()
+        {
+            raise_of_subject(state, events, subject, at);
+        } else if let Some((at, id)) = state.alarms.first_due().filter(|(at, _)| *at <= now) {
+            raise_of_job(state, events, id, at);
+        } else {
+            return;
+        }
+    }
+}
+
+fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp) {
+    let job = state.change(id, |job| job.alarm = Alarm::Raised(at));
+    let (occasion, detail) = match job.run() {
+        Some(run) => slow(run.started_at, at),
+        None => (Occasion::Late, format!("not started within {}", at.since(due_at(&job)))),
+    };
+    notify::tell_of(state, events, &job, occasion, detail);
+}
+
+fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at: Timestamp) {
+    let every = state.alerts(&subject).and_then(|alerts| alerts.expect_every).unwrap_or_default();
+    let (occasion, detail) = state.healths.change(&subject, |health| {
+        if health.missing.due() == Some(at) {
+            health.missing = Alarm::Raised(at);
+            (Occasion::Missing, format!("no success within {every}"))
+        } else {
+            health.slow = Alarm::Raised(at);
+            slow(health.started_at.unwrap_or(at), at)
+        }
+    });
+    notify::tell(
+        state,
+        events,
+        &Notification { detail, ..Notification::new(occasion, subject, at) },
+    );
+}
+
+fn slow(started_at: Timestamp, at: Timestamp) -> (Occasion, String) {
+    (Occasion::Slow, format!("still running after {}", at.since(started_at)))
+}

@@ -1,0 +1,139 @@
+//! A run has ended: its action, schedule or check is failing, has recovered, or is as it was.
+
+use std::collections::BTreeSet;
+
+use crate::change::notify;
+use crate::record::{
+    Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
+    Notification, Occasion, Status, Subject,
+};
+use crate::state::State;
+
+/// A job is over, and nothing retries it.
+pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
+    if state.level < Level::FOURTH || job.status == Status::Deleted {
+        return;
+    }
+    let end = job.attempts.last().and_then(|run| run.end.as_ref()).map(|(_, end)| end);
+    let exit_code = if let Some(AttemptEnd::Exited(code)) = end { Some(*code) } else { None };
+    let run = LastRun { job: Some(job.id), at: state.now, status: job.status, exit_code };
+    let retried = job.former.filter(|_| job.cron.is_none());
+    let retried = retried.and_then(|former| state.healths.of_line(former.first));
+    let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
+    let is_told = state.notification_of(job).is_none();
+    if job.status == Status::Done {
+        let recovered = succeed(state, &subject, run);
+        if is_told {
+            tell_success(state, events, subject, recovered, run);
+        }
+    // The failure before a retry that has expired was not told, since it was not for good then.
+    } else if job.has_failed_for_good() || job.is_expired && job.retry_from != job.id {
+        let what = fail(state, subject, run, Some(job.first()));
+        if is_told {
+            notify::tell(state, events, &Notification { detail: cause(job, end), ..what });
+        }
+    } else {
+        state.healths.change(&subject, |health| health.last = Some(run));
+        if job.is_expired {
+            let detail = "the job expired before it started".to_owned();
+            notify::tell_of(state, events, job, Occasion::Skipped, detail);
+        }
+    }
+}
+
+/// Records a failure, and says what there is to tell of it.
+pub(crate) fn fail(
+    state: &mut State,
+    subject: Subject,
+    run: LastRun,
+    line: Option<JobId>,
+) -> Notification {
+    state.healths.change(&subject, |health| {
+        let (since, before) = health.failing.map_or((run.at, 0), |all| (all.since, all.count));
+        health.failing = Some(Failing { since, count: before + 1, last: run, line });
+        health.last = Some(run);
+    });
+    about(Occasion::Failure, subject, run)
+}
+
+/// Records a success, for a schedule's action as well, and says which of them have recovered.
+pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec<Subject> {
+    let action = matches!(subject, Subject::Schedule(_)).then(|| subject.whole());
+    let has_recovered = |subject: &&Subject| {
+        let every = state.alerts(subject).and_then(|alerts| alerts.expect_every);
+        state.healths.change(subject, |health| {
+            let was_failing = health.is_failing();
+            (health.last, health.last_success, health.failing) = (Some(run), Some(run.at), None);
+            health.missing = Alarm::after(run.at, every);
+            was_failing
+        })
+    };
+    std::iter::once(subject).chain(&action).filter(has_recovered).cloned().collect()
+}
+
+/// Whoever is told of a recovery is not told of the same success again.
+pub(crate) fn tell_success(
+    state: &mut State,
+    events: &mut Events,
+    subject: Subject,
+    recovered: Vec<Subject>,
+    run: LastRun,
+) {
+    let mut others = state.notifiers_of(&subject, Occasion::Success);
+    for subject in recovered {
+        let names = state.notifiers_of(&subject, Occasion::Recovery);
+        others.retain(|name| !names.contains(name));
+        notify::tell_by(state, events, &names, &about(Occasion::Recovery, subject, run));
+    }
+    notify::tell_by(state, events, &others, &about(Occasion::Success, subject, run));
+}
+
+fn about(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {
+    let LastRun { job, at, exit_code, .. } = run;
+    Notification { job, exit_code, ..Notification::new(occasion, subject, at) }
+}
+
+/// Why a job has failed. These words are a part of the state: other ones need another feature level.
+fn cause(job: &Job, end: Option<&AttemptEnd>) -> String {
+    match end.filter(|_| !job.is_expired) {
+        None => format!("job {} failed, and its retry expired before it started", job.retry_from),
+        Some(AttemptEnd::Exited(0)) => format!("{} of its children failed", job.children.failed),
+        Some(AttemptEnd::Exited(code)) => format!("exit code {code}"),
+        Some(AttemptEnd::Signaled(signal)) => format!("killed by signal {signal}"),
+        Some(AttemptEnd::DeadlineExceeded) => "stopped at its deadline".to_owned(),
+        Some(AttemptEnd::Canceled) => "stopped by its worker".to_owned(),
+        Some(AttemptEnd::CouldNotStart(why)) => {
+            format!("could not start: {}", why.replace('\0', ""))
+        }
+        Some(AttemptEnd::WorkerDead) => "its worker died".to_owned(),
+        Some(AttemptEnd::WorkerShutdown) => "its worker was shut down".to_owned(),
+    }
+}
+
+/// Forgets how things were doing that are gone after these events, unless a success of them is still expected.
+pub(crate) fn forget_gone(state: &mut State, events: &[Event]) {
+    let mut gone = BTreeSet::new();
+    let all = || state.healths().map(|health| &health.subject);
+    for event in events {
+        if let Event::CronDeleted(cron) = event {
+            gone.extend(Some(Subject::Schedule(cron.key())).filter(|one| is_gone(state, one)));
+        } else if let Event::RulesDeclared = event {
+            gone.extend(all().filter(|one| is_gone(state, one)).cloned());
+        } else if let Event::ActionsDeclared { .. } | Event::WorkerChanged(_) = event {
+            let actions = all().take_while(|one| matches!(one, Subject::Action(_)));
+            gone.extend(actions.filter(|one| is_gone(state, one)).cloned());
+        }
+    }
+    for subject in gone {
+        state.healths.remove(&subject);
+    }
+}
+
+fn is_gone(state: &State, subject: &Subject) -> bool {
+    let is_there = match subject {
+        Subject::Action(name) => state.offers(name) || BUILT_IN_ACTIONS.contains(&name.as_str()),
+        Subject::Schedule(cron) => state.crons.get(cron).is_some(),
+        Subject::Check(_) => state.alerts(subject).is_some(),
+    };
+    !is_there && state.alerts(subject).is_none_or(|alerts| alerts.expect_every.is_none())
+}

@@ -1,0 +1,82 @@
+//! Rules are declared, changed and removed, and take effect together.
+
+use std::sync::Arc;
+
+use crate::record::bounds::{at_most, count, rule_within_limits};
+use crate::record::{
+    ActionLimits, Alarm, DeclaredRule, Event, Events, Rate, Refusal, Rule, RuleKey, Span, Subject,
+    limits,
+};
+use crate::state::State;
+
+/// Takes the place of the former one of its key. Nothing follows from it before [`take_effect`].
+pub(crate) fn put(state: &mut State, new: DeclaredRule) -> Result<(), Refusal> {
+    rule_within_limits(&new.rule)?;
+    state.rules.insert(new.rule.key(), Arc::new(new));
+    at_most("list of rules", count(state.rules.len()), count(limits::RULES_MAX))
+}
+
+/// Refuses rules that name what is not there, or that are too large together.
+pub(crate) fn are_whole(state: &State) -> Result<(), Refusal> {
+    if let Some((of, needed)) = state.undeclared() {
+        let refusal = Box::new(Refusal::Undeclared(needed));
+        return Err(Refusal::Change { of: of.to_string(), refusal });
+    }
+    let notifiers = state.rules.keys().filter(|key| matches!(key, RuleKey::Notifier(_))).count();
+    at_most("list of notifiers", count(notifiers), count(limits::NOTIFIERS_MAX))?;
+    let bytes = state.rules().flat_map(|declared| declared.rule.names()).map(str::len).sum();
+    at_most("bytes of all rules", count(bytes), limits::DECLARED_BYTES_MAX)
+}
+
+/// Has limits and alarms be as the rules say now. Of each that has changed it is said what it was before.
+pub(crate) fn take_effect<'a>(
+    state: &mut State,
+    events: &mut Events,
+    changed: impl Iterator<Item = (&'a RuleKey, Option<&'a DeclaredRule>)>,
+) {
+    for (key, former) in changed {
+        let RuleKey::Alerts(subject) = key else { continue };
+        let every = state.rule(key).and_then(|rule| expected_every(rule));
+        if every != former.and_then(expected_every) {
+            expect(state, subject, every);
+        }
+    }
+    // What was used of one rate says nothing of another.
+    let kept = state.gates.buckets().filter(|(bucket, was)| was.rate == rate_of(state, &bucket.of));
+    let buckets = kept.map(|(bucket, _)| bucket.clone()).collect();
+    state.follow_limits(buckets);
+    events.extend([Event::RulesDeclared, Event::LimitFreed]);
+}
+
+fn expected_every(declared: &DeclaredRule) -> Option<Span> {
+    if let Rule::Alerts(_, alerts) = &declared.rule { alerts.expect_every } else { None }
+}
+
+fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
+    match &state.rule(key)?.rule {
+        Rule::Pool(_, own) | Rule::Limits(_, ActionLimits { own, .. }) => own.rate,
+        Rule::Notifier(..) | Rule::Default(..) | Rule::Alerts(..) => None,
+    }
+}
+
+/// Counts from the last success, or from now. What was missed and still is, is not told again.
+fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
+    let now = state.now;
+    state.healths.change(subject, |health| {
+        let alarm = Alarm::after(health.last_success.unwrap_or(now), every);
+        if health.missing.raised().is_none() || alarm.due().is_none_or(|due| due > now) {
+            health.missing = alarm;
+        }
+    });
+}
+
+/// Wakes the workers if a job that counted for a limit, or was next in line for one, has made room.
+pub(crate) fn announce_room(state: &State, events: &mut Events) {
+    let has_made_room = |event: &Event| {
+        matches!(event, Event::Ended(job) | Event::WorkerLost(job) | Event::AwaitsChildren(job)
+            if state.gates.is_limited(&job.spec.action))
+    };
+    if events.iter().any(has_made_room) {
+        events.push(Event::LimitFreed);
+    }
+}

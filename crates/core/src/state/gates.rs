@@ -1,0 +1,132 @@
+//! How much of each limit of the cluster is in use. A job starts if all gates of its action are open.
+//!
+//! A job counts for as long as it holds a lease. Its processes are gone before the log ends that, so a limit
+//! holds for processes as it does for records. One that only waits for its children holds nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::record::{ActionLimits, Bucket, Limit, RuleKey, Timestamp};
+use crate::state::WaitReason;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Gates {
+    all: Vec<Gate>,
+    /// Places in `all`, for each action that has any limit.
+    of_action: BTreeMap<String, Vec<usize>>,
+    /// The empty buckets, in the order in which they have a start again.
+    opening: BTreeSet<(Timestamp, usize)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Gate {
+    limit: Limit,
+    running: u64,
+    bucket: Bucket,
+}
+
+/// How many jobs one claim has taken through each gate so far.
+pub(crate) type Passed = BTreeMap<usize, u64>;
+
+impl Gates {
+    /// Those of these shared limits and actions, through which no job has gone yet.
+    pub(crate) fn new<'a>(
+        pools: impl Iterator<Item = (&'a str, Limit)>,
+        actions: &BTreeMap<String, ActionLimits>,
+        buckets: Vec<Bucket>,
+    ) -> Self {
+        let mut buckets: BTreeMap<_, _> =
+            buckets.into_iter().map(|one| (one.of.clone(), one)).collect();
+        let mut all = Vec::new();
+        let mut add = |of: RuleKey, limit: Limit| {
+            let bucket =
+                buckets.remove(&of).unwrap_or(Bucket { of, full_at_us: 0, opens_at: None });
+            all.push(Gate { limit, running: 0, bucket });
+            all.len() - 1
+        };
+        let pools: BTreeMap<_, _> =
+            pools.map(|(name, limit)| (name, add(RuleKey::Pool(name.to_owned()), limit))).collect();
+        let of_action = actions.iter().map(|(action, ActionLimits { own, uses, .. })| {
+            let own =
+                (*own != Limit::default()).then(|| add(RuleKey::Limits(action.clone()), *own));
+            let shared = uses.iter().filter_map(|name| pools.get(name.as_str()).copied());
+            (action.clone(), own.into_iter().chain(shared).collect())
+        });
+        let of_action = of_action.collect();
+        let opening =
+            all.iter().zip(0..).filter_map(|(gate, at)| Some((gate.bucket.opens_at?, at)));
+        Self { opening: opening.collect(), all, of_action }
+    }
+
+    /// Those that the jobs of an action go through.
+    pub(crate) fn of(&self, action: &str) -> &[usize] {
+        self.of_action.get(action).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether the action has a limit of any kind.
+    pub(crate) fn is_limited(&self, action: &str) -> bool {
+        self.of_action.contains_key(action)
+    }
+
+    /// What the first of these says that lets no further job through.
+    pub(crate) fn closed(
+        &self,
+        gates: &[usize],
+        passed: &Passed,
+        now: Timestamp,
+    ) -> Option<WaitReason> {
+        gates.iter().find_map(|at| {
+            let Gate { limit, running, bucket } = self.all.get(*at)?;
+            let passed = passed.get(at).copied().unwrap_or(0);
+            if let Some(max) = limit.max_running.filter(|max| running + passed >= max.get().into())
+            {
+                return Some(WaitReason::Limit { of: bucket.of.clone(), max_running: max.get() });
+            }
+            let until = bucket.opens_at.unwrap_or(now);
+            (limit.rate?.starts_left(bucket.full_at_us, now) <= passed)
+                .then(|| WaitReason::Rate { of: bucket.of.clone(), until })
+        })
+    }
+
+    /// Counts a job of the action that runs, or one that does no longer.
+    pub(crate) fn count_run(&mut self, action: &str, is_running: bool) {
+        for at in self.of_action.get(action).into_iter().flatten() {
+            let gate = self.all.get_mut(*at).expect("an action has gates that there are");
+            gate.running = if is_running { gate.running + 1 } else { gate.running - 1 };
+        }
+    }
+
+    /// A job of the action starts, which its rates count.
+    pub(crate) fn count_start(&mut self, action: &str, now: Timestamp) {
+        for at in self.of_action.get(action).into_iter().flatten() {
+            let gate = self.all.get_mut(*at).expect("an action has gates that there are");
+            if let Some(rate) = gate.limit.rate {
+                rate.take(&mut gate.bucket, now);
+                self.opening.extend(gate.bucket.opens_at.map(|opens_at| (opens_at, *at)));
+            }
+        }
+    }
+
+    /// When the first empty bucket has a start again.
+    pub(crate) fn next_opening(&self) -> Option<Timestamp> {
+        self.opening.first().map(|(at, _)| *at)
+    }
+
+    /// Says whether an empty bucket has come to have a start by now.
+    pub(crate) fn open(&mut self, now: Timestamp) -> bool {
+        let before = self.opening.len();
+        while self.next_opening().is_some_and(|at| at <= now) {
+            if let Some(gate) = self.opening.pop_first().and_then(|(_, at)| self.all.get_mut(at)) {
+                gate.bucket.opens_at = None;
+            }
+        }
+        self.opening.len() < before
+    }
+
+    /// The buckets that were ever used, each with its limit.
+    pub(crate) fn buckets(&self) -> impl Iterator<Item = (&Bucket, Limit)> {
+        self.all
+            .iter()
+            .filter(|gate| gate.bucket.full_at_us > 0)
+            .map(|gate| (&gate.bucket, gate.limit))
+    }
+}

@@ -1,0 +1,98 @@
+//! How all actions, schedules and checks are doing, and which of their alarms is due first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::record::{Health, JobId, Subject, Timestamp};
+use crate::state::State;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Healths {
+    by_subject: BTreeMap<Subject, Arc<Health>>,
+    index: Index,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Index {
+    due: BTreeSet<(Timestamp, Subject)>,
+    troubled: BTreeSet<Subject>,
+    /// The failing subjects, by the first job of the line of retries that failed last.
+    by_line: BTreeSet<(JobId, Subject)>,
+}
+
+impl Healths {
+    /// Adds that of a subject which has none.
+    pub(crate) fn put(&mut self, health: Arc<Health>) {
+        self.index.insert(&health);
+        self.by_subject.insert(health.subject.clone(), health);
+    }
+
+    pub(crate) fn remove(&mut self, subject: &Subject) {
+        if let Some(health) = self.by_subject.remove(subject) {
+            self.index.remove(&health);
+        }
+    }
+
+    /// Changes that of a subject, which may have none yet.
+    pub(crate) fn change<T>(&mut self, subject: &Subject, f: impl FnOnce(&mut Health) -> T) -> T {
+        let Some(health) = self.by_subject.get_mut(subject) else {
+            self.put(Arc::new(Health::new(subject.clone())));
+            return self.change(subject, f);
+        };
+        self.index.remove(health);
+        let result = f(Arc::make_mut(health));
+        self.index.insert(health);
+        result
+    }
+
+    pub(crate) fn first_due(&self) -> Option<&(Timestamp, Subject)> {
+        self.index.due.first()
+    }
+
+    /// What is failing because of the line of retries that begins with this job.
+    pub(crate) fn of_line(&self, first: JobId) -> Option<&Subject> {
+        let (line, subject) =
+            self.index.by_line.range((first, Subject::Action(String::new()))..).next()?;
+        (*line == first).then_some(subject)
+    }
+}
+
+impl Index {
+    fn insert(&mut self, health: &Health) {
+        let subject = || health.subject.clone();
+        self.due.extend(health.due().map(|due| (due, subject())));
+        self.troubled.extend(health.is_troubled().then(subject));
+        self.by_line.extend(line_of(health).map(|line| (line, subject())));
+    }
+
+    fn remove(&mut self, health: &Health) {
+        if let Some(due) = health.due() {
+            self.due.remove(&(due, health.subject.clone()));
+        }
+        if let Some(line) = line_of(health) {
+            self.by_line.remove(&(line, health.subject.clone()));
+        }
+        self.troubled.remove(&health.subject);
+    }
+}
+
+fn line_of(health: &Health) -> Option<JobId> {
+    health.failing?.line
+}
+
+impl State {
+    /// How a subject is doing; `None` if it has not run and nothing is expected of it.
+    pub fn health(&self, subject: &Subject) -> Option<&Arc<Health>> {
+        self.healths.by_subject.get(subject)
+    }
+
+    /// The same of all: actions, then schedules, then checks.
+    pub fn healths(&self) -> impl ExactSizeIterator<Item = &Arc<Health>> {
+        self.healths.by_subject.values()
+    }
+
+    /// Those that need somebody. How many others there are makes no difference.
+    pub fn troubled(&self) -> impl Iterator<Item = &Arc<Health>> {
+        self.healths.index.troubled.iter().filter_map(|subject| self.health(subject))
+    }
+}

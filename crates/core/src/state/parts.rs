@@ -1,0 +1,199 @@
+//! The state taken apart for a checkpoint, and put together again.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::record::{
+    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, Generation, Health,
+    Invitation, Job, JobId, LeaseId, Level, QueuePause, Settings, Storm, Timestamp, Token, Worker,
+    WorkerId,
+};
+use crate::state::invariant::{self, Violation};
+use crate::state::{Declared, ListKey, Members, Recent, State};
+
+/// What a checkpoint has to keep of a [`State`]; everything else follows from it.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Parts {
+    /// [`State::now`].
+    pub now: Timestamp,
+    /// [`State::sequence`].
+    pub sequence: u64,
+    /// The last lease that was given.
+    pub last_lease: LeaseId,
+    /// [`Job::sequence`] of the last job that was created.
+    pub last_job: u64,
+    /// How far time has been carried out: claimable jobs up to here are due.
+    pub due_mark: ListKey,
+    /// The live jobs.
+    pub jobs: Vec<Arc<Job>>,
+    /// All workers.
+    pub workers: Vec<Arc<Worker>>,
+    /// The actions whose queues are paused.
+    pub paused: Vec<(String, QueuePause)>,
+    /// The jobs that ended last, oldest first, each with the command that ended it.
+    pub recently_ended: Vec<(u64, JobId)>,
+    /// The command that ended the last job that is not remembered any more.
+    pub recently_ended_floor: u64,
+    /// All crons.
+    pub crons: Vec<Arc<Cron>>,
+    /// [`Cron::generation`] of the last cron that was created.
+    pub last_generation: Generation,
+    /// All action configs.
+    pub action_configs: Vec<Arc<ActionConfig>>,
+    /// [`State::declared_actions`].
+    pub declared: Vec<Arc<DeclaredAction>>,
+    /// [`State::leaving_actions`].
+    pub leaving: Vec<Arc<DeclaredAction>>,
+    /// [`State::calendars`].
+    pub calendars: Vec<Arc<Calendar>>,
+    /// [`State::rules`].
+    pub rules: Vec<Arc<DeclaredRule>>,
+    /// What is used up of rates.
+    pub buckets: Vec<Bucket>,
+    /// [`State::healths`].
+    pub healths: Vec<Arc<Health>>,
+    /// [`State::storms`].
+    pub storms: Vec<Storm>,
+    /// [`State::declared_number`].
+    pub declared_number: u64,
+    /// [`State::revision`].
+    pub revision: u64,
+    /// [`State::settings`].
+    pub settings: Settings,
+    /// All tokens.
+    pub tokens: Vec<Arc<Token>>,
+    /// [`State::is_closed`].
+    pub is_closed: bool,
+    /// [`State::invitations`].
+    pub invitations: Vec<Invitation>,
+    /// The replicas that were removed from the cluster, the oldest first.
+    pub removed: Vec<WorkerId>,
+    /// [`State::level`].
+    pub level: Level,
+    /// [`State::notches`].
+    #[cfg(feature = "next-level")]
+    pub notches: u64,
+}
+
+impl State {
+    /// What a checkpoint has to keep.
+    pub fn parts(&self) -> Parts {
+        Parts {
+            now: self.now,
+            sequence: self.sequence,
+            last_lease: self.last_lease,
+            last_job: self.last_job,
+            due_mark: self.due_mark,
+            jobs: self.jobs.values().map(Arc::clone).collect(),
+            workers: self.workers.values().map(Arc::clone).collect(),
+            paused: self
+                .paused
+                .iter()
+                .map(|(action, pause)| (action.clone(), pause.clone()))
+                .collect(),
+            recently_ended: self.recent.iter().collect(),
+            recently_ended_floor: self.recent.floor(),
+            crons: self.crons.values().map(Arc::clone).collect(),
+            last_generation: self.last_generation,
+            action_configs: self.action_configs.values().map(Arc::clone).collect(),
+            declared: self.declared.values().map(Arc::clone).collect(),
+            leaving: self.declared.leaving().map(Arc::clone).collect(),
+            calendars: self.calendars.values().map(Arc::clone).collect(),
+            rules: self.rules().map(Arc::clone).collect(),
+            buckets: self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect(),
+            healths: self.healths().map(Arc::clone).collect(),
+            storms: self.storms().cloned().collect(),
+            declared_number: self.declared_number,
+            revision: self.revision,
+            settings: self.settings.clone(),
+            tokens: self.tokens.values().map(Arc::clone).collect(),
+            is_closed: self.is_closed,
+            invitations: self.members.invitations().cloned().collect(),
+            removed: self.members.removed().collect(),
+            level: self.level,
+            #[cfg(feature = "next-level")]
+            notches: self.notches,
+        }
+    }
+
+    /// The state that `parts` were taken of. Parts that no state can have are an error.
+    pub fn from_parts(parts: Parts) -> Result<Self, Violation> {
+        let mut state = Self {
+            now: parts.now,
+            sequence: parts.sequence,
+            last_lease: parts.last_lease,
+            last_job: parts.last_job,
+            due_mark: parts.due_mark,
+            workers: parts.workers.into_iter().map(|worker| (worker.id, worker)).collect(),
+            recent: Recent::from_parts(parts.recently_ended_floor, parts.recently_ended),
+            last_generation: parts.last_generation,
+            action_configs: by_action(parts.action_configs, |config| &config.action)?,
+            declared: Declared::from_parts(parts.declared, parts.leaving),
+            calendars: parts.calendars.into_iter().map(|one| (one.name.clone(), one)).collect(),
+            rules: parts.rules.into_iter().map(|one| (one.rule.key(), one)).collect(),
+            declared_number: parts.declared_number,
+            revision: parts.revision,
+            settings: parts.settings,
+            is_closed: parts.is_closed,
+            members: Members::from_parts(parts.invitations, parts.removed),
+            paused: parts.paused.into_iter().collect(),
+            level: parts.level,
+            #[cfg(feature = "next-level")]
+            notches: parts.notches,
+            ..Self::default()
+        };
+        for cron in parts.crons {
+            if let Some(twin) = state.crons.put(cron) {
+                return Err(Violation::TwoOfAction(twin.spec.action.clone()));
+            }
+        }
+        for token in parts.tokens {
+            if let Some(twin) = state.tokens.insert(token.id, token) {
+                return Err(Violation::Token(twin.id));
+            }
+        }
+        for job in parts.jobs {
+            if let Some(key) = &job.policy.unique_key
+                && let Some(twin) = state.index.unique(&job.spec.action, key)
+            {
+                return Err(Violation::Unique(job.id, twin));
+            }
+            state.index.insert(&job);
+            if job.is_claimable() {
+                state.enqueue(&job);
+            }
+            state.alarms.follow(Alarm::Off, &job);
+            state.family.note_token(&job);
+            state.family.note_ending(&job);
+            state.parameter_bytes += job.parameter_bytes();
+            state.jobs.insert(job.id, job);
+        }
+        for (child, parent) in state.jobs.values().filter_map(|job| Some((job.id, job.parent?))) {
+            state.family.insert(state.root_of(child), parent, child);
+        }
+        for health in parts.healths {
+            state.healths.put(health);
+        }
+        for storm in parts.storms {
+            state.storms.put(storm);
+        }
+        state.follow_limits(parts.buckets);
+        invariant::check(&state)?;
+        Ok(state)
+    }
+}
+
+/// Records of which each action has one.
+fn by_action<T>(
+    records: Vec<Arc<T>>,
+    action: fn(&T) -> &str,
+) -> Result<BTreeMap<String, Arc<T>>, Violation> {
+    let mut map = BTreeMap::new();
+    for record in records {
+        let action = action(&record).to_owned();
+        if map.insert(action.clone(), record).is_some() {
+            return Err(Violation::TwoOfAction(action));
+        }
+    }
+    Ok(map)
+}

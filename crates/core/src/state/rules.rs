@@ -1,0 +1,166 @@
+//! The declared rules: which of them hold for a job, and what follows from them for the queue.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use crate::record::{
+    ActionLimits, Alerts, Bucket, DeclaredRule, Job, KeyPart, Limit, Notification, Notifier,
+    Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, Span, Subject, limits,
+};
+use crate::state::State;
+use crate::state::gates::Gates;
+
+impl State {
+    /// All rules in the order of their keys.
+    pub fn rules(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredRule>> {
+        self.rules.values()
+    }
+
+    /// One of them.
+    pub fn rule(&self, key: &RuleKey) -> Option<&Arc<DeclaredRule>> {
+        self.rules.get(key)
+    }
+
+    /// The notifier of this name.
+    pub fn notifier(&self, name: &str) -> Option<&Notifier> {
+        let rule = &self.rule(&RuleKey::Notifier(name.to_owned()))?.rule;
+        if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
+    }
+
+    /// What is declared of this very subject.
+    pub fn alerts(&self, subject: &Subject) -> Option<&Alerts> {
+        if self.rules.is_empty() {
+            return None;
+        }
+        let rule = &self.rule(&RuleKey::Alerts(subject.clone()))?.rule;
+        if let Rule::Alerts(_, alerts) = rule { Some(alerts) } else { None }
+    }
+
+    /// The schedule that a job comes from, as long as that is there; otherwise its action.
+    pub fn subject_of(&self, job: &Job) -> Subject {
+        let action = &job.spec.action;
+        let cron = job.cron.and_then(|link| self.crons.key_of(action, link.id));
+        cron.map_or_else(|| Subject::Action(action.clone()), Subject::Schedule)
+    }
+
+    /// What a job tells, if it is a notification.
+    pub fn notification_of(&self, job: &Job) -> Option<Notification> {
+        let (action, parameters) = (&job.spec.action, job.spec.parameters.as_ref()?);
+        let notification = Notification::from_parameters(parameters)?;
+        let is_one = action.starts_with(SENDER_PREFIX)
+            || self.notifier(&notification.notifier).is_some_and(|one| one.action == *action);
+        is_one.then_some(notification)
+    }
+
+    /// A length that the subject names, or else its action.
+    pub(crate) fn span_of(
+        &self,
+        subject: &Subject,
+        which: fn(&Alerts) -> Option<Span>,
+    ) -> Option<Span> {
+        self.alerts(subject)
+            .and_then(which)
+            .or_else(|| self.alerts(&subject.whole()).and_then(which))
+    }
+
+    /// The names of the notifiers that tell of this.
+    pub(crate) fn notifiers_of(&self, subject: &Subject, occasion: Occasion) -> BTreeSet<String> {
+        if self.rules.is_empty() {
+            return BTreeSet::new();
+        }
+        let whole = subject.whole();
+        let own = [subject, &whole].map(|one| self.alerts(one).map(|alerts| &alerts.notify));
+        let sets = [self.set_of(subject), self.set_of(&whole), Some(SET_DEFAULT)];
+        let defaults = sets.map(|set| self.default_of(set?));
+        let said =
+            |occasion| own.iter().chain(&defaults).flatten().find_map(|all| all.get(&occasion));
+        let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
+        let names = said(occasion).or_else(|| said(Occasion::Failure).filter(|_| is_alarm));
+        names.cloned().unwrap_or_default()
+    }
+
+    /// The set that has declared the subject, or anything about it.
+    fn set_of(&self, subject: &Subject) -> Option<&str> {
+        let of_rule = |key: RuleKey| self.rule(&key).map(|rule| rule.set.as_str());
+        of_rule(RuleKey::Alerts(subject.clone())).or_else(|| match subject {
+            Subject::Schedule(cron) => self.crons.get(cron)?.set.as_deref(),
+            Subject::Action(name) => {
+                let declared = self.declared.of_jobs(name).map(|action| action.set.as_str());
+                declared.or_else(|| of_rule(RuleKey::Limits(name.clone())))
+            }
+            Subject::Check(_) => None,
+        })
+    }
+
+    fn default_of(&self, set: &str) -> Option<&Notify> {
+        let rule = &self.rule(&RuleKey::Default(set.to_owned()))?.rule;
+        if let Rule::Default(_, notify) = rule { Some(notify) } else { None }
+    }
+
+    /// The first rule that names one which is not there, and that one.
+    pub(crate) fn undeclared(&self) -> Option<(&RuleKey, RuleKey)> {
+        self.rules.iter().find_map(|(key, declared)| {
+            let mut needs = declared.rule.needs().into_iter();
+            Some((key, needs.find(|needed| !self.rules.contains_key(needed))?))
+        })
+    }
+
+    /// Has the limits that are declared now hold for all jobs, those that wait or run included. Only the jobs of
+    /// an action whose key has changed are walked over.
+    pub(crate) fn follow_limits(&mut self, buckets: Vec<Bucket>) {
+        let limits = self.limits_by_action();
+        self.gates = self.gates_anew(&limits, buckets);
+        let keyed = self.queue.keyed_actions().chain(limits.keys()).cloned();
+        for action in keyed.collect::<BTreeSet<_>>() {
+            let per_key = limits.get(&action).and_then(|limits| limits.per_key.as_ref());
+            if per_key != self.queue.per_key(&action) {
+                let keys = self.index.keys(Some(&action), None).into_iter().flatten();
+                let jobs = keys.filter(|key| !self.later.contains(key));
+                let jobs = jobs.filter_map(|key| self.jobs.get(&key.id));
+                self.queue.set_per_key(&action, per_key.cloned(), jobs);
+            }
+        }
+    }
+
+    /// Whether the rules are whole, and the gates have counted what runs.
+    pub(crate) fn are_rules_right(&self) -> bool {
+        let buckets = self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
+        self.undeclared().is_none()
+            && self.gates == self.gates_anew(&self.limits_by_action(), buckets)
+    }
+
+    fn gates_anew(&self, limits: &BTreeMap<String, ActionLimits>, buckets: Vec<Bucket>) -> Gates {
+        let pools = self.rules().filter_map(|declared| {
+            let Rule::Pool(name, limit) = &declared.rule else { return None };
+            Some((name.as_str(), *limit))
+        });
+        let mut gates = Gates::new(pools, limits, buckets);
+        let runs = self.workers.values().flat_map(|worker| worker.runs.keys());
+        for job in runs.filter_map(|id| self.jobs.get(id)) {
+            gates.count_run(&job.spec.action, true);
+        }
+        gates
+    }
+
+    fn limits_by_action(&self) -> BTreeMap<String, ActionLimits> {
+        let limits = self.rules().filter_map(|declared| match &declared.rule {
+            Rule::Limits(action, limits) => Some((action.clone(), limits.clone())),
+            Rule::Notifier(_, Notifier { action, .. }) => {
+                action.starts_with(SENDER_PREFIX).then(|| (action.clone(), of_a_sender()))
+            }
+            Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) => None,
+        });
+        limits.collect()
+    }
+}
+
+/// A few messages at a time, and those about one action or check in their order.
+fn of_a_sender() -> ActionLimits {
+    let key = ["action", "check"].map(|name| KeyPart::Parameter(name.to_owned())).into();
+    ActionLimits {
+        own: Limit { max_running: NonZeroU32::new(limits::SENDING_MAX), rate: None },
+        per_key: Some(PerKey { key, max_running: NonZeroU32::MIN }),
+        uses: BTreeSet::new(),
+    }
+}

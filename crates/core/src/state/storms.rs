@@ -1,0 +1,51 @@
+//! How many notifications were sent lately, and which count ends first.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::record::{Notification, Occasion, Storm, Subject, Timestamp};
+use crate::state::State;
+
+/// Notifier, action or check, and occasion: a storm of successes must not hold back the first failure.
+type Key = (String, Subject, Occasion);
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Storms {
+    by_key: BTreeMap<Key, Storm>,
+    ending: BTreeSet<(Timestamp, Key)>,
+}
+
+impl Storms {
+    pub(crate) fn put(&mut self, storm: Storm) {
+        let key = key_of(&storm.last);
+        self.ending.insert((storm.until, key.clone()));
+        self.by_key.insert(key, storm);
+    }
+
+    /// Takes out the one that a notification belongs to.
+    pub(crate) fn take(&mut self, notification: &Notification) -> Option<Storm> {
+        let (key, storm) = self.by_key.remove_entry(&key_of(notification))?;
+        self.ending.remove(&(storm.until, key));
+        Some(storm)
+    }
+
+    pub(crate) fn first_end(&self) -> Option<Timestamp> {
+        self.ending.first().map(|(until, _)| *until)
+    }
+
+    /// Takes out the first one whose time is over.
+    pub(crate) fn take_ended(&mut self, now: Timestamp) -> Option<Storm> {
+        self.first_end().filter(|until| *until <= now)?;
+        self.by_key.remove(&self.ending.pop_first()?.1)
+    }
+}
+
+impl State {
+    /// How many notifications there were lately, and how many of them are held back.
+    pub fn storms(&self) -> impl Iterator<Item = &Storm> {
+        self.storms.by_key.values()
+    }
+}
+
+fn key_of(notification: &Notification) -> Key {
+    (notification.notifier.clone(), notification.subject.whole(), notification.occasion)
+}

@@ -1,0 +1,184 @@
+//! Random histories under limits that change, judged by the checkers of the promises: no limit is exceeded, nothing
+//! waits that could run, workers are woken for it, and each failure is told once.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stint_core::{
+    ActionLimits, ActionOffer, Command, DeclaredChange, Event, Finished, Incarnation, Job, JobSpec,
+    KeyPart, Limit, NewJob, Occasion, PerKey, Policy, Priority, Rate, Registration, Rule, RuleKey,
+    Span, WaitReason,
+};
+use stint_promises::{Entry, Limits, Untold};
+
+use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
+use super::rules::{action, by, put, some, telling};
+use crate::rng::Rng;
+
+const ACTIONS: [&str; 2] = [ACTION, "mix"];
+const SEEDS: u64 = 30;
+const STEPS: u64 = 250;
+
+struct Play {
+    seed: u64,
+    rng: Rng,
+    cluster: Cluster,
+    limits: Limits,
+    untold: Untold,
+    /// The jobs that a limit has held back after the last entry.
+    held: Vec<Arc<Job>>,
+    reasons: BTreeSet<&'static str>,
+}
+
+#[test]
+fn limits_are_never_exceeded_and_hold_back_nothing_that_could_run() {
+    let mut reasons = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let mut cluster = Cluster::with_notifier(2);
+        let pool = put(Rule::Pool("db".into(), Limit::default()));
+        cluster.rule([pool, telling(action(), by("ops", &[Occasion::Failure]))]);
+        let (rng, limits, untold) = (Rng::new(seed), Limits::default(), Untold::default());
+        let mut play = Play { seed, rng, cluster, limits, untold, held: Vec::new(), reasons };
+        play.restart(1);
+        play.restart(2);
+        (0..STEPS).for_each(|step| play.step(step));
+        reasons = play.reasons;
+    }
+    assert_eq!(reasons, ["key", "limit", "rate"].into());
+}
+
+impl Play {
+    fn step(&mut self, step: u64) {
+        let which = 1 + self.rng.below(2);
+        match self.rng.below(40) {
+            0..12 => self.submit(step),
+            12..22 => self.claim(which),
+            22..31 => self.finish(),
+            31..34 => self.pass_time(),
+            34..37 => self.declare(),
+            37 => self.restart(which),
+            _ => {
+                if let Some(job) = self.any_job(|_| true) {
+                    self.apply(Command::Cancel { job: job.id });
+                }
+            }
+        }
+    }
+
+    fn apply(&mut self, command: Command) -> Vec<Event> {
+        let (seed, (_, events)) = (self.seed, self.cluster.ok(command));
+        self.cluster.check();
+        let state = &self.cluster.state;
+        let entry = Entry::after(state, &events);
+        self.limits.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
+        self.untold.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
+        let is_freed = self.held.iter().any(|job| self.limits.against(job).is_none());
+        assert!(!is_freed || events.contains(&Event::LimitFreed), "seed {seed}: nobody is woken");
+        self.held =
+            self.waiting().filter(|job| self.limits.against(job).is_some()).cloned().collect();
+        for job in &self.held {
+            self.reasons.insert(match state.why_waiting(job) {
+                Some(WaitReason::Key { .. }) => "key",
+                Some(WaitReason::Limit { .. }) => "limit",
+                Some(WaitReason::Rate { until, .. }) => {
+                    assert!(state.next_deadline().is_some_and(|next| next <= until), "seed {seed}");
+                    "rate"
+                }
+                Some(WaitReason::NoWorkerHas(_)) => continue,
+                other => panic!("seed {seed}: a limit holds back a job that says {other:?}"),
+            });
+        }
+        events
+    }
+
+    fn waiting(&self) -> impl Iterator<Item = &Arc<Job>> {
+        let all = self.cluster.state.jobs();
+        all.filter(|job| job.is_claimable() && ACTIONS.contains(&job.spec.action.as_str()))
+    }
+
+    fn any_job(&mut self, is_fit: fn(&Job) -> bool) -> Option<Arc<Job>> {
+        let all = self.cluster.state.jobs().filter(|job| is_fit(job));
+        all.max_by_key(|_| self.rng.next()).cloned()
+    }
+
+    fn submit(&mut self, step: u64) {
+        let rng = &mut self.rng;
+        let parameters = ["a", "b"].map(|name| (name.to_owned(), rng.below(3).to_string()));
+        // Half of the seeds have one shape; the largest fits nowhere.
+        let cpu = rng.weighted(&[(9, 1), (4, 3), (1, 9)]) * (self.seed % 2);
+        let spec = JobSpec {
+            parameters: Some(parameters.into()),
+            capacity_map: Some(amounts(&[("cpu", cpu)])),
+            ..JobSpec::of(rng.weighted(&ACTIONS.map(|action| (1, action))))
+        };
+        let priority = Priority::new(50 + rng.below(2)).expect("a level");
+        let (policy, retries) =
+            (Policy { priority, ..Policy::default() }, Some(rng.one_in(3).into()));
+        self.apply(Command::Submit(NewJob { spec, policy, retries, ..new_job(step) }));
+    }
+
+    /// It takes the first job that may run, and stops only when it has enough or no other may.
+    fn claim(&mut self, which: u64) {
+        let (worker, max) = (worker(which), some(1 + self.rng.below(4)).get());
+        let first = |play: &Self| {
+            let has = play.cluster.state.worker(worker).expect("it is registered");
+            let may = play.waiting().filter(|job| has.fits(&job.need()));
+            let may = may.filter(|job| play.limits.against(job).is_none());
+            let behind_ms = |job: &Job| u64::from(100 - job.policy.priority.level()) * 36_000;
+            let place = |job: &&Arc<Job>| (job.created_at.as_ms() + behind_ms(job), job.sequence);
+            (has.epoch, may.min_by_key(place).map(|job| job.id))
+        };
+        let (epoch, expected) = first(self);
+        let events = self.apply(Command::Claim { worker, epoch, max });
+        let claimed: Vec<_> = events.iter().filter_map(Event::job).map(|job| job.id).collect();
+        assert_eq!(claimed.first().copied(), expected, "seed {}", self.seed);
+        let has_enough = number(claimed.len()) == u64::from(max);
+        assert!(has_enough || first(self).1.is_none(), "seed {}: more could run", self.seed);
+    }
+
+    fn finish(&mut self) {
+        let Some(job) = self.any_job(|job| job.run().is_some()) else { return };
+        let run = job.run().expect("it runs");
+        let exit = exit(self.rng.one_in(2).into());
+        let runs = vec![Finished { job: job.id, lease: run.lease, exit }];
+        self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
+    }
+
+    fn pass_time(&mut self) {
+        self.cluster.now_ms += self.rng.weighted(&[(2, 1), (3, 499), (3, 1_000), (1, 60_000)]);
+        self.apply(Command::Tick);
+    }
+
+    fn declare(&mut self) {
+        let rng = &mut self.rng;
+        let max_running = rng.one_in(2).then(|| some(1 + rng.below(4)));
+        let (count, burst) = (some(1 + rng.below(2)), Some(some(1 + rng.below(3))));
+        let rate = rng.one_in(3).then_some(Rate { count, per: Span::from_ms(1_000), burst });
+        let key = vec![KeyPart::Parameter(rng.weighted(&[(1, "a"), (1, "b")]).to_owned())];
+        let limits = ActionLimits {
+            own: Limit { max_running, rate },
+            per_key: (!rng.one_in(4)).then(|| PerKey { key, max_running: some(1 + rng.below(2)) }),
+            uses: rng.one_in(2).then(|| "db".to_owned()).into_iter().collect(),
+        };
+        let action = rng.weighted(&ACTIONS.map(|action| (1, action))).to_owned();
+        let change = match rng.below(8) {
+            0 => DeclaredChange::RemoveRule(RuleKey::Limits(action)),
+            1 | 2 => put(Rule::Pool("db".into(), limits.own)),
+            _ => put(Rule::Limits(action, limits)),
+        };
+        self.apply(self.cluster.ruling("shop", [change]));
+    }
+
+    /// A worker starts anew, and loses what it ran.
+    fn restart(&mut self, which: u64) {
+        let incarnation = Incarnation(self.rng.next());
+        self.apply(Command::Register(Registration {
+            incarnation,
+            capacity: amounts(&[("cpu", 6)]),
+            actions: ACTIONS.map(|action| (action.to_owned(), ActionOffer::default())).into(),
+            ..registration(which)
+        }));
+        let epoch = self.cluster.state.worker(worker(which)).expect("it is registered").epoch;
+        self.apply(Command::Confirm { worker: worker(which), epoch });
+    }
+}
