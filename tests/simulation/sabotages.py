@@ -27,6 +27,16 @@ SABOTAGES = [
          "total.saturating_sub(in_use.amount(name))",
          "total.saturating_sub(if SABOTAGED { 0 } else { in_use.amount(name) })"),
     ]),
+    ("a claim does not ask the limits", [
+        ("core/src/state/gates.rs",
+         "        self.of_action.get(action).map_or(",
+         "        self.of_action.get(action).filter(|_| !SABOTAGED).map_or("),
+    ]),
+    ("a failure is told to nobody", [
+        ("core/src/change/health.rs",
+         "state.notification_of(job).is_none();",
+         "state.notification_of(job).is_none() && !SABOTAGED;"),
+    ]),
     ("lines that are sent twice are taken twice", [
         ("core/src/change/lines.rs",
          "    let end = first.saturating_add(count);\n",

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    CapacityMap, Epoch, Event, Job, JobId, LeaseId, State, Status, Timestamp, Worker, WorkerId,
-    WorkerStatus,
+    CapacityMap, DeclaredRule, Epoch, Event, Job, JobId, LeaseId, State, Status, Storm, Timestamp,
+    Worker, WorkerId, WorkerStatus,
 };
 
 /// The parameter of a job that names the submission it is from.
@@ -174,6 +174,9 @@ pub struct Entry {
     pub workers: Vec<Having>,
     /// The live jobs that are not what they were before it, and perhaps others.
     pub jobs: Vec<Shape>,
+    /// What is declared after it, if the state was seen.
+    pub rules: Vec<Arc<DeclaredRule>>,
+    pub storms: Vec<Storm>,
     pub sizes: Sizes,
 }
 
@@ -185,6 +188,8 @@ impl Entry {
             events: events.into(),
             holds: Hold::all_of(state.jobs()),
             workers: state.workers().map(|worker| Having::of(worker)).collect(),
+            rules: state.rules().cloned().collect(),
+            storms: state.storms().cloned().collect(),
             ..Self::default()
         }
     }

@@ -14,7 +14,9 @@ mod found;
 mod history;
 mod kept;
 mod lease;
+mod limits;
 mod lines;
+mod notified;
 mod one_log;
 mod reads;
 mod results;
@@ -28,6 +30,8 @@ pub use fence::check_beats;
 pub use found::{Found, TickJob};
 pub use history::*;
 pub use lease::Leases;
+pub use limits::Limits;
+pub use notified::Untold;
 pub use one_log::{check_order, difference};
 pub use ticks::{Course, check_count, check_jobs};
 
@@ -43,6 +47,8 @@ pub const FENCE: Promise = ("runs are fenced", fence::check);
 pub const RESULTS: Promise = ("results are those of their runs", results::check);
 pub const TICKS: Promise = ("each tick is one job or one reason", ticks::check);
 pub const CAPACITY: Promise = ("capacity is never overdrawn", capacity::check);
+pub const LIMITS: Promise = ("limits hold for the whole cluster", limits::check);
+pub const TOLD: Promise = ("each failure is told once", notified::check);
 pub const READS: Promise = ("reads by id are linearizable", reads::check);
 pub const BOUNDS: Promise = ("bounded", bounds::check);
 pub const ONE_LOG: Promise = ("one log", one_log::check);
@@ -50,8 +56,10 @@ pub const TABLE: Promise = ("the table of statuses", table::check);
 pub const LINES: Promise = ("lines without gap nor change", lines::check);
 
 /// What can be looked at where every entry and every run was seen.
-pub const ALL: [Promise; 11] =
-    [KEPT, LEASE, FENCE, RESULTS, TICKS, CAPACITY, READS, BOUNDS, ONE_LOG, TABLE, LINES];
+pub const ALL: [Promise; 13] = [
+    KEPT, LEASE, FENCE, RESULTS, TICKS, CAPACITY, LIMITS, TOLD, READS, BOUNDS, ONE_LOG, TABLE,
+    LINES,
+];
 
 /// What speaks against these promises.
 pub fn judge(history: &History, promises: &[Promise]) -> Vec<String> {

@@ -3,6 +3,7 @@
 mod breaks;
 mod crons;
 mod right;
+mod rules;
 mod told;
 
 use std::sync::Arc;

@@ -166,7 +166,7 @@ impl Fault {
 
 /// All that happens to replicas, also what operators and clients do: whatever is never drawn proves
 /// nothing.
-pub(crate) const KINDS: [&str; 24] = [
+pub(crate) const KINDS: [&str; 25] = [
     "power cut",
     "kill",
     "cut",
@@ -186,6 +186,7 @@ pub(crate) const KINDS: [&str; 24] = [
     "short write",
     "disk set back",
     "drain",
+    "limits declared",
     "leader transfer",
     "member joined",
     "member removed",

@@ -1,5 +1,5 @@
-//! The operator: hands leadership over, drains workers, has a replica join, and removes one, while all
-//! goes wrong.
+//! The operator: declares limits and a notifier, hands leadership over, drains workers, has a replica join, and
+//! removes one, while all goes wrong.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use stint_core::WorkerId;
 
 use crate::client::ask;
 use crate::dice::Dice;
-use crate::replica::Invitation;
+use crate::replica::{ACTION, Invitation, NOTIFIER};
 use crate::trace::{Trace, now};
 
 const PAUSE: Duration = Duration::from_millis(400);
@@ -55,12 +55,15 @@ impl Operator {
     pub(crate) async fn work(mut self, until: Duration) {
         let mut next_transfer = self.dice.ms(2_000, 6_000);
         let mut next_drain = self.dice.ms(2_000, 5_000);
+        let mut next_rules = Duration::ZERO;
         loop {
             if self.changes.joins_at.is_some_and(|at| at <= now()) {
                 self.invite().await;
             } else if self.changes.removes.is_some_and(|(at, _)| at <= now()) && !self.is_joining()
             {
                 self.remove().await;
+            } else if now() >= next_rules && now() < until {
+                next_rules = now() + self.declare().await;
             } else if now() >= next_transfer && now() < until {
                 next_transfer = now() + self.dice.ms(2_000, 9_000);
                 self.transfer().await;
@@ -106,6 +109,32 @@ impl Operator {
         };
         self.trace.say(now(), "operator", &format!("{host} {method} {path}: {brief}"));
         told.ok()
+    }
+
+    /// Declares other limits, and says how long they stay.
+    async fn declare(&mut self) -> Duration {
+        let [own, per_key, shared] = [(3, 5), (1, 2), (4, 5)].map(|(a, b)| self.dice.between(a, b));
+        let text = format!(
+            r#"
+            notifiers.ops = {{ action = "{NOTIFIER}", storm = {{ max = 1, within = "2s" }} }}
+            limits.shared.max_running = {shared}
+            actions.beat.uses = ["shared"]
+            [actions.{ACTION}]
+            max_running = {own}
+            concurrency_key = "{{param:lines}}"
+            max_running_per_key = {per_key}
+            rate = "3/s"
+            uses = ["shared"]
+            notify.failure = ["ops"]
+            "#
+        );
+        match self.ask(Method::POST, "/declarations", Some(json!({"text": text}))).await {
+            Some((StatusCode::OK, _)) => {
+                self.trace.count("limits declared");
+                self.dice.ms(5_000, 15_000)
+            }
+            _ => 2 * PAUSE,
+        }
     }
 
     async fn transfer(&mut self) {

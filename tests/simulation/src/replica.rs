@@ -26,6 +26,8 @@ pub(crate) const PEERS: u16 = 7000;
 pub(crate) const CLIENTS: u16 = 8000;
 /// What jobs of the simulation are.
 pub(crate) const ACTION: &str = "work";
+/// The action that tells of their failures.
+pub(crate) const NOTIFIER: &str = "tell";
 /// The crons, each the only source of jobs of its action, and what more there is to say of them.
 pub(crate) const CRONS: [(&str, &str); 3] = [
     ("beat", r#"{"schedule":"*/2 * * * * *"}"#),
@@ -155,7 +157,7 @@ impl Host {
         let mut config = stint_worker::Config::new(self.medium.dir());
         let command =
             CommandLine::parse(&["/simulated".to_owned()]).expect("an absolute path is a command");
-        for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION]) {
+        for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
             config.actions.insert(action.to_owned(), Action::new(command.clone()));
         }
         config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();

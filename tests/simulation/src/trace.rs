@@ -71,7 +71,9 @@ impl Seen {
         let is_done = |name: &String| {
             self.latest.get(name).is_some_and(|(index, live)| *index >= from && *live == 0)
         };
-        self.members.iter().all(is_done)
+        // A storm may hold a notification that is still to become a job.
+        let is_calm = self.entries.values().next_back().is_none_or(|last| last.storms.is_empty());
+        is_calm && self.members.iter().all(is_done)
     }
 }
 

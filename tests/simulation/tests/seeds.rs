@@ -140,6 +140,8 @@ fn the_promises_hold_whatever_goes_wrong_and_a_seed_goes_the_same_way_again() {
     let traces: BTreeSet<_> =
         played.iter().map(|(.., said)| said.rsplit("trace ").next()).collect();
     assert_eq!(traces.len(), count, "each seed has a trace of its own");
+    let has_rules = played.iter().any(|(.., said)| said.contains("limits declared"));
+    assert!(has_rules || count == 1, "limits and notifications were not put to the test");
     if count >= SEEDS_OF_ALL {
         check_kinds(&played.iter().map(|(.., said)| said.as_str()).collect::<String>());
     }

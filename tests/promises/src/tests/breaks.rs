@@ -6,9 +6,10 @@ use std::time::Duration;
 use stint_core::{AttemptEnd, CapacityMap, Event, Job, LeaseId, Status, Timestamp, WorkerStatus};
 
 use super::right::PLACE;
+use super::rules;
 use crate::{
-    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LINES, ONE_LOG, Promise, READS,
-    RESULTS, TABLE, TICKS,
+    Answer, Ask, BOUNDS, CAPACITY, FENCE, History, KEPT, LEASE, LIMITS, LINES, ONE_LOG, Promise,
+    READS, RESULTS, TABLE, TICKS, TOLD,
 };
 
 /// What is broken, who has to find it, how it is broken, and what is said of it.
@@ -37,6 +38,11 @@ pub(super) const BREAKS: &[Break] = &[
     ("a result is told while its run goes on", RESULTS, early_result, "and Some(Run"),
     ("a job is claimed while its lost run goes on", RESULTS, late_end, "its lease is over"),
     ("a run was not started, and is there", RESULTS, not_started, "was not started"),
+    ("more jobs run than may", LIMITS, rules::too_many, "max_running of"),
+    ("more jobs of a key run than may", LIMITS, rules::too_many_of_a_key, "max_running_per_key"),
+    ("more jobs start than may", LIMITS, rules::too_soon, "the rate"),
+    ("a failure is told to nobody", TOLD, rules::untold, "are not told"),
+    ("a failure is told that was none", TOLD, rules::made_up, "has not happened"),
     ("two runs overlap", FENCE, overlap, "overlap"),
     ("a run never ends and another begins", FENCE, no_end, "overlap"),
     ("a run begins before its claim", FENCE, run_early, "had no lease"),

@@ -1,0 +1,97 @@
+//! Limits hold for the whole cluster: no claim takes an action, a key or a shared limit beyond what is declared
+//! at its entry, and no stretch of log time has more starts than a rate and its burst allow.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{ActionLimits, Event, Job, Limit, Rate, Rule, RuleKey};
+
+use crate::{Entry, History, Say, entries};
+
+/// What runs and what has started, entry by entry.
+#[derive(Debug, Default)]
+pub struct Limits {
+    rules: BTreeMap<RuleKey, ActionLimits>,
+    running: Vec<Arc<Job>>,
+    /// In milliseconds, since the rate is what it is.
+    starts: BTreeMap<RuleKey, Vec<u64>>,
+    now_ms: u64,
+}
+
+pub(crate) fn check(history: &History) -> Vec<String> {
+    let mut limits = Limits::default();
+    entries(history, |entry, say| limits.see(entry, say))
+}
+
+impl Limits {
+    pub fn see(&mut self, entry: &Entry, say: Say<'_>) {
+        let rules = entry.rules.iter().filter_map(|declared| {
+            let limits = match &declared.rule {
+                Rule::Pool(_, own) => ActionLimits { own: *own, ..ActionLimits::default() },
+                Rule::Limits(_, limits) => limits.clone(),
+                _ => return None,
+            };
+            Some((declared.rule.key(), limits))
+        });
+        let former = std::mem::replace(&mut self.rules, rules.collect());
+        let rate = |limits: &ActionLimits| limits.own.rate;
+        self.starts.retain(|of, _| former.get(of).map(rate) == self.rules.get(of).map(rate));
+        self.running.retain(|job| entry.holds.iter().any(|hold| Some(hold.lease) == job.lease()));
+        self.now_ms = entry.time.as_ms();
+        for event in entry.events.iter() {
+            let Event::Claimed(job) = event else { continue };
+            if let Some(what) = self.against(job) {
+                say(format!("job {} is claimed beyond {what}", job.id));
+            }
+            self.start(job);
+        }
+    }
+
+    /// The limit that this job would exceed if it started now.
+    pub fn against(&self, job: &Job) -> Option<String> {
+        let is_full = |most: u32, is_like: &dyn Fn(&Job) -> bool| {
+            let running = self.running.iter().filter(|other| is_like(other)).count();
+            u32::try_from(running).unwrap_or(u32::MAX) >= most
+        };
+        for of in self.of(job) {
+            let ActionLimits { own: Limit { max_running, rate }, per_key, .. } =
+                self.rules.get(&of)?;
+            let counts = |other: &Job| self.of(other).contains(&of);
+            if max_running.is_some_and(|most| is_full(most.get(), &counts)) {
+                return Some(format!("max_running of {of}"));
+            }
+            if rate.is_some_and(|rate| self.is_too_soon(&of, rate)) {
+                return Some(format!("the rate of {of}"));
+            }
+            let Some(per_key) = per_key else { continue };
+            let key = |job: &Job| per_key.pieces(job.spec.parameters.as_ref()).collect::<String>();
+            if is_full(per_key.max_running.get(), &|other| counts(other) && key(other) == key(job))
+            {
+                return Some(format!("max_running_per_key of {of}"));
+            }
+        }
+        None
+    }
+
+    fn start(&mut self, job: &Arc<Job>) {
+        self.running.push(Arc::clone(job));
+        for of in self.of(job) {
+            self.starts.entry(of).or_default().push(self.now_ms);
+        }
+    }
+
+    /// The rules that count a job.
+    fn of(&self, job: &Job) -> Vec<RuleKey> {
+        let own = RuleKey::Limits(job.spec.action.clone());
+        let Some(limits) = self.rules.get(&own) else { return Vec::new() };
+        limits.uses.iter().cloned().map(RuleKey::Pool).chain([own]).collect()
+    }
+
+    /// Whether one more start is too many for the time since any of the former ones.
+    fn is_too_soon(&self, of: &RuleKey, rate: Rate) -> bool {
+        self.starts.get(of).into_iter().flatten().rev().zip(2_u64..).any(|(since_ms, starts)| {
+            let earned = (self.now_ms - since_ms) * u64::from(rate.count.get()) / rate.per.as_ms();
+            starts > rate.burst() + earned
+        })
+    }
+}
