@@ -3,6 +3,7 @@
 //! An example is asked by HTTP first, and then by gRPC. What can be done only once is done to two
 //! things that are alike.
 
+mod attention;
 mod crons;
 
 use serde_json::{Value, json};
@@ -206,6 +207,13 @@ fn of_retries_and_queues(operation: &str, cluster: &Cluster) -> Vec<Example> {
             cluster.post(0, "/api/v0/queues/noop/pause", "").expect("an answer");
             vec![same(about("noop")), same(about("x")).refused("NO_SUCH_ACTION")]
         }
+        "GetAttention"
+        | "ListChecks"
+        | "ReportCheck"
+        | "CreateCheckUrl"
+        | "ListNotifiers"
+        | "TestNotifier"
+        | "ListJobNotifications" => attention::of(operation, cluster),
         other => crons::of_crons_and_configs(other, cluster),
     }
 }

@@ -10,11 +10,11 @@ const TIMESTAMP: &str = "google.protobuf.Timestamp";
 
 /// The field of a request that names what it is about: `{id}` in the path.
 pub(super) fn id_field(message: &MessageDescriptor) -> String {
-    let found = ["id", "action"]
+    let found = ["id", "action", "name"]
         .into_iter()
         .find(|name| message.get_field_by_json_name(name).is_some_and(|field| field.number() == 1));
     let name = message.full_name();
-    found.unwrap_or_else(|| panic!("{name} has neither an id nor an action first")).to_owned()
+    found.unwrap_or_else(|| panic!("{name} has no id, action or name first")).to_owned()
 }
 
 /// What a message has several of, if it has nothing else.

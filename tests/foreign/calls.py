@@ -15,12 +15,12 @@ from grpc_reflection.v1alpha.proto_reflection_descriptor_database import ProtoRe
 from grpc_status import rpc_status
 
 from stint.v0 import actions_pb2, action_configs_pb2, audit_pb2, cluster_pb2, crons_pb2, jobs_pb2, queues_pb2
-from stint.v0 import declarations_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2
+from stint.v0 import attention_pb2, declarations_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2
 from stint.v0 import jobs_pb2_grpc, watch_pb2_grpc
 
 FILES = [
     actions_pb2, action_configs_pb2, audit_pb2, cluster_pb2, crons_pb2, declarations_pb2, jobs_pb2, queues_pb2,
-    settings_pb2, tokens_pb2, watch_pb2, workers_pb2,
+    attention_pb2, settings_pb2, tokens_pb2, watch_pb2, workers_pb2,
 ]
 
 # More than one client may follow at a time (docs/api.md, Limits), in rounds.

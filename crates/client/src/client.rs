@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use stint_proto::v0::action_configs_client::ActionConfigsClient;
 use stint_proto::v0::actions_client::ActionsClient;
+use stint_proto::v0::attention_client::AttentionClient;
 use stint_proto::v0::audit_client::AuditClient;
+use stint_proto::v0::checks_client::ChecksClient;
 use stint_proto::v0::cluster_client::ClusterClient;
 use stint_proto::v0::crons_client::CronsClient;
 use stint_proto::v0::declarations_client::DeclarationsClient;
 use stint_proto::v0::events_client::EventsClient;
 use stint_proto::v0::jobs_client::JobsClient;
+use stint_proto::v0::notifiers_client::NotifiersClient;
 use stint_proto::v0::queues_client::QueuesClient;
 use stint_proto::v0::settings_client::SettingsClient;
 use stint_proto::v0::tokens_client::TokensClient;
@@ -182,4 +185,19 @@ pub(crate) fn audit(line: Line) -> AuditClient<Line> {
 /// The token calls over this connection.
 pub(crate) fn tokens(line: Line) -> TokensClient<Line> {
     TokensClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+}
+
+/// The call about what needs somebody over this connection.
+pub(crate) fn attention(line: Line) -> AttentionClient<Line> {
+    AttentionClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+}
+
+/// The check calls over this connection.
+pub(crate) fn checks(line: Line) -> ChecksClient<Line> {
+    ChecksClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+}
+
+/// The notifier calls over this connection.
+pub(crate) fn notifiers(line: Line) -> NotifiersClient<Line> {
+    NotifiersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }

@@ -155,6 +155,10 @@ pub enum Code {
     NoSuchCron,
     /// `NO_SUCH_ACTION_CONFIG`: the action has none.
     NoSuchActionConfig,
+    /// `NO_SUCH_CHECK`: it is not declared.
+    NoSuchCheck,
+    /// `NO_SUCH_NOTIFIER`: it is not declared.
+    NoSuchNotifier,
     /// `NOT_FOUND`: something else is not there.
     NotFound,
     /// `CONFLICT`: it cannot be done to what is there, such as canceling a job that is over.
@@ -174,7 +178,7 @@ pub enum Code {
 }
 
 /// The codes that have a variant, with their names.
-const NAMES: [(&str, Code); 17] = [
+const NAMES: [(&str, Code); 19] = [
     ("INVALID_PARAMETERS", Code::InvalidParameters),
     ("NOT_AUTHENTICATED", Code::NotAuthenticated),
     ("NOT_AUTHORIZED", Code::NotAuthorized),
@@ -185,6 +189,8 @@ const NAMES: [(&str, Code); 17] = [
     ("NO_SUCH_MEMBER", Code::NoSuchMember),
     ("NO_SUCH_CRON", Code::NoSuchCron),
     ("NO_SUCH_ACTION_CONFIG", Code::NoSuchActionConfig),
+    ("NO_SUCH_CHECK", Code::NoSuchCheck),
+    ("NO_SUCH_NOTIFIER", Code::NoSuchNotifier),
     ("NOT_FOUND", Code::NotFound),
     ("CONFLICT", Code::Conflict),
     ("COMPACTED", Code::Compacted),

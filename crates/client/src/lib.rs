@@ -24,6 +24,7 @@
 
 mod action_configs;
 mod actions;
+mod attention;
 mod audit;
 mod authority;
 mod bearer;

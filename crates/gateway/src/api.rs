@@ -3,9 +3,11 @@
 mod access;
 mod action_configs;
 mod actions;
+mod attention;
 mod audit;
 mod backup;
 mod bulk;
+mod checks;
 mod crons;
 mod declarations;
 mod diagnostics;
@@ -19,6 +21,7 @@ mod logs;
 mod members;
 #[cfg(feature = "next-level")]
 mod notches;
+mod notifiers;
 mod queues;
 mod selection;
 mod settings;
@@ -37,9 +40,11 @@ use tokio::sync::{Semaphore, watch};
 pub(crate) use access::{Caller, Whence, WhoCalls};
 pub(crate) use action_configs::ActionConfigForm;
 pub(crate) use actions::{ActionView, ActionsQuery};
+pub(crate) use attention::Attention;
 pub(crate) use audit::{AuditQuery, result};
 pub(crate) use backup::BackupReader;
 pub(crate) use bulk::{BulkForm, BulkView};
+pub(crate) use checks::{CheckView, PING_PATH, ReportForm};
 pub(crate) use crons::{
     CronForm, CronRuns, CronView, CronsQuery, Preview, PreviewQuery, missed_window,
 };
@@ -50,6 +55,7 @@ pub(crate) use idempotency::IdempotencyKey;
 pub(crate) use jobs::{JobView, JobsQuery, JobsReader, Submission, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};
 pub(crate) use members::Invited;
+pub(crate) use notifiers::NotifierView;
 pub(crate) use selection::{Selection, place_behind};
 pub(crate) use settings::{SettingsForm, SettingsView};
 pub(crate) use statistics::Statistics;

@@ -1,7 +1,7 @@
 //! Why an operation was not carried out: one variant per thing that a client may do differently.
 
 use stint_consensus::Error;
-use stint_core::{CronKey, JobId, MembersRefusal, Refusal};
+use stint_core::{CronKey, JobId, MembersRefusal, Refusal, RuleKey, SENDER_PREFIX, Subject};
 use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
 
@@ -27,6 +27,10 @@ pub(crate) enum ApiError {
     NoSuchWorker(String),
     #[error("{0}")]
     NoSuchAction(String),
+    #[error("{0}")]
+    NoSuchCheck(String),
+    #[error("{0}")]
+    NoSuchNotifier(String),
     #[error("token {0}: no such token")]
     NoSuchToken(String),
     #[error("replica {0}: no such member of this cluster")]
@@ -104,6 +108,8 @@ impl ApiError {
             Self::NoSuchJob(_) => "NO_SUCH_JOB",
             Self::NoSuchWorker(_) => "NO_SUCH_WORKER",
             Self::NoSuchAction(_) => "NO_SUCH_ACTION",
+            Self::NoSuchCheck(_) => "NO_SUCH_CHECK",
+            Self::NoSuchNotifier(_) => "NO_SUCH_NOTIFIER",
             Self::NoSuchToken(_) => "NO_SUCH_TOKEN",
             Self::NoSuchMember(_) => "NO_SUCH_MEMBER",
             Self::NotAuthenticated(_) => "NOT_AUTHENTICATED",
@@ -153,6 +159,8 @@ impl ApiError {
             Self::InvalidJson(_)
             | Self::InvalidParameters(_)
             | Self::NoSuchAction(_)
+            | Self::NoSuchCheck(_)
+            | Self::NoSuchNotifier(_)
             | Self::NotAuthenticated(_)
             | Self::NotAuthorized(_)
             | Self::NotFound(_)
@@ -187,6 +195,18 @@ impl ApiError {
         got: impl Into<String>,
     ) -> Self {
         Self::InvalidField { field: field.into(), expected: expected.into(), got: got.into() }
+    }
+
+    /// There is no such rule.
+    pub(crate) fn undeclared(key: &RuleKey) -> Self {
+        let message = format!("{key} is not declared");
+        match key {
+            RuleKey::Notifier(_) => Self::NoSuchNotifier(message),
+            RuleKey::Alerts(Subject::Check(_)) => Self::NoSuchCheck(message),
+            RuleKey::Alerts(_) | RuleKey::Pool(_) | RuleKey::Default(_) | RuleKey::Limits(_) => {
+                Self::InvalidParameters(message)
+            }
+        }
     }
 
     /// Why a read has no answer. It changed nothing, so there is no outcome to be unknown.
@@ -257,7 +277,12 @@ impl From<Refusal> for ApiError {
         match refusal {
             Refusal::NoSuchJob(id) => Self::NoSuchJob(id.to_string()),
             Refusal::NoSuchWorker(id) => Self::NoSuchWorker(id.to_string()),
+            Refusal::NoSuchAction(action) if action.starts_with(SENDER_PREFIX) => {
+                let why = "only the cluster creates such jobs, for the notifiers that are declared";
+                Self::NoSuchAction(format!("action \"{action}\": {why}"))
+            }
             Refusal::NoSuchAction(_) => Self::NoSuchAction(message),
+            Refusal::Undeclared(key) => Self::undeclared(&key),
             Refusal::BadParameter { action, parameter, problem } => Self::MeaninglessField {
                 field: format!("parameters.{parameter}"),
                 problem: format!("it {problem} (action \"{action}\")"),

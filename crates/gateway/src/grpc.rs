@@ -2,6 +2,7 @@
 
 mod action_configs;
 mod actions;
+mod attention;
 mod audit;
 mod cluster;
 mod crons;
@@ -29,12 +30,15 @@ use stint_proto::service;
 use stint_proto::v0;
 use stint_proto::v0::action_configs_server::ActionConfigsServer;
 use stint_proto::v0::actions_server::ActionsServer;
+use stint_proto::v0::attention_server::AttentionServer;
 use stint_proto::v0::audit_server::AuditServer;
+use stint_proto::v0::checks_server::ChecksServer;
 use stint_proto::v0::cluster_server::ClusterServer;
 use stint_proto::v0::crons_server::CronsServer;
 use stint_proto::v0::declarations_server::DeclarationsServer;
 use stint_proto::v0::events_server::EventsServer;
 use stint_proto::v0::jobs_server::JobsServer;
+use stint_proto::v0::notifiers_server::NotifiersServer;
 use stint_proto::v0::queues_server::QueuesServer;
 use stint_proto::v0::settings_server::SettingsServer;
 use stint_proto::v0::tokens_server::TokensServer;
@@ -65,54 +69,29 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let max = limits::GRPC_MESSAGE_BYTES_MAX;
-    let jobs = JobsServer::new(jobs::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let workers = WorkersServer::new(workers::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let cluster = ClusterServer::new(cluster::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let events = EventsServer::new(events::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let tokens = TokensServer::new(tokens::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let audit = AuditServer::new(audit::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let crons = CronsServer::new(crons::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let action_configs = ActionConfigsServer::new(action_configs::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let actions = ActionsServer::new(actions::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let settings = SettingsServer::new(settings::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let declarations = DeclarationsServer::new(declarations::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(limits::DECLARATIONS_BYTES_MAX);
-    let queues = QueuesServer::new(queues::Service(Arc::clone(api)))
-        .accept_compressed(CompressionEncoding::Gzip)
-        .max_decoding_message_size(max);
-    let routes = Routes::new(jobs)
-        .add_service(queues)
-        .add_service(workers)
-        .add_service(crons)
-        .add_service(actions)
-        .add_service(action_configs)
-        .add_service(declarations)
-        .add_service(settings)
-        .add_service(cluster)
-        .add_service(events)
-        .add_service(tokens)
-        .add_service(audit)
+    // The generated servers have these methods, and no trait that a function could name.
+    macro_rules! server {
+        ($server:ident, $module:ident, $max:expr) => {
+            $server::new($module::Service(Arc::clone(api)))
+                .accept_compressed(CompressionEncoding::Gzip)
+                .max_decoding_message_size($max)
+        };
+    }
+    let routes = Routes::new(server!(JobsServer, jobs, max))
+        .add_service(server!(QueuesServer, queues, max))
+        .add_service(server!(WorkersServer, workers, max))
+        .add_service(server!(CronsServer, crons, max))
+        .add_service(server!(ActionsServer, actions, max))
+        .add_service(server!(ActionConfigsServer, action_configs, max))
+        .add_service(server!(DeclarationsServer, declarations, limits::DECLARATIONS_BYTES_MAX))
+        .add_service(server!(AttentionServer, attention, max))
+        .add_service(server!(ChecksServer, attention, max))
+        .add_service(server!(NotifiersServer, attention, max))
+        .add_service(server!(SettingsServer, settings, max))
+        .add_service(server!(ClusterServer, cluster, max))
+        .add_service(server!(EventsServer, events, max))
+        .add_service(server!(TokensServer, tokens, max))
+        .add_service(server!(AuditServer, audit, max))
         .add_service(health_service)
         .add_service(descriptors().build_v1()?)
         .add_service(descriptors().build_v1alpha()?);

@@ -4,6 +4,7 @@ mod accept;
 mod action_configs;
 mod actions;
 mod answer;
+mod attention;
 mod audit;
 mod body;
 mod cluster;
@@ -19,6 +20,7 @@ mod logs;
 #[cfg(feature = "next-level")]
 mod notches;
 pub(crate) mod page;
+pub(crate) mod ping;
 pub(crate) mod probes;
 mod query;
 mod queues;
@@ -103,6 +105,7 @@ async fn operate(
             logs::get(api, &caller, &id, kind, (query, request.headers())).await
         }
         Operation::ListJobAttempts => jobs::attempts(api, &caller, &id).await,
+        Operation::ListJobNotifications => attention::of_job(api, &caller, &id).await,
         Operation::ListWorkers => workers::list(api, &caller, query).await,
         Operation::SetWorkerCapacity => workers::set_capacity(api, &caller, &id, request).await,
         Operation::DrainWorker => workers::drain(api, &caller, &id, request).await,
@@ -124,6 +127,12 @@ async fn operate(
         Operation::DeleteActionConfig => action_configs::delete(api, &caller, &id).await,
         Operation::GetDeclarations => declarations::get(api, &caller, query).await,
         Operation::Declare => declarations::declare(api, &caller, request).await,
+        Operation::GetAttention => attention::get(api, &caller).await,
+        Operation::ListChecks => attention::checks(api, &caller, query).await,
+        Operation::ReportCheck => attention::report(api, &caller, &id, request).await,
+        Operation::CreateCheckUrl => attention::url(api, &caller, &id).await,
+        Operation::ListNotifiers => attention::notifiers(api, &caller).await,
+        Operation::TestNotifier => attention::test(api, &caller, &id).await,
         Operation::GetSettings => settings::get(api, &caller).await,
         Operation::ChangeSettings => settings::change(api, &caller, request).await,
         Operation::GetClusterStatus => Ok(cluster::status(api)),
@@ -149,7 +158,9 @@ fn id_in_path(id: &Id) -> String {
 }
 
 async fn nothing_here(request: Request) -> Response {
-    status::response(&ApiError::NotFound(shown(request.uri().path()).to_owned()))
+    status::response(&ApiError::NotFound(
+        shown(ping::without_secret(request.uri().path())).to_owned(),
+    ))
 }
 
 async fn not_allowed(request: Request) -> Response {

@@ -22,6 +22,7 @@ mod limits;
 pub mod measured;
 mod metrics;
 mod operation;
+mod overdue;
 mod parse;
 mod process_info;
 mod reason;

@@ -318,6 +318,27 @@ pub(crate) const WARNINGS_EACH_MAX: usize = 8;
 /// Kinds of waiting jobs that are looked at for those that fit nowhere: milliseconds with many workers.
 pub(crate) const SHAPES_LOOKED_AT: usize = 1_000;
 
+/// Items of one kind in "What needs you": more than anybody works through. The others are counted.
+pub(crate) const ATTENTION_EACH_MAX: usize = 50;
+
+/// How long a failed job without a schedule needs somebody: no next run may ever come to clear it.
+pub(crate) const FAILED_SHOWN_FOR: Span = Span::from_ms(24 * 3_600_000);
+
+/// Late and slow jobs that are counted under one lock of the state: a few milliseconds.
+pub(crate) const OVERDUE_LOOKED_AT: usize = 10_000;
+
+/// Bytes of a worker's reason to refuse an action that are repeated: a sentence or two.
+pub(crate) const REFUSAL_SHOWN_BYTES_MAX: usize = 512;
+
+/// Notifications of one job that are listed: a few occasions for a few notifiers, with their retries.
+pub(crate) const NOTIFICATIONS_SHOWN: usize = 100;
+
+/// Bytes that are read of a body sent to the URL of a check. Only the end is held, so this bounds time.
+pub(crate) const PING_BODY_BYTES_MAX: usize = 64 << 20;
+
+/// Healthy schedules that have metrics, and as many checks and actions: up to three lines each.
+pub(crate) const METRICS_HEALTHY_MAX: usize = 500;
+
 /// Lines of its log that a replica remembers, and their bytes: what happened lately, and less than a
 /// message can have.
 pub(crate) const LOG_LINES_KEPT: usize = 2_000;

@@ -4,6 +4,7 @@
 //! a job by the replica whose worker has it, all else by the leader. Gauges of the cluster's state
 //! are the same on all replicas. Every set of labels is bounded.
 
+mod health;
 mod jobs;
 mod page;
 mod process;

@@ -47,6 +47,7 @@ operations! {
     BulkJobs: Jobs, POST "/jobs/bulk", Operator;
     GetJobLogs: Jobs, GET "/jobs/{id}/logs", Viewer;
     ListJobAttempts: Jobs, GET "/jobs/{id}/attempts", Viewer;
+    ListJobNotifications: Jobs, GET "/jobs/{id}/notifications", Viewer;
     ListWorkers: Workers, GET "/workers", Viewer;
     SetWorkerCapacity: Workers, POST "/workers/{id}/capacity", Operator;
     ListQueues: Queues, GET "/queues", Viewer;
@@ -71,6 +72,12 @@ operations! {
     DeleteActionConfig: ActionConfigs, DELETE "/action_configs/{id}", Operator;
     GetDeclarations: Declarations, GET "/declarations", Admin;
     Declare: Declarations, POST "/declarations", Admin;
+    GetAttention: Attention, GET "/attention", Viewer;
+    ListChecks: Checks, GET "/checks", Viewer;
+    ReportCheck: Checks, POST "/checks/{id}/report", Operator;
+    CreateCheckUrl: Checks, POST "/checks/{id}/url", Admin;
+    ListNotifiers: Notifiers, GET "/notifiers", Viewer;
+    TestNotifier: Notifiers, POST "/notifiers/{id}/test", Operator;
     GetSettings: Settings, GET "/meta/settings", Viewer;
     ChangeSettings: Settings, POST "/meta/settings", Admin;
     GetClusterStatus: Cluster, GET "/meta/cluster_status", Viewer;

@@ -16,13 +16,16 @@ pub(crate) const ENDS: [&str; 7] = [
 ];
 
 /// All reasons to wait, by their names.
-pub(crate) const WAITS: [&str; 7] = [
+pub(crate) const WAITS: [&str; 10] = [
     "not_due",
     "no_worker_offers",
     "no_worker_has",
     "capacity_in_use",
     "draining",
     "paused",
+    "limit",
+    "concurrency_key",
+    "rate",
     "soon",
 ];
 
@@ -76,6 +79,9 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::CapacityInUse { .. } => "capacity_in_use",
         WaitReason::Draining(_) => "draining",
         WaitReason::Paused(_) => "paused",
+        WaitReason::Limit { .. } => "limit",
+        WaitReason::Key { .. } => "concurrency_key",
+        WaitReason::Rate { .. } => "rate",
         WaitReason::Soon => "soon",
     }
 }

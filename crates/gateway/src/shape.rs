@@ -1,6 +1,7 @@
 //! What is answered: the messages of `proto/stint/v0`. gRPC gives them as they are, HTTP as their JSON.
 
 mod action;
+mod attention;
 mod cluster;
 mod configuration;
 mod queue;
@@ -10,11 +11,13 @@ use std::sync::Arc;
 use prost_types::Timestamp as ProtoTimestamp;
 use stint_consensus::{AuditPage, AuditRecord};
 use stint_core::{
-    Attempt, CapacityMap, Job, Parameters, Role, Timeout, Timestamp, Token, WaitReason, Worker,
+    Attempt, CapacityMap, Job, Parameters, Role, RuleKey, Timeout, Timestamp, Token, WaitReason,
+    Worker,
 };
 use stint_proto::v0;
 
 pub(crate) use action::action;
+pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
 pub(crate) use cluster::{cluster, diagnostics, statistics};
 pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
@@ -176,7 +179,25 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
             worker_ids: workers.iter().map(ToString::to_string).collect(),
             ..detail
         },
+        WaitReason::Limit { of, max_running } => {
+            v0::WaitDetail { max_running: Some(*max_running), ..of_limit(of, detail) }
+        }
+        WaitReason::Key { key, max_running } => {
+            v0::WaitDetail { key: key.clone(), max_running: Some(*max_running), ..detail }
+        }
+        WaitReason::Rate { of, until } => {
+            v0::WaitDetail { until: Some(timestamp(*until)), ..of_limit(of, detail) }
+        }
         WaitReason::Soon => detail,
+    }
+}
+
+/// With whose limit it is.
+fn of_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
+    match of {
+        RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },
+        RuleKey::Limits(action) => v0::WaitDetail { action: action.clone(), ..detail },
+        RuleKey::Notifier(_) | RuleKey::Default(_) | RuleKey::Alerts(_) => detail,
     }
 }
 

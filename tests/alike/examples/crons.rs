@@ -66,6 +66,9 @@ pub(super) fn of_crons_and_configs(operation: &str, cluster: &Cluster) -> Vec<Ex
                 same(query([("schedule", "@daily"), ("n", "0")])).refused("INVALID_PARAMETERS"),
                 same(query([("schedule", "@daily"), ("action", "noop")]))
                     .refused("INVALID_PARAMETERS"),
+                same(query([("schedule", "@daily"), ("only", "x,y")]))
+                    .refused("INVALID_PARAMETERS"),
+                same(query([("action", "noop"), ("except", "x")])).refused("INVALID_PARAMETERS"),
                 same(query([("action", "x")])).refused("NO_SUCH_CRON"),
                 same(query([("action", "noop"), ("name", "x")])).refused("NO_SUCH_CRON"),
             ]

@@ -258,6 +258,13 @@ impl Jobs for Service {
         self.done("attempts").await
     }
 
+    async fn list_job_notifications(
+        &self,
+        _: Request<v0::ListJobNotificationsRequest>,
+    ) -> Reply<v0::ListJobNotificationsResponse> {
+        self.done("notifications").await
+    }
+
     async fn get_job_logs(
         &self,
         request: Request<v0::GetJobLogsRequest>,

@@ -68,6 +68,8 @@ enum Proof {
     User(Arc<Token>),
     /// The token of a run of a job.
     Run(Run),
+    /// The URL of a check, which is good for one report. It is called `check:` and its name.
+    Check(String),
 }
 
 /// A run of a job that calls.
@@ -80,6 +82,11 @@ struct Run {
 }
 
 impl Caller {
+    /// Who has shown the secret of this check.
+    pub(super) fn of_check(whence: Whence, name: &str) -> Self {
+        Self { whence, proof: Proof::Check(format!("check:{name}")) }
+    }
+
     /// Notes which job the request is about, for the log and for its trace. The first one counts.
     pub(super) fn asks_about(&self, job: JobId) {
         if self.whence.subject.set(job).is_ok() {
@@ -92,7 +99,7 @@ impl Caller {
         Origin {
             user: self.user().unwrap_or_default().to_owned(),
             token: match &self.proof {
-                Proof::Open => None,
+                Proof::Open | Proof::Check(_) => None,
                 Proof::User(token) => Some(token.id),
                 Proof::Run(run) => Some(run.token),
             },
@@ -107,6 +114,7 @@ impl Caller {
             Proof::Open => None,
             Proof::User(token) => Some(&token.user),
             Proof::Run(run) => Some(&run.name),
+            Proof::Check(name) => Some(name),
         }
     }
 
@@ -124,6 +132,7 @@ impl Caller {
                 token: Some(token.id),
                 expires_at: token.expires_at,
             },
+            Proof::Check(name) => WhoCalls { user: name.clone(), ..WhoCalls::default() },
             Proof::Open => WhoCalls { role: Some(Role::Admin), ..WhoCalls::default() },
             Proof::Run(run) => {
                 WhoCalls { user: run.name.clone(), token: Some(run.token), ..WhoCalls::default() }
@@ -154,6 +163,7 @@ impl Caller {
                     "user {user}: this takes the role {needed}, and the token has the role {role}"
                 )
             }
+            Proof::Check(name) => format!("{name}: its URL takes reports, and nothing else"),
             Proof::Run(run) => format!(
                 "{}: the token of a run may submit jobs, and look at and cancel those that descend \
                  from it, and nothing else",
@@ -303,6 +313,7 @@ impl Api {
     fn is_welcome(&self, caller: &Caller) -> bool {
         match &caller.proof {
             Proof::Open => self.is_open(),
+            Proof::Check(_) => false,
             Proof::User(token) => {
                 token.is_valid_at(self.replica.now()) && self.token(token.id).is_some()
             }

@@ -2,7 +2,8 @@
 
 use regex_lite::RegexBuilder;
 use stint_core::{
-    ActionOffer, BUILT_IN_ACTIONS, JobSpec, Span, State, WorkerId, WorkerStatus, limits,
+    ActionOffer, BUILT_IN_ACTIONS, JobSpec, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus,
+    limits,
 };
 
 use super::{Api, ApiError, Caller};
@@ -33,7 +34,8 @@ pub(crate) struct ActionsQuery<'a> {
 
 impl ActionView {
     fn of(state: &State, name: &str) -> Option<Self> {
-        let offer = state.offer(name)?.clone();
+        // Nobody can submit to the action of a notifier, which is listed with those.
+        let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
         let offering = state.workers().filter(|worker| {
             worker.status == WorkerStatus::Running && state.offer_by(worker, name).is_some()
         });

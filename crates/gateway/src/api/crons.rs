@@ -1,12 +1,13 @@
 //! The operations on crons.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
-use stint_core::limits::NAME_BYTES_MAX;
+use stint_core::limits::{CRON_CALENDARS_MAX, NAME_BYTES_MAX};
 use stint_core::{
-    Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, JobSpec, Level, NewCron, Refusal,
-    State, Timestamp,
+    Command, Cron, CronId, CronKey, CronPolicy, Firing, JobId, JobSpec, KeptDays, Level, NewCron,
+    Refusal, State, Timestamp,
 };
 use stint_schedule::Schedule;
 use uuid::Uuid;
@@ -76,6 +77,10 @@ pub(crate) struct PreviewQuery {
     pub(crate) time_zone: String,
     /// How many; `None` is [`limits::PREVIEW_DEFAULT`].
     pub(crate) count: Option<u64>,
+    /// Of a schedule: the calendars whose days are left out.
+    pub(crate) except: BTreeSet<String>,
+    /// Likewise those whose days alone count.
+    pub(crate) only: BTreeSet<String>,
 }
 
 /// Ticks to come.
@@ -246,7 +251,8 @@ impl Api {
         caller: &Caller,
         query: PreviewQuery,
     ) -> Result<Preview, ApiError> {
-        let PreviewQuery { cron: key, schedule, time_zone, count } = query;
+        let PreviewQuery { cron: key, schedule, time_zone, count, except, only } = query;
+        let policy = CronPolicy { except, only, ..CronPolicy::default() };
         let max = limits::PREVIEW_MAX;
         let count = count.unwrap_or(limits::PREVIEW_DEFAULT);
         if !(1..=max).contains(&count) {
@@ -254,33 +260,37 @@ impl Api {
             return Err(ApiError::field("n", expected, count.to_string()));
         }
         let now = self.replica.now();
-        let (schedule, anchor, first, of) = match (key.action.is_empty(), schedule.is_empty()) {
-            (false, true) => {
-                let cron = self.get_cron(caller, &key).await?.cron;
-                let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
-                let passed = |tick: &Timestamp| *tick <= now;
-                let first = match cron.next_run.filter(passed) {
-                    Some(_) => schedule.next_after(now, cron.anchor),
-                    None => cron.next_run,
-                };
-                let days = self.replica.with_state(|state| state.kept_days(&cron.policy));
-                (schedule, cron.anchor, first, Some((cron, days)))
-            }
-            (true, false) => {
-                let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
-                let first = schedule.first_run(now)?;
-                (schedule, now, Some(first), None)
-            }
-            (true, true) | (false, false) => {
-                let expected = "the text of a schedule, or else `action`, the action of a cron";
-                return Err(ApiError::field("schedule", expected, quoted(&schedule)));
-            }
-        };
+        let (schedule, anchor, first, cron, days) =
+            match (key.action.is_empty(), schedule.is_empty()) {
+                (false, true) if policy.has_calendars() => {
+                    let why =
+                        "`except` and `only` go with a schedule: a cron has its own calendars";
+                    return Err(ApiError::InvalidParameters(why.to_owned()));
+                }
+                (false, true) => {
+                    let cron = self.get_cron(caller, &key).await?.cron;
+                    let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
+                    let passed = |tick: &Timestamp| *tick <= now;
+                    let first = match cron.next_run.filter(passed) {
+                        Some(_) => schedule.next_after(now, cron.anchor),
+                        None => cron.next_run,
+                    };
+                    let days = self.replica.with_state(|state| state.kept_days(&cron.policy));
+                    (schedule, cron.anchor, first, Some(cron), days)
+                }
+                (true, false) => {
+                    let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
+                    let first = schedule.first_run(now)?;
+                    (schedule, now, Some(first), None, self.days_of(caller, &policy).await?)
+                }
+                (true, true) | (false, false) => {
+                    let expected = "the text of a schedule, or else `action`, the action of a cron";
+                    return Err(ApiError::field("schedule", expected, quoted(&schedule)));
+                }
+            };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let _turn = self.turn_to_page(caller).await?;
         let foretell = move || {
-            let (cron, days) = of.unzip();
-            let days = days.flatten();
             let next = |tick: &Timestamp| match &days {
                 Some(days) => schedule.next_on(days, *tick, anchor),
                 None => schedule.next_after(*tick, anchor),
@@ -294,6 +304,31 @@ impl Api {
             Preview { ticks, time_zone: schedule.time_zone().map(str::to_owned) }
         };
         blocking(foretell).await.map_err(|error| ApiError::internal(&error.to_string()))
+    }
+
+    /// The days that the calendars of a policy keep, which have to be declared; `None` if it names none.
+    async fn days_of(
+        &self,
+        caller: &Caller,
+        policy: &CronPolicy,
+    ) -> Result<Option<KeptDays>, ApiError> {
+        let count = policy.except.len() + policy.only.len();
+        if count == 0 {
+            return Ok(None);
+        }
+        if count > CRON_CALENDARS_MAX {
+            let expected = format!("at most {CRON_CALENDARS_MAX} calendars with those of `only`");
+            return Err(ApiError::field("except", expected, count.to_string()));
+        }
+        self.find(caller, |state| {
+            for (field, names) in [("except", &policy.except), ("only", &policy.only)] {
+                if let Some(name) = names.iter().find(|name| state.calendar(name).is_none()) {
+                    return Err(ApiError::field(field, "a declared calendar", quoted(name)));
+                }
+            }
+            Ok(state.kept_days(policy))
+        })
+        .await?
     }
 
     /// The cron, as this replica has it, which has heard of all that is to be seen.

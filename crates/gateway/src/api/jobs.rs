@@ -256,7 +256,7 @@ impl Api {
         found.ok_or_else(|| ApiError::NoSuchJob(id.to_string()))
     }
 
-    fn view(&self, job: Arc<Job>) -> JobView {
+    pub(super) fn view(&self, job: Arc<Job>) -> JobView {
         let wait_reason = if job.is_claimable() {
             self.replica.with_state(|state| state.why_waiting(&job))
         } else {

@@ -7,13 +7,27 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stint_consensus::{ClusterStatus, MemberStatus};
-use stint_core::{State, WorkerStatus};
+use stint_core::{QueuePause, State, WorkerStatus};
 
 use crate::api::health;
 use crate::limits::{LAG_WARNED, LEARNER_PATIENCE, SHAPES_LOOKED_AT, WARNINGS_EACH_MAX};
 
+/// What is said of a cluster of one.
+pub(super) const ALONE: &str =
+    "one replica votes: without it nothing works, and what is on its disk is nowhere else. Add two";
+
 /// All of it, the worst first.
 pub(crate) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
+    let mut all = of_replicas(status);
+    some(&mut all, workers(status, state));
+    some(&mut all, queues(state));
+    some(&mut all, stuck(state));
+    some(&mut all, unoffered(state));
+    all
+}
+
+/// What is not about the work.
+pub(super) fn of_replicas(status: &ClusterStatus) -> Vec<String> {
     let mut all = Vec::new();
     if let Some(no_leader) = health::no_leader(status) {
         all.push(format!(
@@ -30,10 +44,6 @@ pub(crate) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     some(&mut all, status.members.iter().filter_map(clock));
     all.extend(status.standstill.map(standstill));
     all.extend(voters(status));
-    some(&mut all, workers(status, state));
-    some(&mut all, queues(state));
-    some(&mut all, stuck(state));
-    some(&mut all, unoffered(state));
     all
 }
 
@@ -55,11 +65,7 @@ fn margin(status: &ClusterStatus) -> Option<String> {
         return None;
     }
     if voters.len() == 1 {
-        return Some(
-            "one replica votes: without it nothing works, and what is on its disk is nowhere else. \
-             Add two"
-                .to_owned(),
-        );
+        return Some(ALONE.to_owned());
     }
     Some(format!(
         "of {} replicas that vote {heard} are heard of, and {needed} are needed: one more loss stops \
@@ -68,7 +74,7 @@ fn margin(status: &ClusterStatus) -> Option<String> {
     ))
 }
 
-fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
+pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
     is_silent.then(|| match member.heard_ago {
         Some(ago) => format!("replica {} has not been heard of for {}", member.id, span(ago)),
@@ -164,14 +170,13 @@ fn workers(status: &ClusterStatus, state: &State) -> impl Iterator<Item = String
 }
 
 fn queues(state: &State) -> impl Iterator<Item = String> {
-    state.paused().map(|(action, pause)| {
-        let by = if pause.by.is_empty() { String::new() } else { format!(" by {}", pause.by) };
-        let why =
-            if pause.reason.is_empty() { String::new() } else { format!(" ({})", pause.reason) };
-        format!(
-            "the queue of the action \"{action}\" is paused{by}{why}: none of its jobs is claimed"
-        )
-    })
+    state.paused().map(|(action, pause)| paused(action, pause))
+}
+
+pub(super) fn paused(action: &str, pause: &QueuePause) -> String {
+    let by = if pause.by.is_empty() { String::new() } else { format!(" by {}", pause.by) };
+    let why = if pause.reason.is_empty() { String::new() } else { format!(" ({})", pause.reason) };
+    format!("the queue of the action \"{action}\" is paused{by}{why}: none of its jobs is claimed")
 }
 
 fn stuck(state: &State) -> impl Iterator<Item = String> {
@@ -183,16 +188,22 @@ fn stuck(state: &State) -> impl Iterator<Item = String> {
 }
 
 /// Actions whose crons make jobs that nobody runs.
-fn unoffered(state: &State) -> impl Iterator<Item = String> {
+pub(super) fn unoffered_actions(state: &State) -> impl Iterator<Item = &String> {
     let crons = state.crons().filter(|cron| cron.due().is_some());
     // An action may have several, which come one after the other.
     let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
     actions.dedup();
-    let is_offered = move |action: &&String| {
-        let mut live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
-        live.any(|worker| state.offer_by(worker, action).is_some())
-    };
-    actions.into_iter().filter(move |action| !is_offered(action)).map(move |action| {
+    actions.into_iter().filter(move |action| !is_offered(state, action))
+}
+
+/// Whether a live worker runs the jobs of an action.
+pub(super) fn is_offered(state: &State, action: &str) -> bool {
+    let mut live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+    live.any(|worker| state.offer_by(worker, action).is_some())
+}
+
+fn unoffered(state: &State) -> impl Iterator<Item = String> {
+    unoffered_actions(state).map(move |action| {
         let advice = if state.declared_action(action).is_some() {
             "Let workers run declared actions (declared_actions), or delete the cron"
         } else {

@@ -118,10 +118,11 @@ impl Service {
         request: Request<v0::PreviewScheduleRequest>,
     ) -> Result<Response<v0::PreviewScheduleResponse>, Status> {
         let caller = caller(&request)?;
-        let v0::PreviewScheduleRequest { action, schedule, time_zone, count, name } =
+        let v0::PreviewScheduleRequest { action, schedule, time_zone, count, name, except, only } =
             request.into_inner();
         let cron = cron_key(&action, &name)?;
-        let query = PreviewQuery { cron, schedule, time_zone, count };
+        let (except, only) = (except.into_iter().collect(), only.into_iter().collect());
+        let query = PreviewQuery { cron, schedule, time_zone, count, except, only };
         let preview = self.0.preview(&caller, query).await?;
         Ok(Response::new(shape::preview(preview)))
     }

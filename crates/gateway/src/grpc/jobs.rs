@@ -26,6 +26,7 @@ service!(Jobs for Service, GetJobLogsStream = Lines {
     delete_job(v0::DeleteJobRequest) -> v0::DeleteJobResponse;
     cancel_job(v0::CancelJobRequest) -> v0::CancelJobResponse;
     list_job_attempts(v0::ListJobAttemptsRequest) -> v0::ListJobAttemptsResponse;
+    list_job_notifications(v0::ListJobNotificationsRequest) -> v0::ListJobNotificationsResponse;
     retry_job(v0::RetryJobRequest) -> v0::Job;
     bulk_jobs(v0::BulkJobsRequest) -> v0::BulkJobsResponse;
     get_job_logs(v0::GetJobLogsRequest) -> Lines;
@@ -104,6 +105,15 @@ impl Service {
         let id = self.0.job_called(&caller, &request.get_ref().id).await?;
         let job = self.0.get_job(&caller, id).await?;
         Ok(Response::new(shape::attempts(&job)))
+    }
+
+    async fn list_job_notifications(
+        &self,
+        request: Request<v0::ListJobNotificationsRequest>,
+    ) -> Result<Response<v0::ListJobNotificationsResponse>, Status> {
+        let caller = caller(&request)?;
+        let id = self.0.job_called(&caller, &request.get_ref().id).await?;
+        Ok(Response::new(shape::notifications(&self.0.job_notifications(&caller, id).await?)))
     }
 
     async fn retry_job(

@@ -22,6 +22,8 @@ const fn code(error: &ApiError) -> Code {
         ApiError::NoSuchJob(_)
         | ApiError::NoSuchWorker(_)
         | ApiError::NoSuchAction(_)
+        | ApiError::NoSuchCheck(_)
+        | ApiError::NoSuchNotifier(_)
         | ApiError::NoSuchCron(_)
         | ApiError::NoSuchActionConfig(_)
         | ApiError::NoSuchToken(_)

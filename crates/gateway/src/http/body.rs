@@ -85,6 +85,20 @@ pub(super) async fn read_form(request: Request) -> Result<String, ApiError> {
     String::from_utf8(bytes.to_vec()).map_err(|_| undecodable())
 }
 
+/// The last bytes of a body of any kind, as text. One that breaks off or is too long gives what has come:
+/// a failure is to be told even if its output is not.
+pub(super) async fn end(mut body: Body, bytes_max: usize) -> String {
+    let (mut end, mut bytes) = (Vec::new(), 0);
+    while bytes < limits::PING_BODY_BYTES_MAX
+        && let Ok(Some(frame)) = next_frame(&mut body).await
+    {
+        bytes += frame.len();
+        end.extend_from_slice(&frame);
+        end.drain(..end.len().saturating_sub(bytes_max));
+    }
+    String::from_utf8_lossy(&end).into_owned()
+}
+
 /// All frames as one. What is over `limit` is read up to `readable`, and thrown away.
 async fn collect(mut body: Body, limit: usize, readable: usize) -> Result<Bytes, ApiError> {
     let mut whole = Bytes::new();

@@ -78,11 +78,17 @@ pub(super) async fn history(
 
 pub(super) async fn preview(api: &Api, caller: &Caller, query: &str) -> Result<Response, ApiError> {
     let query = Query::parse(query)?;
+    let names = |field| {
+        let names = query.texts(field).into_iter().flat_map(|text| text.split(','));
+        names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+    };
     let wanted = PreviewQuery {
         cron: parse::cron_key(query.text("action"), query.text("name"))?,
         schedule: query.text("schedule").to_owned(),
         time_zone: query.text("timeZone").to_owned(),
         count: query.number("n")?,
+        except: names("except"),
+        only: names("only"),
     };
     let ticks = api.preview(caller, wanted).await?;
     Ok(answer::json(StatusCode::OK, &shape::preview(ticks)))

@@ -6,5 +6,5 @@ mod read;
 pub(super) use fields::Json;
 pub(super) use read::{
     action_config, bulk, capacity, cron, declarations, drain_limit, invitation_time, pause_reason,
-    settings, submission, token_request,
+    report, settings, submission, token_request,
 };

@@ -17,6 +17,8 @@ const fn status(error: &ApiError) -> StatusCode {
         ApiError::NoSuchJob(_)
         | ApiError::NoSuchWorker(_)
         | ApiError::NoSuchAction(_)
+        | ApiError::NoSuchCheck(_)
+        | ApiError::NoSuchNotifier(_)
         | ApiError::NoSuchToken(_)
         | ApiError::NoSuchMember(_)
         | ApiError::NoSuchCron(_)

@@ -21,7 +21,7 @@ struct Family {
     numbers: Numbers,
 }
 
-type Labels = Vec<(&'static str, String)>;
+pub(super) type Labels = Vec<(&'static str, String)>;
 
 #[derive(Debug)]
 enum Numbers {

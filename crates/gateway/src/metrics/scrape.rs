@@ -7,6 +7,7 @@ use stint_core::{CapacityMap, State, Timestamp, WorkerId, WorkerStatus};
 use stint_measure::Times;
 
 use super::Metrics;
+use super::health::Healths;
 use super::jobs::{Jobs, OfAction};
 use super::page::Page;
 use super::process::{Process, number};
@@ -31,6 +32,7 @@ impl Metrics {
         });
         counted(&mut page, &jobs);
         drop(jobs);
+        self.replica.with_state(Healths::of).write(&mut page);
         self.requests(&mut page);
         process(&mut page);
         page.text()

@@ -23,10 +23,11 @@ use tracing::Instrument as _;
 use uuid::Uuid;
 
 use crate::admission::{Client, Clients, Connections, Shares};
-use crate::api::{Api, ApiError, Caller, Whence};
+use crate::api::{Api, ApiError, Caller, PING_PATH, Whence};
 use crate::config::Config;
 use crate::grpc::Deadline;
 use crate::http::page::{self, Visit};
+use crate::http::ping;
 use crate::http::probes::{self, ALIVE_PATH};
 use crate::identity::Credentials;
 use crate::identity::session::{self, Session};
@@ -119,7 +120,7 @@ impl Frontend {
             id = id.to_str().unwrap_or_default(),
             job = tracing::field::Empty,
             method = %request.method(),
-            path = request.uri().path(),
+            path = ping::without_secret(&path),
         );
         let parent = request.headers().get(TRACE_PARENT).and_then(|header| header.to_str().ok());
         let parent = parent.filter(|_| self.config.traces.is_on()).and_then(TraceParent::parse);
@@ -218,7 +219,8 @@ impl Frontend {
     ) -> Response<Body> {
         let visit = Visit::of(&request).filter(|_| door == Door::Http);
         let credentials = self.credentials(door, &request);
-        if preflight.is_some() || visit.is_some() || credentials.is_err() {
+        let is_ping = door == Door::Http && request.uri().path().starts_with(PING_PATH);
+        if is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
             let stranger = Client::new(None, whence.remote.ip());
             let admitted = self.clients.admit(stranger, Instant::now());
             if let Err(error) = admitted.and_then(|place| in_flight.occupy(place)) {
@@ -227,6 +229,9 @@ impl Frontend {
         }
         if let Some(preflight) = preflight {
             return preflight;
+        }
+        if is_ping {
+            return Box::pin(ping::receive(&self.api, whence, request)).await;
         }
         if let Some(visit) = visit {
             return page::receive(&self.api, self.session, visit, whence, request).await;

@@ -42,6 +42,7 @@ pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
         set: cron.set.unwrap_or_default().to_owned(),
         except: cron.policy.except.iter().cloned().collect(),
         only: cron.policy.only.iter().cloned().collect(),
+        health: cron.health.map(super::attention::health),
     }
 }
 
@@ -76,7 +77,7 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
 
 /// What declarations have changed, or would.
 pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
-    let Declared { set, is_dry_run, differences, left_out } = declared;
+    let Declared { set, is_dry_run, differences, left_out, plan } = declared;
     let difference = |difference| {
         let Difference { change, kind, action, name, text } = difference;
         let (change, kind) = (change.to_owned(), kind.to_owned());
@@ -88,6 +89,7 @@ pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
         dry_run: is_dry_run,
         differences: differences.into_iter().map(difference).collect(),
         left_out,
+        plan,
     }
 }
 

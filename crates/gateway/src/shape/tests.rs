@@ -174,6 +174,7 @@ fn view(spec: &JobSpec) -> CronView<'_> {
         last_tick: None,
         counts: None,
         last_job: None,
+        health: None,
         id: CronId::from_bytes([0xab; 16]),
         name: None,
         set: None,

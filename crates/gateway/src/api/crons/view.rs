@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use stint_core::limits::WINDOW_DEFAULT;
 use stint_core::{
-    Cron, CronId, CronPolicy, Fate, JobId, JobSpec, NewCron, Status, TickCounts, TickRecord,
-    Timestamp,
+    Cron, CronId, CronPolicy, Fate, Health, JobId, JobSpec, NewCron, State, Status, Subject,
+    TickCounts, TickRecord, Timestamp,
 };
 
 use crate::api::{Api, ApiError};
@@ -18,6 +18,7 @@ pub(crate) struct CronRuns {
     next_run: Option<Timestamp>,
     /// That of the last tick that became a job; `None` if nothing is known of it.
     last: Option<Status>,
+    health: Option<Arc<Health>>,
     /// Those of all ticks in its history, the newest first, where they were asked for.
     pub(crate) ticks: Vec<Option<Status>>,
 }
@@ -62,6 +63,8 @@ pub(crate) struct CronView<'a> {
     pub(crate) counts: Option<&'a TickCounts>,
     /// What its last tick that became a job has become.
     pub(crate) last_job: Option<(JobId, Option<Status>)>,
+    /// How its runs have ended.
+    pub(crate) health: Option<&'a Health>,
 }
 
 /// How late a tick may be before it is missed; the default is said as well.
@@ -89,6 +92,7 @@ impl<'a> CronView<'a> {
             last_tick: cron.last_tick,
             counts: Some(&cron.history.counts),
             last_job: last_job(cron).map(|job| (job, None)),
+            health: None,
         }
     }
 }
@@ -96,7 +100,7 @@ impl<'a> CronView<'a> {
 impl<'a> From<&'a CronRuns> for CronView<'a> {
     fn from(runs: &'a CronRuns) -> Self {
         let last_job = last_job(&runs.cron).map(|job| (job, runs.last));
-        Self { last_job, ..Self::of(&runs.cron, runs.next_run) }
+        Self { last_job, health: runs.health.as_deref(), ..Self::of(&runs.cron, runs.next_run) }
     }
 }
 
@@ -119,6 +123,7 @@ impl<'a> From<&'a NewCron> for CronView<'a> {
             last_tick: None,
             counts: None,
             last_job: None,
+            health: None,
         }
     }
 }
@@ -133,6 +138,10 @@ fn job_of(record: &TickRecord) -> Option<JobId> {
     if let Fate::Fired(job) = record.fate { Some(job) } else { None }
 }
 
+fn health(state: &State, cron: &Cron) -> Option<Arc<Health>> {
+    state.health(&Subject::Schedule(cron.key())).cloned()
+}
+
 impl Api {
     /// The crons with how the last run of each stands, as this replica knows it.
     pub(super) async fn with_last_runs(
@@ -142,10 +151,12 @@ impl Api {
         let last = crons.iter().map(|cron| last_job(cron)).collect();
         let last = self.replica.standings(last).await.map_err(ApiError::of_read)?;
         let next = self.next_runs(&crons).await?;
-        let runs = crons.into_iter().zip(last).zip(next);
-        let runs = runs.map(|((cron, last), next_run)| {
+        let healths: Vec<_> =
+            self.replica.with_state(|state| crons.iter().map(|cron| health(state, cron)).collect());
+        let runs = crons.into_iter().zip(last).zip(next).zip(healths);
+        let runs = runs.map(|(((cron, last), next_run), health)| {
             let ticks = Vec::new();
-            CronRuns { cron, next_run, last, ticks }
+            CronRuns { cron, next_run, last, health, ticks }
         });
         Ok(runs.collect())
     }
@@ -157,6 +168,7 @@ impl Api {
         let ticks = self.replica.standings(jobs).await.map_err(ApiError::of_read)?;
         let last = newest.and_then(|newest| ticks.get(newest).copied().flatten());
         let next_run = self.next_run(&cron);
-        Ok(CronRuns { cron, next_run, last, ticks })
+        let health = self.replica.with_state(|state| health(state, &cron));
+        Ok(CronRuns { cron, next_run, last, health, ticks })
     }
 }

@@ -36,7 +36,7 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
         Operation::GetCron => (200, "The cron.", &[]),
         Operation::PauseCron | Operation::ResumeCron => (202, "The cron.", &[]),
         Operation::DeleteCron | Operation::DeleteActionConfig => (204, "It is gone.", &[]),
-        Operation::RunCron => (202, "The job, accepted and durable.", &[]),
+        Operation::RunCron | Operation::TestNotifier => (202, "The job, accepted and durable.", &[]),
         Operation::GetCronHistory => (200, "The ticks.", &[]),
         Operation::PreviewSchedule => (200, "When jobs are due, the soonest first.", &[404]),
         Operation::ListActions => (200, "The actions.", &[]),
@@ -45,7 +45,13 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
         Operation::PutActionConfig => (202, "The config.", &[404]),
         Operation::GetActionConfig => (200, "The config.", &[]),
         Operation::GetDeclarations => (200, "The text.", &[]),
-        Operation::Declare => (200, "What was changed, or would be.", &[]),
+        Operation::Declare => (200, "What was changed, or would be.", &[409]),
+        Operation::GetAttention => (200, "What needs somebody.", &[]),
+        Operation::ListChecks => (200, "The checks.", &[]),
+        Operation::ReportCheck => (200, "The check as it is now.", &[]),
+        Operation::CreateCheckUrl => (201, "It works from now on. It is told this once.", &[]),
+        Operation::ListNotifiers => (200, "The notifiers.", &[]),
+        Operation::ListJobNotifications => (200, "The jobs that tell of it.", &[]),
         Operation::GetSettings => (200, "The settings.", &[]),
         Operation::ChangeSettings => (202, "The settings.", &[]),
         Operation::GetClusterStatus => (200, "The cluster.", &[]),
@@ -101,6 +107,9 @@ fn topic(operation: Operation) -> (&'static str, &'static str) {
         "Actions" => ("actions", "The name of the action."),
         "ActionConfigs" => ("action_configs", "The action."),
         "Declarations" => ("declarations", ""),
+        "Attention" => ("attention", ""),
+        "Checks" => ("checks", "The name of the check."),
+        "Notifiers" => ("notifiers", "The name of the notifier."),
         "Tokens" => ("tokens", "The token."),
         "Events" => ("watch", ""),
         "Audit" => ("audit", ""),
@@ -203,7 +212,10 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
     if http_method != http::Method::GET && message.descriptor.field.len() > elsewhere.len() {
         let may_lack = matches!(
             operation,
-            Operation::InviteReplica | Operation::PauseQueue | Operation::DrainWorker
+            Operation::InviteReplica
+                | Operation::PauseQueue
+                | Operation::DrainWorker
+                | Operation::ReportCheck
         );
         let schema = definitions.reference(name, Place::Body, &elsewhere);
         all.push(json!({"name": "body", "in": "body", "required": !may_lack, "schema": schema}));

@@ -114,10 +114,11 @@ fn names(message: &str, field: &str) -> Vec<&'static str> {
             let listed = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
             listed.map(Status::name).collect()
         }
-        ("Job", "status") | (_, "job_status" | "last_job_status") => {
+        ("Job" | "LastRun", "status") | (_, "job_status" | "last_job_status") => {
             Status::ALL.map(Status::name).into()
         }
         ("Worker", "status") => vec!["running", "dead", "shutdown"],
+        ("ReportCheckRequest", "event") => vec!["", "start", "success", "failure"],
         ("Job", "end_reason") => vec!["expired"],
         ("WaitDetail", "kind") => reason::WAITS.into(),
         ("Attempt", "end") => [&[""], &reason::ENDS[..]].concat(),
@@ -142,6 +143,7 @@ fn number(message: &str, field: &str) -> Value {
     match (message, field) {
         (_, "priority") => json!({"minimum": 0, "maximum": Priority::MAX.level()}),
         ("SubmitJobRequest" | "PutCronRequest", "retries") => json!({"maximum": RETRIES_MAX}),
+        ("ReportCheckRequest", "exit_code") => json!({"maximum": u8::MAX}),
         ("ChangeSettingsRequest", "job_history_to_keep") => {
             json!({"maximum": limits::HISTORY_TO_KEEP_MAX})
         }

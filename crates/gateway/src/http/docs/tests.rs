@@ -104,6 +104,8 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         Cron ListCronsResponse GetCronHistoryResponse PreviewScheduleResponse
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
         GetDeclarationsResponse DeclareResponse
+        GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse
+        ListJobNotificationsResponse
         GetClusterStatusResponse GetStatisticsResponse DiagnosticsResponse InviteReplicaResponse
         CreateTokenResponse ListTokensResponse Caller ListAuditResponse WatchResponse
     )

@@ -6,8 +6,8 @@ use stint_core::{CapacityMap, Policy, Timeout, limits::RETRIES_MAX};
 use super::super::time;
 use super::fields::{Fields, Json, Names, boolean, number, text, wrong};
 use crate::api::{
-    ActionConfigForm, ApiError, BulkForm, CronForm, DeclareForm, Prune, Selection, SettingsForm,
-    Submission, TokenRequest,
+    ActionConfigForm, ApiError, BulkForm, CronForm, DeclareForm, Prune, ReportForm, Selection,
+    SettingsForm, Submission, TokenRequest,
 };
 use crate::parse;
 
@@ -167,11 +167,12 @@ pub(in crate::http) fn action_config(body: Json<'_>) -> Result<ActionConfigForm,
 
 /// What the cluster is to declare.
 pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiError> {
-    let mut fields = body.fields(&["text", "set", "dryRun", "prune", "action"])?;
+    let mut fields = body.fields(&["text", "set", "dryRun", "prune", "action", "plan"])?;
     Ok(DeclareForm {
         text: fields.text("text")?,
         set: parse::label("set", &fields.text("set")?)?,
         is_dry_run: fields.if_given("dryRun", boolean)?.unwrap_or(false),
+        plan: fields.text("plan")?,
         prune: Prune::of(
             fields.if_given("prune", boolean)?.unwrap_or(false),
             fields.text("action")?,
@@ -218,6 +219,16 @@ pub(in crate::http) fn invitation_time(body: Json<'_>) -> Result<Option<Timeout>
 pub(in crate::http) fn pause_reason(body: Json<'_>) -> Result<String, ApiError> {
     let mut fields = body.fields(&["reason"])?;
     fields.text("reason")
+}
+
+/// What a check reports.
+pub(in crate::http) fn report(body: Json<'_>) -> Result<ReportForm, ApiError> {
+    let mut fields = body.fields(&["event", "exitCode", "output"])?;
+    Ok(ReportForm {
+        event: fields.text("event")?,
+        exit_code: fields.count_if_given("exitCode", u8::MAX.into())?,
+        output: fields.text("output")?,
+    })
 }
 
 /// What an administrator wants to give to somebody.

@@ -1,0 +1,144 @@
+//! The calls on what needs somebody, on checks and on notifiers.
+
+use stint_proto::v0;
+
+use crate::client::{self, Client};
+use crate::error::Error;
+use crate::retry::Repeat;
+
+impl Client {
+    /// What needs somebody, the worst first.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// for item in client.attention().await?.items {
+    ///     println!("{}: {}", item.kind, item.description);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn attention(&self) -> Result<v0::GetAttentionResponse, Error> {
+        self.call(Repeat::Harmless, |line| async {
+            client::attention(line).get_attention(v0::GetAttentionRequest {}).await
+        })
+        .await
+    }
+
+    /// All checks, in the order of their names.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let are_well = client.list_checks().await?.iter().all(|check| check.status == "ok");
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn list_checks(&self) -> Result<Vec<v0::Check>, Error> {
+        let mut list = Vec::new();
+        let mut request = v0::ListChecksRequest::default();
+        loop {
+            let ask = |line| async { client::checks(line).list_checks(request.clone()).await };
+            let part = self.call(Repeat::Harmless, ask).await?;
+            list.extend(part.checks);
+            if part.next.is_empty() {
+                return Ok(list);
+            }
+            request.after = part.next;
+        }
+    }
+
+    /// Reports that the job of a check has started, succeeded or failed.
+    ///
+    /// A report without an answer is sent again, so it may count twice: that is better than a failure of
+    /// which nobody hears.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let name = "old-backup".to_owned();
+    /// client.report_check(stint_client::v0::ReportCheckRequest { name, ..Default::default() }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchCheck`] if it is not declared.
+    pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
+        let ask = |line| async { client::checks(line).report_check(report.clone()).await };
+        self.call(Repeat::Harmless, ask).await
+    }
+
+    /// Creates the URL at which a check reports without a token; its former one stops working. It has the
+    /// address of the replica that answered last, and works with that of any other.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// println!("curl -fsS {}", client.create_check_url("old-backup").await?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchCheck`] if it is not declared.
+    pub async fn create_check_url(&self, name: &str) -> Result<String, Error> {
+        let ask = |line| async {
+            let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
+            client::checks(line).create_check_url(request).await
+        };
+        let path = self.call(Repeat::Harmful, ask).await?.path;
+        let replica = &self.endpoints().get(self.endpoints().last_good()).url;
+        Ok(format!("{}{path}", replica.trim_end_matches('/')))
+    }
+
+    /// All notifiers, in the order of their names.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let can_send = client.list_notifiers().await?.iter().all(|one| one.problem.is_empty());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn list_notifiers(&self) -> Result<Vec<v0::Notifier>, Error> {
+        let ask = |line| async {
+            client::notifiers(line).list_notifiers(v0::ListNotifiersRequest {}).await
+        };
+        Ok(self.call(Repeat::Harmless, ask).await?.notifiers)
+    }
+
+    /// Creates a job that sends a test message by a notifier.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let job = client.test_notifier("ops").await?;
+    /// println!("{}", client.wait_job(&job.id, None).await?.status);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchNotifier`] if it is not declared.
+    pub async fn test_notifier(&self, name: &str) -> Result<v0::Job, Error> {
+        let ask = |line| async {
+            let request = v0::TestNotifierRequest { name: name.to_owned() };
+            client::notifiers(line).test_notifier(request).await
+        };
+        self.call(Repeat::Harmful, ask).await
+    }
+
+    /// The jobs that tell people of a job, oldest first.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let told = client.list_job_notifications("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchJob`] if there is none.
+    pub async fn list_job_notifications(&self, id: &str) -> Result<Vec<v0::Job>, Error> {
+        let ask = |line| async {
+            let request = v0::ListJobNotificationsRequest { id: id.to_owned() };
+            client::jobs(line).list_job_notifications(request).await
+        };
+        Ok(self.call(Repeat::Harmless, ask).await?.jobs)
+    }
+}

@@ -1,0 +1,291 @@
+//! "What needs you": all that is wrong, each thing once, the worst first.
+//!
+//! Where one thing explains another, such as a paused cron a missing success, they are one item.
+
+mod runs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stint_consensus::ClusterStatus;
+use stint_core::{
+    CronId, Health, JobId, SENDER_PREFIX, State, Status, Subject, Timestamp, WaitReason, WorkerId,
+    WorkerStatus,
+};
+
+use super::{Api, ApiError, Caller, ClusterView, health, issues, notifiers, warnings};
+use crate::limits::{ATTENTION_EACH_MAX, SHAPES_LOOKED_AT};
+use crate::overdue::{Group, Overdue};
+
+/// What needs somebody.
+#[derive(Debug)]
+pub(crate) struct Attention {
+    pub(crate) items: BTreeMap<Trouble, Vec<AttentionItem>>,
+    pub(crate) left_out: BTreeMap<Trouble, u64>,
+    pub(crate) at: Timestamp,
+}
+
+/// What can be wrong, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Trouble {
+    Critical,
+    Failing,
+    Missing,
+    Failed,
+    Stuck,
+    Late,
+    Slow,
+    Dead,
+    Warning,
+    Paused,
+    Draining,
+}
+
+/// One thing. `attention.proto` says what its fields mean.
+#[derive(Debug, Default)]
+pub(crate) struct AttentionItem {
+    pub(crate) subject: &'static str,
+    pub(crate) description: String,
+    pub(crate) since: Option<Timestamp>,
+    pub(crate) count: u64,
+    pub(crate) action: String,
+    pub(crate) name: String,
+    pub(crate) cron: Option<CronId>,
+    pub(crate) job: Option<JobId>,
+    pub(crate) worker: Option<WorkerId>,
+    pub(crate) is_cron_paused: bool,
+    pub(crate) is_queue_paused: bool,
+    pub(crate) health: Option<Arc<Health>>,
+}
+
+impl Api {
+    /// What needs somebody. Without a leader that is the replicas alone: all else might be stale.
+    pub(crate) async fn attention(&self, caller: &Caller) -> Result<Attention, ApiError> {
+        let is_current = self.replica.status().silence.is_none()
+            && match self.barrier().await {
+                Ok(()) => true,
+                Err(_) if self.replica.status().leader.is_none() => false,
+                Err(error) => return Err(error),
+            };
+        let _turn = self.turn_to_page(caller).await?;
+        let (status, mut all) = (self.replica.status(), Attention::new(self.replica.now()));
+        if is_current {
+            self.replica.with_state(|state| all.add_state(state, &status));
+            self.forget_jobs_not_kept(&mut all).await?;
+        } else if health::no_leader(&status).is_none() {
+            return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));
+        }
+        all.add_replicas(status);
+        Ok(all)
+    }
+
+    /// A failure outlives its job, whose output and retry are not to be offered then.
+    async fn forget_jobs_not_kept(&self, all: &mut Attention) -> Result<(), ApiError> {
+        let jobs = all.items.values().flatten().map(|item| item.job).collect();
+        let standings = self.replica.standings(jobs).await.map_err(ApiError::of_read)?;
+        for (item, standing) in all.items.values_mut().flatten().zip(standings) {
+            item.job.take_if(|_| standing.is_none_or(|status| status == Status::Deleted));
+        }
+        Ok(())
+    }
+}
+
+impl Attention {
+    fn new(at: Timestamp) -> Self {
+        Self { items: BTreeMap::new(), left_out: BTreeMap::new(), at }
+    }
+
+    /// Adds an item, or only counts it.
+    fn add(&mut self, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
+        let items = self.items.entry(trouble).or_default();
+        if items.len() < ATTENTION_EACH_MAX {
+            items.push(item());
+        } else {
+            *self.left_out.entry(trouble).or_default() += 1;
+        }
+    }
+
+    fn add_state(&mut self, state: &State, status: &ClusterStatus) {
+        let mut overdue = Overdue::of(state);
+        self.add_runs(state);
+        self.add_stuck(state, &mut overdue);
+        self.add_overdue(state, &overdue);
+        self.add_paused(state, &overdue);
+        self.add_workers(state, status);
+    }
+
+    /// What no worker runs. Its late jobs are taken out of the others.
+    fn add_stuck(&mut self, state: &State, overdue: &mut Overdue) {
+        let mut told = BTreeSet::new();
+        for stuck in state.stuck(SHAPES_LOOKED_AT) {
+            let late = overdue.late.remove(&stuck.action);
+            self.add(Trouble::Stuck, || {
+                let why = notifiers::why_nobody_runs(state, &stuck.action);
+                let why = why.unwrap_or_else(|| stuck.reason.to_string());
+                let late = late.map_or_else(String::new, |late| format!(" ({} late)", late.count));
+                let says = format!("has {} that cannot run{late}: {why}", jobs(stuck.count));
+                let since = state.queue_of(&stuck.action).oldest_due;
+                let item = AttentionItem::of_action(state, &stuck.action, &says);
+                AttentionItem { since, count: number(stuck.count), ..item }
+            });
+            told.insert(stuck.action);
+        }
+        // These have no job yet, and the first one would wait when it matters.
+        let of_notifiers = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
+        let of_notifiers = of_notifiers.filter(|action| !warnings::is_offered(state, action));
+        for action in of_notifiers.chain(warnings::unoffered_actions(state)) {
+            if told.insert(action.clone()) {
+                self.add(Trouble::Stuck, || {
+                    let why = notifiers::why_nobody_runs(state, action).unwrap_or_default();
+                    AttentionItem::of_action(state, action, &format!("cannot run: {why}"))
+                });
+            }
+        }
+    }
+
+    fn add_overdue(&mut self, state: &State, overdue: &Overdue) {
+        let at_least = if overdue.is_cut { "at least " } else { "" };
+        let item = |group: &Group, what: &str| {
+            let says = format!("has {at_least}{} {what}", jobs(group.count));
+            AttentionItem {
+                since: Some(group.since),
+                count: number(group.count),
+                job: Some(group.first.id),
+                ..AttentionItem::of_action(state, &group.first.spec.action, &says)
+            }
+        };
+        for group in overdue.late.values() {
+            self.add(Trouble::Late, || match state.why_waiting(&group.first) {
+                None | Some(WaitReason::Soon) => item(group, "that should have started"),
+                Some(why) => item(group, &format!("that should have started: {why}")),
+            });
+        }
+        for group in overdue.slow.values() {
+            self.add(Trouble::Slow, || item(group, "running longer than expected"));
+        }
+    }
+
+    fn add_paused(&mut self, state: &State, overdue: &Overdue) {
+        let queues = state.paused().filter(|(action, _)| !overdue.late.contains_key(*action));
+        for (action, pause) in queues {
+            self.add(Trouble::Paused, || AttentionItem {
+                subject: "queue",
+                description: warnings::paused(action, pause),
+                since: Some(pause.at),
+                count: number(state.queue_of(action).due),
+                action: action.to_owned(),
+                is_queue_paused: true,
+                ..AttentionItem::default()
+            });
+        }
+        for cron in state.crons().filter(|cron| cron.is_paused()) {
+            let subject = Subject::Schedule(cron.key());
+            if !state.health(&subject).is_some_and(|health| health.is_failing()) {
+                self.add(Trouble::Paused, || AttentionItem {
+                    since: cron.pause.as_ref().map(|pause| pause.from),
+                    ..AttentionItem::of(state, &subject, "is paused")
+                });
+            }
+        }
+    }
+
+    fn add_workers(&mut self, state: &State, status: &ClusterStatus) {
+        for worker in state.workers() {
+            let id = worker.id;
+            let item = |says: &str, since| AttentionItem {
+                subject: "worker",
+                description: format!("worker {id} {says}"),
+                since: Some(since),
+                worker: Some(id),
+                ..AttentionItem::default()
+            };
+            match (worker.status, worker.draining) {
+                (WorkerStatus::Running, Some(drain)) => {
+                    let says = "is draining and takes no jobs";
+                    self.add(Trouble::Draining, || item(says, drain.since));
+                }
+                (WorkerStatus::Dead, _) if status.members.iter().any(|one| one.id == id) => {
+                    let says = "is dead: bring its replica back, or remove it from the cluster";
+                    self.add(Trouble::Dead, || item(says, worker.heartbeat_expiration));
+                }
+                (WorkerStatus::Running | WorkerStatus::Dead | WorkerStatus::Shutdown, _) => {}
+            }
+        }
+    }
+
+    /// The warnings of the cluster, but for the silence of a dead worker's replica. Nor is it trouble to be a
+    /// cluster of one: who has chosen that could never see that all is well.
+    fn add_replicas(&mut self, status: ClusterStatus) {
+        let dead = self.items.get(&Trouble::Dead).into_iter().flatten();
+        let dead: Vec<_> = dead.filter_map(|item| item.worker).collect();
+        let dead = status.members.iter().filter(|member| dead.contains(&member.id));
+        let told: Vec<_> = dead.filter_map(|member| warnings::silence(&status, member)).collect();
+        let mut warnings = warnings::of_replicas(&status);
+        warnings.retain(|warning| !told.contains(warning) && warning != warnings::ALONE);
+        for issue in issues::of(&ClusterView { status, warnings }) {
+            let trouble = if issue.is_critical { Trouble::Critical } else { Trouble::Warning };
+            let (subject, description) = ("cluster", issue.description);
+            self.add(trouble, || AttentionItem { subject, description, ..Default::default() });
+        }
+    }
+}
+
+impl AttentionItem {
+    /// One that says this of a subject, with the names by which that is paused and resumed.
+    fn of(state: &State, subject: &Subject, says: &str) -> Self {
+        let (kind, name, cron) = match subject {
+            Subject::Action(action) => match action.strip_prefix(SENDER_PREFIX) {
+                Some(name) => ("notifier", name, None),
+                None => ("action", "", None),
+            },
+            Subject::Schedule(key) => {
+                ("schedule", key.name.as_deref().unwrap_or_default(), state.cron(key))
+            }
+            Subject::Check(name) => ("check", name.as_str(), None),
+        };
+        let description = match kind {
+            "notifier" => format!("the notifier \"{name}\" {says}"),
+            _ => format!("{subject} {says}"),
+        };
+        Self {
+            subject: kind,
+            description,
+            action: subject.action().unwrap_or_default().to_owned(),
+            name: name.to_owned(),
+            cron: cron.map(|cron| cron.id),
+            is_cron_paused: cron.is_some_and(|cron| cron.is_paused()),
+            is_queue_paused: subject.action().is_some_and(|of| state.queue_of(of).pause.is_some()),
+            ..Self::default()
+        }
+    }
+
+    fn of_action(state: &State, action: &str, says: &str) -> Self {
+        Self::of(state, &Subject::Action(action.to_owned()), says)
+    }
+}
+
+impl Trouble {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Failing => "failing",
+            Self::Missing => "missing",
+            Self::Failed => "failed",
+            Self::Stuck => "stuck",
+            Self::Late => "late",
+            Self::Slow => "slow",
+            Self::Dead => "dead",
+            Self::Warning => "warning",
+            Self::Paused => "paused",
+            Self::Draining => "draining",
+        }
+    }
+}
+
+fn jobs(count: usize) -> String {
+    if count == 1 { "1 job".to_owned() } else { format!("{count} jobs") }
+}
+
+fn number(count: usize) -> u64 {
+    u64::try_from(count).unwrap_or(u64::MAX)
+}

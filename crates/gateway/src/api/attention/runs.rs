@@ -1,0 +1,108 @@
+//! The schedules, checks, notifiers and actions whose runs fail or do not come.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use stint_core::{Failing, Health, SENDER_PREFIX, State, Status, Subject, Timestamp};
+
+use super::{Attention, AttentionItem, Trouble};
+use crate::limits::FAILED_SHOWN_FOR;
+
+impl Attention {
+    pub(super) fn add_runs(&mut self, state: &State) {
+        let schedules = state.troubled().filter(|one| matches!(one.subject, Subject::Schedule(_)));
+        // That such an action has no success is said with its schedule.
+        let explained: BTreeSet<_> = schedules.filter_map(|one| one.subject.action()).collect();
+        for health in state.troubled() {
+            let Some(trouble) = trouble(health, self.at) else { continue };
+            let is_explained =
+                matches!(&health.subject, Subject::Action(name) if explained.contains(&**name));
+            if trouble != Trouble::Missing || !is_explained {
+                self.add(trouble, || item(state, health, trouble));
+            }
+        }
+    }
+}
+
+/// The worst that is wrong with it.
+fn trouble(health: &Health, now: Timestamp) -> Option<Trouble> {
+    let is_by_hand =
+        matches!(&health.subject, Subject::Action(name) if !name.starts_with(SENDER_PREFIX));
+    match health.failing {
+        Some(_) if !is_by_hand => Some(Trouble::Failing),
+        Some(failing) if now < failing.last.at.plus(FAILED_SHOWN_FOR) => Some(Trouble::Failed),
+        _ if health.missing.raised().is_some() => Some(Trouble::Missing),
+        _ => health.slow.raised().map(|_| Trouble::Slow),
+    }
+}
+
+fn item(state: &State, health: &Arc<Health>, trouble: Trouble) -> AttentionItem {
+    let subject = &health.subject;
+    let failing = health.failing.filter(|_| trouble != Trouble::Missing);
+    let mut says: Vec<_> = failing.iter().map(failures).collect();
+    let action = subject.action().map(|action| Subject::Action(action.to_owned()));
+    says.extend(missing(state, subject).or_else(|| missing(state, &action?)));
+    says.extend(health.slow.raised().map(|_| "is running longer than expected".to_owned()));
+    if let Subject::Schedule(key) = subject {
+        match state.cron(key) {
+            None => says.push("was deleted".to_owned()),
+            Some(cron) if cron.is_paused() => says.push("is paused".to_owned()),
+            Some(_) => {}
+        }
+    }
+    let alarm = health.missing.raised().or(health.slow.raised());
+    AttentionItem {
+        since: failing.map(|failing| failing.since).or(alarm),
+        count: failing.map_or(0, |failing| failing.count),
+        job: failing.and_then(|failing| failing.last.job),
+        health: Some(Arc::clone(health)),
+        ..AttentionItem::of(state, subject, &says.join(" and "))
+    }
+}
+
+fn failures(failing: &Failing) -> String {
+    let how = match (failing.last.exit_code, failing.last.status) {
+        (Some(code), _) if code != 0 => format!(" (exit code {code})"),
+        (_, Status::WorkerDead | Status::WorkerShutdown) => " (its worker was lost)".to_owned(),
+        (_, _) => String::new(),
+    };
+    match failing.count {
+        1 => format!("has failed{how}"),
+        count => format!("has failed {count} times in a row{how}"),
+    }
+}
+
+fn missing(state: &State, subject: &Subject) -> Option<String> {
+    state.health(subject)?.missing.raised()?;
+    Some(match state.alerts(subject).and_then(|alerts| alerts.expect_every) {
+        Some(every) => format!("has not succeeded within {every}"),
+        None => "has not succeeded in time".to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::{Alarm, LastRun};
+
+    use super::*;
+
+    #[test]
+    fn a_failure_is_shown_for_a_day_unless_it_is_of_something_that_runs_by_itself() {
+        let at = Timestamp::from_ms(1_000);
+        let last = LastRun { job: None, at, status: Status::Error, exit_code: Some(1) };
+        let failing = Some(Failing { since: at, count: 1, last, line: None });
+        let failed = |subject| Health { failing, ..Health::new(subject) };
+        let (by_hand, later) = (failed(Subject::Action("sync".into())), at.plus(FAILED_SHOWN_FOR));
+        assert_eq!(trouble(&by_hand, at), Some(Trouble::Failed));
+        assert_eq!(trouble(&by_hand, later), None);
+        let expected = Health { missing: Alarm::Raised(at), ..by_hand };
+        assert_eq!(trouble(&expected, later), Some(Trouble::Missing));
+        for subject in [
+            Subject::Schedule("sync".into()),
+            Subject::Check("sync".into()),
+            Subject::Action("notify ops".into()),
+        ] {
+            assert_eq!(trouble(&failed(subject), later), Some(Trouble::Failing));
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The operations on checks: jobs that run elsewhere and report in.
+
+use std::sync::Arc;
+
+use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
+use stint_core::{Command, DeclaredRule, Health, Report, Rule, RuleKey, Span, State, Subject};
+use subtle::ConstantTimeEq as _;
+
+use super::{Api, ApiError, Caller, Whence};
+use crate::identity::Secret;
+use crate::limits::listed;
+use crate::parse::{quoted, shown_action};
+
+/// Where the URLs of checks begin. The name and the secret follow.
+pub(crate) const PING_PATH: &str = "/ping/";
+
+/// A check as clients see it.
+#[derive(Debug, Clone)]
+pub(crate) struct CheckView {
+    pub(crate) name: String,
+    pub(crate) set: String,
+    pub(crate) expect_every: Option<Span>,
+    pub(crate) slow: Option<Span>,
+    pub(crate) health: Arc<Health>,
+}
+
+/// A report as it comes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReportForm {
+    pub(crate) event: String,
+    pub(crate) exit_code: Option<u32>,
+    pub(crate) output: String,
+}
+
+impl Api {
+    /// The checks behind this name, in the order of their names; a limit of 0 is all.
+    pub(crate) async fn list_checks(
+        &self,
+        caller: &Caller,
+        after: &str,
+        limit: u64,
+    ) -> Result<Vec<CheckView>, ApiError> {
+        self.list(caller, |state| {
+            let checks = state.rules().filter_map(|rule| CheckView::of(state, rule));
+            checks.filter(|check| *check.name > *after).take(listed(limit)).collect()
+        })
+        .await
+    }
+
+    /// Takes a report.
+    pub(crate) async fn report_check(
+        &self,
+        caller: &Caller,
+        name: &str,
+        form: ReportForm,
+    ) -> Result<CheckView, ApiError> {
+        let report = form.read()?;
+        let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
+        self.order(caller, Command::Report { check, report }).await?;
+        self.replica.with_state(|state| CheckView::named(state, name))
+    }
+
+    /// Draws the secret of a check, and tells the path that holds it: nobody ever can again.
+    pub(crate) async fn create_check_url(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<String, ApiError> {
+        let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
+        let secret = Secret::draw()
+            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        self.order(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;
+        Ok(format!("{PING_PATH}{name}/{}", secret.reveal()))
+    }
+
+    /// Who has the URL of a check. Others do not learn whether there is such a check.
+    pub(crate) async fn holder_of_url(
+        &self,
+        whence: Whence,
+        name: &str,
+        secret: &str,
+    ) -> Result<Caller, ApiError> {
+        let unknown = || {
+            let why = "no check has this URL: it is mistyped, or a newer one has replaced it";
+            ApiError::NoSuchCheck(why.to_owned())
+        };
+        let sent = Secret::parse(secret).ok_or_else(unknown)?.hash();
+        self.barrier().await?;
+        let subject = Subject::Check(name.to_owned());
+        let kept = self.replica.with_state(|state| state.health(&subject)?.secret);
+        let is_it = kept.is_some_and(|kept| kept.0.ct_eq(&sent.0).into());
+        if is_it { Ok(Caller::of_check(whence, name)) } else { Err(unknown()) }
+    }
+}
+
+impl CheckView {
+    fn of(state: &State, declared: &DeclaredRule) -> Option<Self> {
+        let Rule::Alerts(subject @ Subject::Check(name), alerts) = &declared.rule else {
+            return None;
+        };
+        let health = state.health(subject).cloned();
+        Some(Self {
+            name: name.clone(),
+            set: declared.set.clone(),
+            expect_every: alerts.expect_every,
+            slow: alerts.slow,
+            health: health.unwrap_or_else(|| Arc::new(Health::new(subject.clone()))),
+        })
+    }
+
+    fn named(state: &State, name: &str) -> Result<Self, ApiError> {
+        let key = |name: &str| RuleKey::Alerts(Subject::Check(name.to_owned()));
+        let found = state.rule(&key(name)).and_then(|rule| Self::of(state, rule));
+        found.ok_or_else(|| ApiError::undeclared(&key(shown_action(name))))
+    }
+
+    /// How it stands, in one word.
+    pub(crate) fn status(&self) -> &'static str {
+        match &*self.health {
+            Health { failing: Some(_), .. } => "failing",
+            Health { missing, .. } if missing.raised().is_some() => "missing",
+            Health { slow, .. } if slow.raised().is_some() => "slow",
+            Health { started_at: Some(_), .. } => "running",
+            Health { last: Some(_), .. } => "ok",
+            Health { .. } => "new",
+        }
+    }
+}
+
+impl ReportForm {
+    fn read(self) -> Result<Report, ApiError> {
+        let Self { event, exit_code, output } = self;
+        let wrong = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
+        match (event.as_str(), exit_code) {
+            (_, Some(code @ 256..)) => Err(wrong("an integer from 0 to 255", code)),
+            ("start" | "success", Some(code @ 1..)) => Err(wrong("0, or the event failure", code)),
+            ("start", _) => Ok(Report::Start),
+            ("" | "success", None | Some(0)) => Ok(Report::Success),
+            ("" | "failure", code) => {
+                Ok(Report::Failure { exit_code: code.map(u32::cast_signed), output: end(&output) })
+            }
+            _ => Err(ApiError::field("event", "start, success or failure", quoted(&event))),
+        }
+    }
+}
+
+/// As much of its end as is kept.
+fn end(output: &str) -> String {
+    let from = output.ceil_char_boundary(output.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
+    output.get(from..).unwrap_or_default().to_owned()
+}

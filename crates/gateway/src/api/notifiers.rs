@@ -1,0 +1,154 @@
+//! The operations on notifiers, and the notifications of a job.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use stint_consensus::{List, Place};
+use stint_core::limits::WAIT_NAMES_MAX;
+use stint_core::{
+    Command, Filter, Health, Job, JobId, ListKey, Notification, Notifier, Order, QueueStatus, Rule,
+    RuleKey, SENDER_PREFIX, State, Subject, WorkerId, WorkerStatus,
+};
+use stint_declare::{Destination, Sender};
+use uuid::Uuid;
+
+use super::{Api, ApiError, Caller, JobView, warnings};
+use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
+use crate::parse::shown_action;
+
+/// A notifier as clients see it. Where it sends is the administrator's, and not told.
+#[derive(Debug, Clone)]
+pub(crate) struct NotifierView {
+    pub(crate) name: String,
+    pub(crate) set: String,
+    pub(crate) kind: &'static str,
+    /// That of its action.
+    pub(crate) queue: QueueStatus,
+    /// The live workers that can send it.
+    pub(crate) workers: Vec<WorkerId>,
+    /// Why nothing is sent now.
+    pub(crate) problem: Option<String>,
+    pub(crate) health: Option<Arc<Health>>,
+}
+
+impl Api {
+    /// All notifiers, in the order of their names.
+    pub(crate) async fn list_notifiers(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<NotifierView>, ApiError> {
+        self.list(caller, |state| declared(state).map(|one| view(state, one)).collect()).await
+    }
+
+    /// Creates a job that sends a test message.
+    pub(crate) async fn test_notifier(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<JobView, ApiError> {
+        let drawn = self.find(caller, |state| state.notifier(name).map(|_| state.sequence()));
+        let none = || ApiError::undeclared(&RuleKey::Notifier(shown_action(name).to_owned()));
+        let drawn = drawn.await?.ok_or_else(none)?;
+        let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
+        let command = Command::TestNotifier { notifier: name.to_owned(), job, drawn };
+        self.created(caller, command, job).await
+    }
+
+    /// The jobs that tell of a job, oldest first.
+    ///
+    /// No index has them, so that no job pays for one. Of each notifier one page is searched from when the job
+    /// was due, and if that is not all, one from its last change: its end, if it is over.
+    pub(crate) async fn job_notifications(
+        &self,
+        caller: &Caller,
+        id: JobId,
+    ) -> Result<Vec<JobView>, ApiError> {
+        let job = self.get_job(caller, id).await?.job;
+        let actions: BTreeSet<_> = self.replica.with_state(|state| {
+            declared(state).map(|(_, _, notifier)| notifier.action.clone()).collect()
+        });
+        let mut found = BTreeMap::new();
+        for action in actions {
+            for since in [job.scheduled_at, job.last_updated] {
+                let (action, text) = (Some(action.clone()), Some(id.to_string()));
+                let filter = Filter { action, text, since: Some(since), ..Filter::default() };
+                let limit = NOTIFICATIONS_SHOWN.saturating_sub(found.len());
+                let list =
+                    List { filter, order: Order::OldestFirst, from: Place::default(), limit };
+                let _turn = self.turn_to_page(caller).await?;
+                let mut page = self.replica.page_jobs(&list).await.map_err(ApiError::of_read)?;
+                while !page.is_at_end() {
+                    let jobs = page.next().await.map_err(ApiError::of_read)?;
+                    let telling = jobs.into_iter().filter(|job| tells_of(job) == Some(id));
+                    found.extend(telling.map(|job| (ListKey::of(&job), job)));
+                }
+                if page.rest().is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(found.into_values().map(|job| self.view(job)).collect())
+    }
+}
+
+fn tells_of(job: &Job) -> Option<JobId> {
+    Notification::from_parameters(job.spec.parameters.as_ref()?)?.job
+}
+
+/// The name and the set of each notifier, and itself. They are the first of all rules.
+pub(super) fn declared(state: &State) -> impl Iterator<Item = (&str, &str, &Notifier)> {
+    state.rules().map_while(|declared| {
+        let Rule::Notifier(name, notifier) = &declared.rule else { return None };
+        Some((name.as_str(), declared.set.as_str(), notifier))
+    })
+}
+
+fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> NotifierView {
+    let action = &notifier.action;
+    let queue = state.queue_of(action);
+    let able = state.workers().filter(|worker| {
+        worker.status == WorkerStatus::Running && state.offer_by(worker, action).is_some()
+    });
+    let able: Vec<_> = able.collect();
+    let paused = queue.pause.as_ref().map(|pause| warnings::paused(action, pause));
+    let draining = able.iter().all(|worker| worker.draining.is_some());
+    let draining = draining.then(|| "the workers that could send it are draining".to_owned());
+    NotifierView {
+        name: name.to_owned(),
+        set: set.to_owned(),
+        kind: kind(state, name, action),
+        workers: able.iter().map(|worker| worker.id).collect(),
+        problem: why_nobody_runs(state, action).or(paused).or(draining),
+        health: state.health(&Subject::Action(action.clone())).cloned(),
+        queue,
+    }
+}
+
+fn kind(state: &State, name: &str, action: &str) -> &'static str {
+    let declared = state.declared_action(action).filter(|_| action.starts_with(SENDER_PREFIX));
+    let sender = declared.and_then(|declared| Sender::parse(name, &declared.definition).ok());
+    match sender.map(|sender| sender.destination) {
+        Some(Destination::Mail(_)) => "mail",
+        Some(Destination::Webhook(_)) => "webhook",
+        None => "action",
+    }
+}
+
+/// Why no live worker runs an action, in the workers' own words; `None` if one does.
+pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
+    if warnings::is_offered(state, action) {
+        return None;
+    }
+    let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+    let reasons = live.filter_map(|worker| worker.declared.as_ref()?.refused.get(action));
+    let reasons =
+        reasons.filter_map(|why| why.get(..why.floor_char_boundary(REFUSAL_SHOWN_BYTES_MAX)));
+    let reasons: BTreeSet<_> = reasons.take(WAIT_NAMES_MAX).collect();
+    Some(if !reasons.is_empty() {
+        format!("workers refuse it: {}", Vec::from_iter(reasons).join("; "))
+    } else if state.declared_action(action).is_some() {
+        "no live worker accepts it; see `declared_actions` in their configuration".to_owned()
+    } else {
+        format!("no live worker offers the action \"{action}\"")
+    })
+}

@@ -1,0 +1,61 @@
+//! The URL of a check: a report that `curl` in a crontab makes without a token, a header or JSON.
+//!
+//! Its secret is all that lets it in, so no answer and no line of the log repeats it.
+
+use axum::extract::Request;
+use axum::response::{IntoResponse as _, Response};
+use http::{HeaderValue, Method, header};
+use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
+
+use super::{body, status};
+use crate::api::{Api, ApiError, PING_PATH, ReportForm, Whence};
+use crate::identity::Secret;
+use crate::operation::Operation;
+use crate::parse::shown;
+
+/// Answers a request whose path begins with [`PING_PATH`].
+pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Response {
+    let mut response = match report(api, whence, request).await {
+        Ok(()) => "ok\n".into_response(),
+        Err(error) => status::response(&error),
+    };
+    response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET,POST"));
+    // A proxy that answered a GET from its cache would swallow the report.
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response.extensions_mut().insert(Operation::ReportCheck);
+    response
+}
+
+async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiError> {
+    let (head, body) = request.into_parts();
+    if ![Method::GET, Method::POST].contains(&head.method) {
+        return Err(ApiError::NotAllowed(shown(head.method.as_str()).to_owned()));
+    }
+    let path = head.uri.path().strip_prefix(PING_PATH).unwrap_or_default();
+    let (name, rest) = path.split_once('/').unwrap_or_default();
+    // A slash with nothing behind it is `URL/$CODE` with the variable unset, and no success.
+    let (secret, end) = rest.split_once('/').unwrap_or((rest, "0"));
+    let caller = api.holder_of_url(whence, name, secret).await?;
+    let (event, exit_code) = match (end, end.parse::<u8>()) {
+        ("start", _) => ("start", None),
+        ("fail", _) => ("failure", None),
+        (_, Ok(code)) => ("", Some(code.into())),
+        (_, Err(_)) => {
+            let why = "the URL of a check takes /start, /fail or an exit code from /0 to /255";
+            return Err(ApiError::InvalidParameters(why.to_owned()));
+        }
+    };
+    let output = body::end(body, REPORT_OUTPUT_BYTES_MAX).await;
+    let form = ReportForm { event: event.to_owned(), exit_code, output };
+    api.report_check(&caller, name, form).await.map(drop)
+}
+
+/// A path as the log may have it: up to what may be a secret, also in a URL that is mistyped.
+pub(crate) fn without_secret(path: &str) -> &str {
+    let end = path.find(Secret::PREFIX).map(|at| at + Secret::PREFIX.len());
+    if path.starts_with(PING_PATH) {
+        PING_PATH
+    } else {
+        end.and_then(|end| path.get(..end)).unwrap_or(path)
+    }
+}

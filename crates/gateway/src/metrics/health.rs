@@ -1,0 +1,80 @@
+//! How the runs of schedules, checks and actions have ended, as gauges of the cluster's state.
+//!
+//! A counter shows one failure only while a window passes over it, and forgets it at a restart. These show it
+//! until the next success.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{Health, SENDER_PREFIX, State, Subject};
+
+use super::page::{Labels, Page};
+use super::process::number;
+use crate::limits::METRICS_HEALTHY_MAX;
+use crate::overdue::{Group, Overdue};
+
+/// What is taken from the state, so that the page is written without its lock.
+pub(super) struct Healths {
+    shown: Vec<Arc<Health>>,
+    left_out: usize,
+    overdue: Overdue,
+}
+
+impl Healths {
+    /// All that are troubled, and of each kind the first that are not.
+    pub(super) fn of(state: &State) -> Self {
+        let (mut shown, mut left_out) = (Vec::new(), 0);
+        let mut healthy = BTreeMap::<_, usize>::new();
+        for health in state.healths() {
+            let count = healthy.entry(kind(&health.subject)).or_default();
+            *count += usize::from(!health.is_troubled());
+            if health.is_troubled() || *count <= METRICS_HEALTHY_MAX {
+                shown.push(Arc::clone(health));
+            } else {
+                left_out += 1;
+            }
+        }
+        Self { shown, left_out, overdue: Overdue::of(state) }
+    }
+
+    pub(super) fn write(&self, page: &mut Page) {
+        let each = |of: fn(&Health) -> Option<u64>| {
+            let all = self.shown.iter();
+            all.filter_map(move |health| of(health).map(|n| (labels(&health.subject), number(n))))
+        };
+        let last_success = each(|one| Some(one.last_success?.as_ms() / 1_000));
+        let failures = each(|one| Some(one.failing.map_or(0, |failing| failing.count)));
+        let missing = each(|one| one.missing.raised().map(|_| 1).or(one.missing.due().map(|_| 0)));
+        let slow_checks = each(|one| one.slow.raised().map(|_| 1));
+        page.each("stint_last_success_timestamp_seconds", last_success);
+        page.each("stint_consecutive_failures", failures);
+        page.each("stint_success_missing", missing);
+        page.each("stint_jobs_late", by_action(&self.overdue.late));
+        page.each("stint_jobs_slow", by_action(&self.overdue.slow).chain(slow_checks));
+        page.one("stint_healthy_left_out", number(self.left_out));
+    }
+}
+
+fn by_action(groups: &BTreeMap<String, Group>) -> impl Iterator<Item = (Labels, f64)> {
+    groups.iter().map(|(of, group)| (labels(&Subject::Action(of.clone())), number(group.count)))
+}
+
+fn kind(subject: &Subject) -> &'static str {
+    match subject {
+        Subject::Action(action) if action.starts_with(SENDER_PREFIX) => "notifier",
+        Subject::Action(_) => "action",
+        Subject::Schedule(_) => "schedule",
+        Subject::Check(_) => "check",
+    }
+}
+
+fn labels(subject: &Subject) -> Labels {
+    let mut labels = vec![("kind", kind(subject).to_owned())];
+    labels.extend(subject.action().map(|action| ("action", action.to_owned())));
+    labels.extend(match subject {
+        Subject::Action(_) => None,
+        Subject::Schedule(cron) => cron.name.clone().map(|name| ("schedule", name)),
+        Subject::Check(name) => Some(("check", name.clone())),
+    });
+    labels
+}

@@ -1,0 +1,73 @@
+//! The jobs that are late or slow, by action: what "What needs you" and the metrics both count.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{Filter, Job, Order, State, Status, Timestamp};
+
+use crate::limits::{OVERDUE_LOOKED_AT, SHAPES_LOOKED_AT};
+
+/// All of them.
+#[derive(Debug, Default)]
+pub(crate) struct Overdue {
+    pub(crate) late: BTreeMap<String, Group>,
+    pub(crate) slow: BTreeMap<String, Group>,
+    /// Whether there are more than were counted.
+    pub(crate) is_cut: bool,
+}
+
+/// Those of one action.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) count: usize,
+    /// The one that has been so for longest.
+    pub(crate) first: Arc<Job>,
+    /// Since when.
+    pub(crate) since: Timestamp,
+}
+
+impl Overdue {
+    /// What it costs does not depend on how many jobs wait.
+    pub(crate) fn of(state: &State) -> Self {
+        let (mut all, mut jobs) = (Self::default(), state.overdue());
+        for job in jobs.by_ref().take(OVERDUE_LOOKED_AT) {
+            all.add(job);
+        }
+        all.is_cut = jobs.next().is_some();
+        if all.is_cut {
+            // The flood of one action must not hide the one job of another.
+            for job in foremost(state) {
+                if !all.like(&job).contains_key(&job.spec.action) {
+                    all.add(&job);
+                }
+            }
+        }
+        all
+    }
+
+    fn like(&mut self, job: &Job) -> &mut BTreeMap<String, Group> {
+        if job.status.is_running() { &mut self.slow } else { &mut self.late }
+    }
+
+    fn add(&mut self, job: &Arc<Job>) {
+        let Some(since) = job.alarm.raised() else { return };
+        let new = || Group { count: 0, first: Arc::clone(job), since };
+        let group = self.like(job).entry(job.spec.action.clone()).or_insert_with(new);
+        group.count += 1;
+        if since < group.since {
+            *group = Group { count: group.count, ..new() };
+        }
+    }
+}
+
+/// All that run, and of each action the job that has waited for longest.
+fn foremost(state: &State) -> Vec<Arc<Job>> {
+    let running = Filter { is_running: Some(true), ..Filter::default() };
+    let mut jobs = state.list(&running, None, usize::MAX);
+    for (action, _, since) in state.due_by_action().take(SHAPES_LOOKED_AT) {
+        let (action, statuses) = (Some(action.to_owned()), [Status::Waiting].into());
+        let waiting = Filter { action, statuses, since: Some(since), ..Filter::default() };
+        jobs.extend(state.scan(&waiting, Order::OldestFirst, None, 1, SHAPES_LOOKED_AT).jobs);
+    }
+    jobs
+}

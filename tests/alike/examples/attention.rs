@@ -1,0 +1,50 @@
+//! How checks, notifiers and what needs somebody are asked.
+
+use serde_json::json;
+
+use super::{Example, NOBODY, about, plain, query, same};
+use crate::actions::wait_for_newest_level;
+use crate::harness::Cluster;
+
+const DECLARED: &str = "set = 'alarms'\n[notifiers.pager]\naction = 'sleep'\n\
+    [checks.backup]\nexpect_every = '25h'\nslow = '1h'\n[checks.old]\nexpect_every = '1h'\n\
+    [actions.false]\nnotify = { failure = 'pager' }\n";
+
+pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
+    wait_for_newest_level(cluster);
+    let declared = cluster.post(0, "/api/v0/declarations", &json!({"text": DECLARED}).to_string());
+    assert!(declared.as_ref().is_ok_and(|answer| answer.status == 200), "{declared:?}");
+    // Its notifications are to stay as they are between two looks.
+    cluster.post(0, "/api/v0/queues/sleep/pause", "").expect("an answer");
+    let failed = cluster.submit(0, r#"{"action":"false"}"#);
+    cluster.wait_for_status(0, &failed, "error");
+    let report = |body| same(about("backup").with_body(body));
+    let times = &["at", "lastSuccess", "expectedBy", "startedAt", "failures"];
+    match operation {
+        // A warning may have a figure in it, such as the room on the disk.
+        "GetAttention" => vec![same(plain()).but(&["at", "description"])],
+        "ListChecks" => {
+            vec![same(plain()), same(query([("after", "backup")])), same(query([("limit", "1")]))]
+        }
+        "ReportCheck" => vec![
+            report(json!({"event": "start"})).but(times),
+            report(json!({"exitCode": 3, "output": "\u{20ac}".repeat(5_000)})).but(times),
+            same(about("backup")).but(times),
+            report(json!({"event": "end"})).refused("INVALID_PARAMETERS"),
+            report(json!({"exitCode": 256})).refused("INVALID_PARAMETERS"),
+            report(json!({"event": "success", "exitCode": 1})).refused("INVALID_PARAMETERS"),
+            same(about("x")).refused("NO_SUCH_CHECK"),
+        ],
+        "CreateCheckUrl" => {
+            vec![same(about("backup")).but(&["path"]), same(about("x")).refused("NO_SUCH_CHECK")]
+        }
+        "TestNotifier" => vec![
+            same(about("pager")).but(&["id", "retryFromID", "lastUpdated", "scheduledAt", "at_ms"]),
+            same(about("x")).refused("NO_SUCH_NOTIFIER"),
+        ],
+        "ListJobNotifications" => {
+            vec![same(about(failed)), same(about(NOBODY)).refused("NO_SUCH_JOB")]
+        }
+        _ => vec![same(plain())],
+    }
+}
