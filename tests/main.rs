@@ -10,6 +10,7 @@
 
 mod access;
 mod actions;
+mod alarms;
 mod alike;
 mod api_v0;
 mod bench;
@@ -29,6 +30,7 @@ mod life;
 mod lists;
 mod members;
 mod nemesis;
+mod notifications;
 mod operations;
 mod policies;
 mod power;

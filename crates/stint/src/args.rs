@@ -16,6 +16,7 @@ pub(crate) mod action;
 pub(crate) mod action_config;
 pub(crate) mod audit;
 pub(crate) mod bench;
+pub(crate) mod check;
 pub(crate) mod cluster;
 pub(crate) mod cron;
 pub(crate) mod debug;
@@ -23,6 +24,7 @@ pub(crate) mod declarations;
 pub(crate) mod disaster;
 pub(crate) mod import;
 pub(crate) mod job;
+pub(crate) mod notifier;
 pub(crate) mod queue;
 pub(crate) mod settings;
 pub(crate) mod token;
@@ -161,6 +163,10 @@ pub(crate) enum Command {
     Health(Health),
     /// Run a cluster of three replicas on this machine, to try things out.
     Dev(Dev),
+    /// Print what needs you, and the commands to go on. The exit code is 1 if there is something.
+    ///
+    /// That is what fails, is missing, late, slow, stuck or paused, dead workers, and the cluster's warnings.
+    Status,
     /// Submit jobs, look at them, cancel and delete them.
     #[command(subcommand)]
     Job(job::Command),
@@ -173,6 +179,13 @@ pub(crate) enum Command {
     /// Run actions by schedules.
     #[command(subcommand)]
     Cron(cron::Command),
+    /// Report for a job that runs elsewhere, so that it is missed; without a name, list the checks.
+    ///
+    /// In a crontab: `30 2 * * * stint check old-backup -- /usr/local/bin/backup`.
+    Check(check::Check),
+    /// Look at the notifiers, and try them.
+    #[command(subcommand)]
+    Notifier(notifier::Command),
     /// Look at the actions that jobs can have.
     #[command(subcommand)]
     Action(action::Command),
@@ -343,6 +356,9 @@ pub(crate) struct Dev {
     /// A TOML file of [actions.NAME] tables, in place of the actions for demonstration.
     #[arg(long, value_name = "FILE")]
     pub(crate) actions: Option<PathBuf>,
+    /// A directory with a file for each secret that actions and notifiers name.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) secrets_dir: Option<PathBuf>,
     /// What each of the three workers has.
     #[arg(
         long,

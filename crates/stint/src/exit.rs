@@ -25,21 +25,23 @@ pub(crate) enum Exit {
     TimedOut,
     /// No replica answered, or none knows whether the call was carried out.
     Unreachable,
-    /// There is no such job, worker, action, cron, action config or token.
+    /// There is no such job, worker, action, cron, action config, check, notifier or token.
     NotFound,
+    /// As the command that `stint check` has run.
+    Passed(u8),
 }
 
 /// The same, as `--help` says it.
 pub(crate) const HELP: &str = "\
 Exit codes:
   0  done; a job that was waited for is done
-  1  failed; a job that was waited for ended as error
+  1  failed; a job that was waited for ended as error; `status` has found something
   2  the command line or the configuration is wrong; `apply --dry-run` would change something
   3  the job that was waited for was canceled or deleted
   4  the job that was waited for lost its worker, and may not run a second time
   5  the job that was waited for is not over (--timeout)
   6  no replica answered in time, or the outcome is unknown
-  7  there is no such job, worker, action, cron, action config or token";
+  7  there is no such job, worker, action, cron, action config, check, notifier or token";
 
 impl Exit {
     /// What the end of a job means to whoever waited for it.
@@ -82,6 +84,8 @@ impl Exit {
                 | Code::NoSuchMember
                 | Code::NoSuchCron
                 | Code::NoSuchActionConfig
+                | Code::NoSuchCheck
+                | Code::NoSuchNotifier
                 | Code::NotFound => Self::NotFound,
                 Code::InvalidParameters => Self::Usage,
                 Code::NotAuthenticated
@@ -116,6 +120,7 @@ impl From<Exit> for ExitCode {
             Exit::TimedOut => 5,
             Exit::Unreachable => 6,
             Exit::NotFound => 7,
+            Exit::Passed(code) => code,
         })
     }
 }

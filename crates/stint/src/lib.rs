@@ -98,6 +98,11 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         }
         Command::Import(args) => import::run(args),
         Command::Dev(args) => command::runtime()?.block_on(dev::run(args)),
+        Command::Status => command::runtime()?.block_on(command::status::run(&caller()?)),
+        Command::Check(args) => command::runtime()?.block_on(command::check::run(&global, args)),
+        Command::Notifier(args) => {
+            command::runtime()?.block_on(command::notifier::run(&caller()?, args))
+        }
         Command::Job(args) => command::runtime()?.block_on(command::job::run(&caller()?, args)),
         Command::Queue(args) => command::runtime()?.block_on(command::queue::run(&caller()?, args)),
         Command::Worker(args) => {

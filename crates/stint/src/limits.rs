@@ -39,3 +39,9 @@ pub(crate) const SECRET_BYTES_MAX: u64 = 4_096;
 
 /// The least memory that a replica can be told to do with: half of it is taken before there is any job.
 pub(crate) const MEMORY_MIN: u64 = 64 << 20;
+
+/// How long a test waits for a worker that accepts its notifier: one that was just declared is being read.
+pub(crate) const NOTIFIER_PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long the report of a check waits for the last output of a command that has ended.
+pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);

@@ -11,10 +11,12 @@ use thiserror::Error;
 
 use crate::args::Output;
 
+mod attention;
 pub(crate) mod documents;
 mod load;
 mod table;
 
+pub(crate) use attention::shell_word;
 pub(crate) use load::{Better, Compared, Row, Unit};
 pub(crate) use table::plain;
 
@@ -142,6 +144,12 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
         }
         Error::Refused { code: Code::NoSuchAction, .. } => {
             Some("`stint action list` shows which there are")
+        }
+        Error::Refused { code: Code::NoSuchCheck, .. } => {
+            Some("`stint check` shows which there are; `stint apply` declares a [checks.NAME]")
+        }
+        Error::Refused { code: Code::NoSuchNotifier, .. } => {
+            Some("`stint notifier list` shows which there are")
         }
         Error::Refused { code: Code::NoSuchJob, .. } => {
             Some("`stint job list` shows what there is")

@@ -21,7 +21,7 @@ impl Signals {
     }
 
     /// The same for a program that does not stop when a terminal hangs up.
-    fn but_hang_up() -> anyhow::Result<Self> {
+    pub(crate) fn but_hang_up() -> anyhow::Result<Self> {
         let terminate = listen(SignalKind::terminate())?;
         let interrupt = listen(SignalKind::interrupt())?;
         Ok(Self { terminate, interrupt, hang_up: None })

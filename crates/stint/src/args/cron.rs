@@ -7,7 +7,7 @@ use super::{amount, duration_text, pair};
 /// `stint cron ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// All crons with their names, and when each is due next.
+    /// All crons with their names, when each is due next, and how its runs have ended.
     List,
     /// One cron.
     Get(One),
@@ -43,6 +43,12 @@ pub(crate) struct Next {
     /// How many.
     #[arg(short = 'n', value_name = "COUNT", default_value_t = 10)]
     pub(crate) count: u64,
+    /// With a schedule: leave out the days of this calendar; can be given many times.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub(crate) except: Vec<String>,
+    /// With a schedule: only the days of this calendar; can be given many times.
+    #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
+    pub(crate) only: Vec<String>,
     #[command(flatten)]
     pub(crate) zone: Zone,
     #[command(flatten)]

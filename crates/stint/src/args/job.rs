@@ -23,6 +23,8 @@ pub(crate) enum Command {
     Logs(Logs),
     /// The runs of a job, oldest first.
     Attempts(One),
+    /// Who was told of a job: the jobs that are its notifications.
+    Notifications(One),
     /// Run jobs that are over once more, as new jobs: those that are named, whose new ids are
     /// printed, or all that a filter is about, such as --failed.
     Retry(Many),

@@ -141,6 +141,7 @@ mod tests {
             | job::Command::Get(_)
             | job::Command::Logs(_)
             | job::Command::Attempts(_)
+            | job::Command::Notifications(_)
             | job::Command::Wait(_) => panic!("{command:?}"),
         };
         request(operation, &many).map_err(|error| error.to_string())

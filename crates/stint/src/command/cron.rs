@@ -62,13 +62,21 @@ fn cron_of(caller: &Caller, One { action, name }: One) -> OneCron {
 }
 
 fn preview(args: Next) -> v0::PreviewScheduleRequest {
-    let Next { what, count, zone, name } = args;
+    let Next { what, count, zone, name, except, only } = args;
     let is_schedule = what.starts_with('@') || what.trim().contains(char::is_whitespace);
     let (action, schedule) =
         if is_schedule { (String::new(), what) } else { (what, String::new()) };
     let time_zone = zone.time_zone.unwrap_or_default();
     let name = name.name.unwrap_or_default();
-    v0::PreviewScheduleRequest { action, schedule, time_zone, count: Some(count), name }
+    v0::PreviewScheduleRequest {
+        action,
+        schedule,
+        time_zone,
+        count: Some(count),
+        name,
+        except,
+        only,
+    }
 }
 
 fn wanted(args: Put) -> Result<v0::PutCronRequest, Usage> {

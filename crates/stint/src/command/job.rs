@@ -39,6 +39,10 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             let runs = caller.client.list_job_attempts(&id).await?;
             caller.printer.attempts(&runs)?;
         }
+        Command::Notifications(one) => {
+            let id = ids::job(caller, &one.id).await?;
+            caller.printer.notifications(&caller.client.list_job_notifications(&id).await?)?;
+        }
         Command::Retry(many) => bulk::run(caller, bulk::Operation::Retry, many).await?,
         Command::Cancel(many) => bulk::run(caller, bulk::Operation::Cancel, many).await?,
         Command::Delete(many) => bulk::run(caller, bulk::Operation::Delete, many).await?,
@@ -160,7 +164,7 @@ async fn rest(caller: &Caller, which: &v0::ListJobsRequest, shown: usize) -> Opt
 }
 
 /// Prints the lines of a job as they come.
-async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
+pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
     let began = Instant::now();
     let patience = caller.patience.filter(|_| range.follow);
     let mut logs = caller.client.job_logs(id, range);
@@ -183,7 +187,7 @@ async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> 
 }
 
 /// Waits until a job is over, and says on standard error what becomes of it.
-async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
+pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
     let mut said = String::new();
     let progress = |job: &v0::Job| {
         let text = progress(job);
@@ -196,7 +200,7 @@ async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
     if job.status == "error" && job.retries_left > 0 {
         print::note(&format!(
             "job {id}: it is run again as another job; `stint job list --action {}` shows it",
-            job.action
+            print::shell_word(&job.action)
         ));
     }
     Ok(job)

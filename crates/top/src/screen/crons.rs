@@ -2,6 +2,8 @@
 
 use std::time::SystemTime;
 
+use stint_client::v0::Cron;
+
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
 use crate::picture::Picture;
 use crate::text;
@@ -11,10 +13,10 @@ pub(super) const COLUMNS: &[Column] = &[
     column("schedule", 20),
     column("next", 10),
     column("last", 9),
-    column("jobs", 7),
-    column("skips", 6),
-    wide("time zone", 16, 110),
-    column("", 0),
+    wide("jobs", 7, 100),
+    wide("skips", 6, 100),
+    wide("time zone", 16, 120),
+    column("result", 0),
 ];
 
 pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
@@ -39,9 +41,25 @@ pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
                     } else {
                         &cron.time_zone
                     })),
-                    Cell::new(if cron.is_paused { "paused" } else { "" }).toned(Tone::Warn),
+                    result(cron, now),
                 ],
             }
         })
         .collect()
+}
+
+/// Whether it is paused, and how its runs have ended.
+fn result(cron: &Cron, now: SystemTime) -> Cell {
+    let health = cron.health.clone().unwrap_or_default();
+    let (ended, tone) = if let Some(since) = &health.failing_since {
+        let lasts = text::between(Some(since), Some(&now.into()));
+        (format!("{}x failed in {lasts}", health.failures), Tone::Bad)
+    } else if health.missing {
+        ("missing".to_owned(), Tone::Bad)
+    } else {
+        let status = health.last_run.map(|last| text::plain(&last.status)).unwrap_or_default();
+        (status, if cron.is_paused { Tone::Warn } else { Tone::Plain })
+    };
+    let paused = if cron.is_paused { "paused " } else { "" };
+    Cell::new(format!("{paused}{ended}").trim_end()).toned(tone)
 }

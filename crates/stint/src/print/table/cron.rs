@@ -5,21 +5,24 @@ use stint_schedule::Zone;
 
 use super::{amounts, bare, new, or_dash, plain, text};
 use crate::local;
+use crate::print::attention::failing;
 
 pub(in crate::print) fn crons(crons: &[v0::Cron]) -> String {
     // Most clusters have none with a name.
     let have_names = crons.iter().any(|cron| !cron.name.is_empty());
     let names = if have_names { &["name"][..] } else { &[] };
-    let head = ["schedule", "time zone", "next run", "last tick", "last run"];
+    let head = ["schedule", "time zone", "next run", "last tick", "last run", "failing"];
     let mut table = new(&[&["action"][..], names, &head].concat());
     for cron in crons {
         let name = have_names.then(|| or_dash(&cron.name));
+        let failing = cron.health.as_ref().and_then(|health| failing(health, local::brief));
         let rest = [
             plain(&cron.schedule),
             zone(cron),
             next_run(cron, local::brief),
             cron.last_tick.as_ref().map_or_else(|| "-".to_owned(), local::brief),
-            or_dash(&cron.last_job_status),
+            or_dash(&last_run(cron).map(|(how, _)| how).unwrap_or_default()),
+            or_dash(&failing.unwrap_or_default()),
         ];
         table.add_row([plain(&cron.action)].into_iter().chain(name).chain(rest));
     }
@@ -41,9 +44,13 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     row("time zone", zone(cron));
     row("next run", next_run(cron, local::full));
     row("last tick", at(cron.last_tick.as_ref()));
-    if !cron.last_job_id.is_empty() {
-        let status = or_dash(&cron.last_job_status);
-        row("last run", format!("{status} (job {})", plain(&cron.last_job_id)));
+    if let Some((how, job)) = last_run(cron) {
+        row("last run", format!("{} (job {})", or_dash(&how), plain(job)));
+    }
+    if let Some(health) = &cron.health {
+        row("last success", at(health.last_success.as_ref()));
+        row("failing", failing(health, local::full).unwrap_or_default());
+        row("expected by", health.expected_by.as_ref().map(local::full).unwrap_or_default());
     }
     row("fired", cron.fired.to_string());
     for (reason, count) in &cron.skipped {
@@ -64,6 +71,18 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     row("deadline", plain(&cron.deadline));
     row("stop timeout", plain(&cron.stop_timeout));
     text(&table)
+}
+
+/// How its last run stands, and the job. One that is under way comes before the last that has ended.
+fn last_run(cron: &v0::Cron) -> Option<(String, &str)> {
+    let is_under_way = matches!(cron.last_job_status.as_str(), "waiting" | "running");
+    let ended = cron.health.as_ref().and_then(|health| health.last_run.as_ref());
+    let Some(ended) = ended.filter(|_| !is_under_way) else {
+        let is_known = !cron.last_job_id.is_empty() || !cron.last_job_status.is_empty();
+        return is_known.then(|| (cron.last_job_status.clone(), cron.last_job_id.as_str()));
+    };
+    let code = ended.exit_code.filter(|code| *code != 0).map(|code| format!(", exit {code}"));
+    Some((format!("{}{}", ended.status, code.unwrap_or_default()), &ended.job_id))
 }
 
 /// What it says of retries, which may be nothing.

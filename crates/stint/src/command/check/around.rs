@@ -1,0 +1,154 @@
+//! `stint check NAME -- COMMAND`: a command with reports around it.
+//!
+//! The command matters more than its reports: nothing that is wrong with the cluster or the token delays its
+//! start or changes its exit code.
+
+use std::cell::RefCell;
+use std::ffi::{OsStr, OsString};
+use std::io::{self, ErrorKind, IsTerminal as _};
+use std::os::unix::process::ExitStatusExt as _;
+use std::pin::pin;
+use std::process::Stdio;
+
+use futures_util::FutureExt as _;
+use futures_util::future::join;
+use rustix::process::{Pid, Signal, kill_process};
+use stint_client::v0::ReportCheckRequest;
+use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, stderr, stdout};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use crate::args::Global;
+use crate::command::Caller;
+use crate::exit::Exit;
+use crate::limits::LAST_OUTPUT_WAIT;
+use crate::print;
+use crate::stops::Signals;
+
+/// The exit codes of a shell: for a program that cannot be run, for one that is not there, and what is added
+/// to the number of a signal.
+const CANNOT_RUN: u8 = 126;
+const NOT_FOUND: u8 = 127;
+const SIGNALED: i32 = 128;
+
+pub(super) async fn run(
+    global: &Global,
+    name: &str,
+    program: &OsStr,
+    arguments: &[OsString],
+) -> anyhow::Result<Exit> {
+    // A handler for SIGHUP would undo a `nohup` for the command.
+    let mut signals = Signals::but_hang_up()?;
+    let reporter = Reporter { caller: Caller::new(global), name };
+    let mut command = Command::new(program);
+    command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = match command.spawn() {
+        Ok(child) => child,
+        Err(error) => {
+            let code = if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { CANNOT_RUN };
+            let why = format!("stint: {}: {error}", program.display());
+            print::note(&why);
+            reporter.end(code, why).await;
+            return Ok(Exit::Passed(code));
+        }
+    };
+    let end = RefCell::new(Vec::new());
+    let (out, err) = (child.stdout.take(), child.stderr.take());
+    let output = join(pass_on(out, stdout(), &end), pass_on(err, stderr(), &end)).shared();
+    let mut ended = pin!(async {
+        let (code, ()) = join(wait(&mut child, &mut signals), reporter.start()).await;
+        let code = code?;
+        // What it has left in the background may hold the pipes for ever, and the report is due now.
+        let _is_whole = timeout(LAST_OUTPUT_WAIT, output.clone()).await;
+        reporter.end(code, String::from_utf8_lossy(&end.take()).into_owned()).await;
+        tokio::select! {
+            _ = output.clone() => {}
+            _ = signals.next() => {}
+        }
+        Ok(Exit::Passed(code))
+    });
+    tokio::select! {
+        exit = &mut ended => exit,
+        _ = output.clone() => ended.await,
+    }
+}
+
+/// Waits for its exit code, and hands signals on to it meanwhile.
+async fn wait(child: &mut Child, signals: &mut Signals) -> io::Result<u8> {
+    let status = loop {
+        let signal = tokio::select! {
+            status = child.wait() => break status?,
+            signal = signals.next() => signal,
+        };
+        let signal = match signal {
+            // A terminal sends Ctrl-C to both of us.
+            "SIGINT" if io::stdin().is_terminal() => continue,
+            "SIGINT" => Signal::INT,
+            _ => Signal::TERM,
+        };
+        if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed()))
+            && let Err(error) = kill_process(pid, signal)
+        {
+            print::note(&format!("stint: the signal cannot be passed on: {error}"));
+        }
+    };
+    let code = status.code().or(status.signal().map(|signal| SIGNALED + signal));
+    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
+}
+
+/// Copies output, and keeps its end. If it cannot be written the pipe is closed, so that the command learns it.
+async fn pass_on(
+    from: Option<impl AsyncRead + Unpin>,
+    mut to: impl AsyncWrite + Unpin,
+    end: &RefCell<Vec<u8>>,
+) {
+    let Some(mut from) = from else { return };
+    let mut piece = Vec::with_capacity(8 * REPORT_OUTPUT_BYTES_MAX);
+    while let Ok(1..) = from.read_buf(&mut piece).await {
+        keep(&mut end.borrow_mut(), &piece);
+        if let Err(error) = to.write_all(&piece).await.and(to.flush().await) {
+            if error.kind() != ErrorKind::BrokenPipe {
+                print::note(&format!("stint: the output cannot be written: {error}"));
+            }
+            return;
+        }
+        piece.clear();
+    }
+}
+
+fn keep(end: &mut Vec<u8>, piece: &[u8]) {
+    end.extend_from_slice(piece);
+    end.drain(..end.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
+}
+
+/// Makes reports, and only says so if that fails.
+struct Reporter<'a> {
+    caller: anyhow::Result<Caller>,
+    name: &'a str,
+}
+
+impl Reporter<'_> {
+    async fn start(&self) {
+        let event = "start".to_owned();
+        self.send("start", ReportCheckRequest { event, ..Default::default() }).await;
+    }
+
+    /// The output of a success does not leave this machine.
+    async fn end(&self, code: u8, output: String) {
+        let output = if code == 0 { String::new() } else { output };
+        let exit_code = Some(code.into());
+        self.send("end", ReportCheckRequest { exit_code, output, ..Default::default() }).await;
+    }
+
+    async fn send(&self, what: &str, report: ReportCheckRequest) {
+        let report = ReportCheckRequest { name: self.name.to_owned(), ..report };
+        let why = match &self.caller {
+            Ok(caller) => caller.client.report_check(report).await.err().map(|why| why.to_string()),
+            Err(error) => Some(format!("{error:#}")),
+        };
+        if let Some(why) = why {
+            print::note(&format!("stint: the {what} of \"{}\" was not reported: {why}", self.name));
+        }
+    }
+}

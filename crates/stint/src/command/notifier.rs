@@ -1,0 +1,53 @@
+//! `stint notifier`.
+
+use anyhow::bail;
+use stint_client::LogRange;
+use tokio::time::{Instant, sleep};
+
+use super::{Caller, job};
+use crate::args::Output;
+use crate::args::notifier::Command;
+use crate::exit::Exit;
+use crate::limits::{LOOK_PAUSE, NOTIFIER_PATIENCE};
+use crate::print::{self, plain};
+
+pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
+    match command {
+        Command::List => {
+            caller.printer.notifiers(&caller.client.list_notifiers().await?)?;
+            Ok(Exit::Done)
+        }
+        Command::Test { name } => test(caller, &name).await,
+    }
+}
+
+async fn test(caller: &Caller, name: &str) -> anyhow::Result<Exit> {
+    can_send(caller, name).await?;
+    let id = caller.client.test_notifier(name).await?.id;
+    let job = job::wait(caller, &id).await?;
+    let exit = Exit::of_job(&job);
+    match caller.printer.0 {
+        Output::Json => caller.printer.job(&job)?,
+        Output::Table => {
+            job::logs(caller, &id, LogRange::default()).await?;
+            let how = if exit == Exit::Done { "was sent" } else { "was not sent" };
+            print::line(&format!("notifier \"{name}\": the test message {how}"))?;
+        }
+    }
+    Ok(exit)
+}
+
+/// Fails if nobody would send it: a test message that waited would surprise somebody days later.
+async fn can_send(caller: &Caller, name: &str) -> anyhow::Result<()> {
+    let began = Instant::now();
+    loop {
+        let mut all = caller.client.list_notifiers().await?.into_iter();
+        let Some(stuck) = all.find(|one| one.name == name && !one.problem.is_empty()) else {
+            return Ok(());
+        };
+        if stuck.paused || began.elapsed() >= caller.patience.unwrap_or(NOTIFIER_PATIENCE) {
+            bail!("notifier \"{name}\" cannot send: {}", plain(&stuck.problem));
+        }
+        sleep(LOOK_PAUSE).await;
+    }
+}

@@ -1,0 +1,169 @@
+//! What needs somebody, with the commands to go on; checks, notifiers and notifications.
+
+use std::collections::BTreeMap;
+
+use stint_client::{Timestamp, v0};
+
+use super::{Error, Printer, json, line, note, plain, table_of, under};
+use crate::args::Output;
+use crate::local;
+
+impl Printer {
+    /// What needs somebody.
+    pub(crate) fn attention(self, found: &v0::GetAttentionResponse) -> Result<(), Error> {
+        match self.0 {
+            Output::Table if found.items.is_empty() => line("nothing needs you"),
+            Output::Table => {
+                let more = found.left_out.iter();
+                let more = more.map(|(kind, count)| format!("{:10}and {count} more", plain(kind)));
+                line(&found.items.iter().map(item).chain(more).collect::<Vec<_>>().join("\n"))
+            }
+            Output::Json => json(found),
+        }
+    }
+
+    /// Checks.
+    pub(crate) fn checks(self, checks: &[v0::Check]) -> Result<(), Error> {
+        let head = ["check", "status", "last success", "failing", "expected by", "url"];
+        self.rows("checks", checks, &head, |check| {
+            let health = check.health.clone().unwrap_or_default();
+            [
+                plain(&check.name),
+                plain(&check.status),
+                brief(health.last_success),
+                failing(&health, local::brief).unwrap_or_else(|| "-".to_owned()),
+                brief(health.expected_by),
+                if check.has_url { "yes" } else { "no" }.to_owned(),
+            ]
+        })
+    }
+
+    /// A check that has just reported. People are told nothing: cron would mail it to them.
+    pub(crate) fn reported(self, check: &v0::Check) -> Result<(), Error> {
+        match self.0 {
+            Output::Table => Ok(()),
+            Output::Json => json(check),
+        }
+    }
+
+    /// The new URL of a check, which nobody is told again.
+    pub(crate) fn check_url(self, url: &str) -> Result<(), Error> {
+        match self.0 {
+            Output::Table => {
+                note("GET or POST reports a success; add /start, /fail or /$? for the others.");
+                note("A former URL no longer works. This one is shown this once:");
+                line(url)
+            }
+            Output::Json => json(&BTreeMap::from([("url", url)])),
+        }
+    }
+
+    /// Notifiers.
+    pub(crate) fn notifiers(self, notifiers: &[v0::Notifier]) -> Result<(), Error> {
+        let head = ["notifier", "kind", "action", "pending", "last sent", "failing", "problem"];
+        self.rows("notifiers", notifiers, &head, |notifier| {
+            let health = notifier.health.clone().unwrap_or_default();
+            [
+                plain(&notifier.name),
+                plain(&notifier.kind),
+                shell_word(&notifier.action),
+                notifier.pending.to_string(),
+                brief(health.last_success),
+                failing(&health, local::brief).unwrap_or_else(|| "-".to_owned()),
+                plain(&notifier.problem),
+            ]
+        })
+    }
+
+    /// The jobs that tell of a job.
+    pub(crate) fn notifications(self, jobs: &[v0::Job]) -> Result<(), Error> {
+        let name = if self.0 == Output::Json { "jobs" } else { "notifications" };
+        self.rows(name, jobs, &["job", "notifier", "event", "status", "at"], |job| {
+            let told = |name| job.parameters.as_ref().and_then(|all| all.entries.get(name));
+            let told = |name| told(name).map_or_else(String::new, |value| plain(value));
+            let (id, status) = (plain(&job.id), plain(&job.status));
+            [id, told("notifier"), told("event"), status, brief(job.last_updated)]
+        })
+    }
+
+    fn rows<T: serde::Serialize, const N: usize>(
+        self,
+        name: &str,
+        all: &[T],
+        head: &[&str; N],
+        row: impl Fn(&T) -> [String; N],
+    ) -> Result<(), Error> {
+        match self.0 {
+            Output::Table if all.is_empty() => {
+                note(&format!("no {name}"));
+                Ok(())
+            }
+            Output::Table => line(&table_of(head, all.iter().map(row))),
+            Output::Json => json(&under(name, all)),
+        }
+    }
+}
+
+/// Its kind at the left edge, so that `grep` finds it, and all else beside and below that.
+fn item(item: &v0::AttentionItem) -> String {
+    let since = item.since.map(|since| format!("since {}", local::brief(&since)));
+    let success = item.health.as_ref().map(|health| match health.last_success {
+        Some(at) => format!("last success {}", local::brief(&at)),
+        None => "no success yet".to_owned(),
+    });
+    let times = since.into_iter().chain(success).collect::<Vec<_>>().join("; ");
+    let mut lines = vec![format!("{:10}{}", plain(&item.kind), plain(&item.description))];
+    lines.extend((!times.is_empty()).then(|| format!("{:10}{times}", "")));
+    lines.extend(commands(item).iter().map(|command| format!("{:12}stint {command}", "")));
+    lines.join("\n")
+}
+
+/// What one would type next.
+fn commands(item: &v0::AttentionItem) -> Vec<String> {
+    let [action, name, job, worker] =
+        [&item.action, &item.name, &item.job_id, &item.worker_id].map(|text| shell_word(text));
+    let cron =
+        if item.name.is_empty() { action.clone() } else { format!("{action} --name {name}") };
+    let (has_job, has_cron) = (!item.job_id.is_empty(), !item.cron_id.is_empty());
+    let mut all = match (item.kind.as_str(), item.subject.as_str()) {
+        (_, "check") => vec!["check".to_owned()],
+        ("failing" | "failed", _) if has_job => {
+            vec![format!("job logs {job}"), format!("job retry {job}")]
+        }
+        ("failing" | "missing", _) if has_cron => {
+            vec![format!("cron history {cron}"), format!("cron run {cron}")]
+        }
+        ("late", _) if has_job => vec![format!("job get {job}")],
+        ("slow", _) if has_job => vec![format!("job logs -f {job}"), format!("job cancel {job}")],
+        ("paused", _) | (_, "notifier") => Vec::new(),
+        ("stuck", _) => vec![format!("job list --action {action}"), "worker list".to_owned()],
+        ("draining", _) => vec![format!("worker resume {worker}")],
+        (_, "action" | "schedule") => vec![format!("job list --action {action}")],
+        (_, _) => vec!["cluster status".to_owned()],
+    };
+    all.extend((item.subject == "notifier").then(|| format!("notifier test {name}")));
+    all.extend(item.queue_paused.then(|| format!("queue resume {action}")));
+    if item.cron_paused {
+        all.push(format!("cron resume {cron}"));
+    } else if has_cron && item.kind == "failing" {
+        all.push(format!("cron pause {cron}"));
+    }
+    all
+}
+
+/// How often and since when it has failed, or that its success is missing.
+pub(super) fn failing(health: &v0::Health, shown: fn(&Timestamp) -> String) -> Option<String> {
+    let failed =
+        health.failing_since.map(|at| format!("{}x since {}", health.failures, shown(&at)));
+    let missed = health.expected_by.filter(|_| health.missing);
+    failed.or_else(|| missed.map(|at| format!("missing since {}", shown(&at))))
+}
+
+fn brief(at: Option<Timestamp>) -> String {
+    at.as_ref().map_or_else(|| "-".to_owned(), local::brief)
+}
+
+/// A name as one word of a command that can be copied: that of a notifier's action has a blank.
+pub(crate) fn shell_word(text: &str) -> String {
+    stint_import::quoted(&plain(text))
+}

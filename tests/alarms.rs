@@ -1,0 +1,164 @@
+//! What fails, is late, slow or missing is told once and shown until it is well, whoever leads.
+
+mod checks;
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use crate::actions::wait_for_newest_level;
+use crate::harness::program::{Run, stint};
+use crate::harness::{Cluster, Options, wait_for};
+
+/// Each notification is a job of `noop`, whose parameters say what it tells.
+const TOLD: &str = r#"
+[defaults]
+notify = { failure = "pager", recovery = "pager" }
+[notifiers.pager]
+action = "noop"
+"#;
+
+const JOBS: &str = r#"
+[actions.backup]
+shell = 'test -e "DIR/mended" || exit 3'
+schedules = [
+  { name = "nightly", schedule = "0 0 29 2 *" },
+  { name = "paused", schedule = "0 0 29 2 *", expect_every = "2s" },
+  { name = "deleted", schedule = "0 0 29 2 *", expect_every = "2s" },
+]
+[limits.database]
+max_running = 1
+[actions.long]
+command = ["/bin/sleep", "3600"]
+uses = ["database"]
+slow = "2s"
+[actions.behind]
+command = ["/bin/true"]
+uses = ["database"]
+late = "2s"
+[actions.sync]
+command = ["/bin/sleep", "3600"]
+parameters.customer = {}
+concurrency_key = "{param:customer}"
+[actions.seldom]
+command = ["/bin/true"]
+rate = "1/h"
+"#;
+
+fn declare(cluster: &Cluster, text: &str) {
+    wait_for_newest_level(cluster);
+    let body = json!({"text": format!("{TOLD}{text}")}).to_string();
+    wait_for("the declarations", || {
+        let answer = cluster.post(0, "/api/v0/declarations", &body)?;
+        assert_ne!(answer.status, 400, "{answer:?}");
+        if answer.status == 200 { Ok(()) } else { Err(answer.body) }
+    });
+}
+
+fn run(cluster: &Cluster, args: &[&str]) -> Run {
+    let addresses = cluster.addresses();
+    let mut all = vec!["--address", &addresses, "--timeout", "2m"];
+    all.extend(cluster.admin.iter().flat_map(|token| ["--token", token.as_str()]));
+    stint(&[&all, args].concat())
+}
+
+/// What a command prints that has to succeed.
+fn done(cluster: &Cluster, line: &str) -> String {
+    let run = run(cluster, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(run.code, Some(0), "{line}: {run:?}");
+    run.out
+}
+
+/// These fields of each, as sorted lines.
+fn brief<'a>(all: impl Iterator<Item = &'a Value>, fields: &[&str]) -> Vec<String> {
+    let line = |one: &Value| {
+        let words = fields.iter().filter_map(|field| one[field].as_str());
+        words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
+    };
+    let mut lines: Vec<_> = all.map(line).collect();
+    lines.sort();
+    lines
+}
+
+/// Waits until just this needs somebody, beside warnings, which may be of the machine.
+fn needs(cluster: &Cluster, i: usize, expected: &[&str]) -> Vec<Value> {
+    wait_for(&format!("{expected:?}"), || {
+        let found = cluster.get(i, "/api/v0/attention")?.json();
+        let items = found["items"].as_array().ok_or_else(|| found.to_string())?;
+        let ours = items.iter().filter(|item| item["kind"] != "warning");
+        let is_it = brief(ours, &["kind", "action", "name"]) == expected;
+        if is_it { Ok(items.clone()) } else { Err(found.to_string()) }
+    })
+}
+
+/// The parameters of all notifications, the latest first.
+fn told(cluster: &Cluster, i: usize) -> Vec<Value> {
+    let jobs = wait_for("the notifications", || cluster.list(i, "action=noop"));
+    jobs.iter().map(|job| job["parameters"].clone()).collect()
+}
+
+/// Has one job get to this status, and gives what a second one then waits for.
+fn second_waits(cluster: &Cluster, first: &str, status: &str, second: &str) -> Value {
+    let submit = |action: &str| {
+        let job = json!({"action": action, "parameters": {"customer": "acme"}});
+        cluster.submit(0, &job.to_string())
+    };
+    cluster.wait_for_status(0, &submit(first), status);
+    cluster.job(0, &submit(second))["waitDetail"].clone()
+}
+
+#[test]
+fn alarms_outlive_their_crons_and_the_leader_and_status_says_how_to_go_on() {
+    // No worker is to die here, so that each job has one run.
+    let (worker, lease_ttl) = ("declared_actions = true", "5m");
+    let mut cluster = Cluster::start(&Options { worker, lease_ttl, ..Options::default() });
+    let leader = cluster.leader();
+    let (other, drained) = ((leader + 1) % 3, cluster.replicas[leader].id.clone());
+    done(&cluster, &format!("worker drain {drained}"));
+    declare(&cluster, &JOBS.replace("DIR", &cluster.dir().display().to_string()));
+    done(&cluster, "cron pause backup --name paused");
+    done(&cluster, "cron delete backup --name deleted");
+    done(&cluster, "cron run backup --name nightly");
+    let of_pool = json!({"kind": "limit", "limit": "database", "maxRunning": 1});
+    assert_eq!(second_waits(&cluster, "long", "running", "behind"), of_pool);
+    let of_key = json!({"kind": "concurrency_key", "key": "acme", "maxRunning": 1});
+    assert_eq!(second_waits(&cluster, "sync", "running", "sync"), of_key);
+    let rate = second_waits(&cluster, "seldom", "done", "seldom");
+    assert!(rate["kind"] == "rate" && rate["action"] == "seldom", "{rate}");
+
+    cluster.kill(leader);
+
+    let alarms = ["late behind", "missing backup deleted", "missing backup paused", "slow long"];
+    let items =
+        needs(&cluster, other, &[&["draining", "failing backup nightly"], &alarms[..]].concat());
+    let events = brief(told(&cluster, other).iter(), &["event", "action", "schedule"]);
+    assert_eq!(events, [&["failure backup nightly"], &alarms[..]].concat());
+    let failed = items[0]["jobID"].as_str().expect("the job that failed");
+    let (status, retry) = (run(&cluster, &["status"]), format!("job retry {failed}"));
+    assert_eq!(status.code, Some(1), "{status:?}");
+    for said in ["exit code 3", &retry, "was deleted", "stint cron resume backup --name paused"] {
+        assert!(status.out.contains(said), "{said}: {}", status.out);
+    }
+    let crons = done(&cluster, "cron list");
+    assert!(crons.contains("error, exit 3") && crons.contains("1x since"), "{crons}");
+    let of_job = done(&cluster, &format!("job notifications {failed}"));
+    assert!(of_job.lines().count() == 2 && of_job.contains("failure"), "{of_job}");
+    let page = cluster.get(other, "/metrics").expect("an answer").body;
+    let lines: BTreeSet<_> = page.lines().collect();
+    for line in [
+        r#"stint_consecutive_failures{kind="schedule",action="backup",schedule="nightly"} 1.0"#,
+        r#"stint_success_missing{kind="schedule",action="backup",schedule="deleted"} 1.0"#,
+        r#"stint_jobs_late{kind="action",action="behind"} 1.0"#,
+        r#"stint_jobs_slow{kind="action",action="long"} 1.0"#,
+    ] {
+        assert!(lines.contains(line), "{line}: {page}");
+    }
+
+    std::fs::write(cluster.dir().join("mended"), "").expect("a file");
+    done(&cluster, &retry);
+    done(&cluster, "job cancel --action long");
+    needs(&cluster, other, &["draining", "missing backup deleted", "missing backup paused"]);
+
+    cluster.kill((leader + 2) % 3);
+    needs(&cluster, other, &["critical"]);
+}
