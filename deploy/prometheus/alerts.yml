@@ -76,6 +76,35 @@ groups:
           summary: "A job of {{ $labels.action }} has been due for {{ $value | humanizeDuration }}"
           action: "`stint job list --action {{ $labels.action }}`, and `stint job get` of one that waits says why it does."
 
+      # These four read the state of the cluster: one failure fires, and stays through restarts until it is mended.
+      - alert: StintRunFailed
+        expr: max by (kind, action, schedule, check) (stint_consecutive_failures{job="stint",kind!="action"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has failed; failures in a row: {{ $value }}"
+          action: "`stint status` has the commands for its output and a retry."
+
+      - alert: StintSuccessMissing
+        expr: max by (kind, action, schedule, check) (stint_success_missing{job="stint"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has not succeeded within its expect_every"
+          action: "`stint status` says whether it fails, is paused or was deleted."
+
+      - alert: StintJobsLate
+        expr: max by (kind, action, schedule, check) (stint_jobs_late{job="stint"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has jobs that should have started: {{ $value }}"
+          action: "`stint status` says what they wait for."
+
+      - alert: StintJobsSlow
+        expr: max by (kind, action, schedule, check) (stint_jobs_slow{job="stint"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has jobs running longer than expected: {{ $value }}"
+          action: "`stint status` has the commands to follow and to cancel them."
+
       # Of a job that runs once a night one failure counts: so there is no `for`, and what has begun to be
       # counted within the hour counts whole.
       - alert: StintJobsFailing
@@ -112,9 +141,9 @@ groups:
       - alert: StintTicksSkipped
         expr: >
           sum by (action, reason) (
-            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted"}
+            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar"}
               unless stint_cron_ticks_skipped_total{job="stint"} offset 15m)
-            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted"}[15m])) > 0
+            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Ticks of the cron of {{ $labels.action }} became no job: {{ $labels.reason }}, {{ $value | humanize }} times"

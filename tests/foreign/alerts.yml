@@ -75,6 +75,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'stint_cron_ticks_skipped_total{job="stint",instance="a",action="scan",reason="overlap"}', values: "0+1x60" }
+      - { series: 'stint_cron_ticks_skipped_total{job="stint",instance="a",action="scan",reason="calendar"}', values: "0+1x60" }
       - { series: 'stint_cron_ticks_skipped_total{job="stint",instance="a",action="scan",reason="queue_full"}', values: "0x30 1x30" }
     alert_rule_test:
       - { eval_time: 25m, alertname: StintTicksSkipped }
@@ -83,3 +84,44 @@ tests:
         exp_alerts: [{ exp_labels: { severity: warning, action: scan, reason: queue_full }, exp_annotations: {
           summary: "Ticks of the cron of scan became no job: queue_full, 1 times",
           action: "`stint cron history scan` says which and why. `missed` and `too_many` come from a time without a leader." } }]
+  - name: a nightly schedule fails once, which is one alert until its retry succeeds, though a replica dies
+    interval: 1m
+    input_series:
+      - { series: 'stint_consecutive_failures{job="stint",instance="a",kind="schedule",action="backup",schedule="nightly"}', values: "0x9 1x20 stale" }
+      - { series: 'stint_consecutive_failures{job="stint",instance="b",kind="schedule",action="backup",schedule="nightly"}', values: "0x9 1x360 0x20" }
+      - { series: 'stint_consecutive_failures{job="stint",instance="b",kind="schedule",action="backup",schedule="hourly"}', values: "0x400" }
+      - { series: 'stint_consecutive_failures{job="stint",instance="b",kind="action",action="by-hand"}', values: "1x400" }
+    alert_rule_test:
+      - { eval_time: 9m, alertname: StintRunFailed }
+      - eval_time: 10m
+        alertname: StintRunFailed
+        exp_alerts: &nightly [{ exp_labels: { severity: warning, kind: schedule, action: backup, schedule: nightly }, exp_annotations: {
+          summary: "backup (nightly) has failed; failures in a row: 1",
+          action: "`stint status` has the commands for its output and a retry." } }]
+      - { eval_time: 6h, alertname: StintRunFailed, exp_alerts: *nightly }
+      - { eval_time: 6h15m, alertname: StintRunFailed }
+  - name: a check is missed, and jobs are late and slow for a while
+    interval: 1m
+    input_series:
+      - { series: 'stint_success_missing{job="stint",instance="a",kind="check",check="old"}', values: "0x4 1x4 0x5" }
+      - { series: 'stint_jobs_late{job="stint",instance="a",kind="action",action="sync"}', values: "_x5 3x4 stale" }
+      - { series: 'stint_jobs_slow{job="stint",instance="a",kind="action",action="sync"}', values: "_x5 1x4 stale" }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: StintSuccessMissing
+        exp_alerts: [{ exp_labels: { severity: warning, kind: check, check: old }, exp_annotations: {
+          summary: "old has not succeeded within its expect_every",
+          action: "`stint status` says whether it fails, is paused or was deleted." } }]
+      - eval_time: 5m
+        alertname: StintJobsLate
+        exp_alerts: [{ exp_labels: { severity: warning, kind: action, action: sync }, exp_annotations: {
+          summary: "sync has jobs that should have started: 3",
+          action: "`stint status` says what they wait for." } }]
+      - eval_time: 5m
+        alertname: StintJobsSlow
+        exp_alerts: [{ exp_labels: { severity: warning, kind: action, action: sync }, exp_annotations: {
+          summary: "sync has jobs running longer than expected: 1",
+          action: "`stint status` has the commands to follow and to cancel them." } }]
+      - { eval_time: 11m, alertname: StintSuccessMissing }
+      - { eval_time: 11m, alertname: StintJobsLate }
+      - { eval_time: 11m, alertname: StintJobsSlow }
