@@ -1,9 +1,9 @@
 // Actions: what jobs can run, who says what they are, and when they run by themselves.
 
 import { act, dialog, fill, h, keyed } from "./dom.js";
-import { declare, get, may } from "./api.js";
-import { called, declaredBy, edit, lastJob, nextRun, place } from "./cron.js";
-import { differences } from "./diff.js";
+import { declare, declareAsShown, get, may } from "./api.js";
+import { called, declaredBy, edit, nextRun, outcome, place } from "./cron.js";
+import { differences, outdated } from "./diff.js";
 import { searchField } from "./form.js";
 import { amounts, counted, number, parameters, shownZone } from "./format.js";
 import { submit } from "./submit.js";
@@ -68,7 +68,7 @@ function one() {
   const told = h("section.card", { "aria-label": "Its parameters" });
   const rows = h("tbody");
   const none = h("p.faint", { hidden: true }, "It runs only when somebody submits a job.");
-  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Its crons" }, h("table", columns("Cron", "Schedule", "Next", "Last job", "Declared by"), rows));
+  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Its crons" }, h("table", columns("Cron", "Last run", "Schedule", "Next", "Declared by"), rows));
   const definition = h("section.card", { "aria-labelledby": "definition-title", hidden: true });
   fill(main, title, h("div.stack", h("div.halves", facts, told),
     h("section", { "aria-labelledby": "crons-title" },
@@ -76,8 +76,9 @@ function one() {
     definition));
   const row = (cron) => h("tr",
     h("td", h("a", { href: place(cron), "data-name": "open", "aria-label": called(cron) }, h("b", cron.name || "its cron")), h("span.why", parameters(cron.parameters))),
+    h("td.outcome", outcome(cron)),
     h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone))),
-    h("td", nextRun(cron)), h("td", lastJob(cron)), h("td", declaredBy(cron)));
+    h("td", nextRun(cron)), h("td", declaredBy(cron)));
 
   async function load() {
     let action;
@@ -110,7 +111,7 @@ function one() {
     fill(facts, h("h2", "The action"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)),
       row("Offered by", action.workers.length > 0 && action.workers.map((it) => [h("a", { href: `/workers#${it}` }, h("code", it)), " "])),
-      row("Jobs", h("a", { href: `/?action=${encode(chosen)}` }, "all of them")),
+      row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "all of them")),
       row("May run for", action.deadline || "as long as it takes"), row("Time to stop", action.stopTimeout),
       row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? ` and longer each time, up to ${max}` : ""}` : "none"),
       row("Capacity", action.capacityMap && Object.keys(action.capacityMap).length > 0 && amounts(action.capacityMap)),
@@ -123,14 +124,15 @@ function one() {
   }
 
   // Shows what would go, with the schedules that came with it, before it does.
-  async function removal({ set }) {
+  async function removal({ set }, isAgain = false) {
     const wanted = { text: `set = ${JSON.stringify(set)}\n`, prune: true, action: chosen };
     const planned = await declare({ ...wanted, dryRun: true });
-    const box = dialog(`Remove ${chosen}?`, h("div.stack", h("p", "It takes no new jobs. Those that there are still run."), differences(planned.differences.map((it) => it.text), planned.leftOut),
+    const box = dialog(`Remove ${chosen}?`, h("div.stack", isAgain && outdated(), h("p", "It takes no new jobs. Those that there are still run."), differences(planned.differences.map((it) => it.text), planned.leftOut),
       h("div.buttons", act("Remove it", { kind: "danger" }, async () => {
-        await declare(wanted);
-        location.assign("/actions");
+        if (await declareAsShown(wanted, planned)) return location.assign("/actions");
+        box.close();
+        await removal({ set }, true);
       }), h("button", { type: "button", onclick: () => box.close() }, "Keep as it is"))));
   }
-  const refresh = follow(["crons", "workers"], load);
+  const refresh = follow(["crons", "cron jobs", "workers"], load);
 }

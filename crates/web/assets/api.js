@@ -36,6 +36,17 @@ export const post = (path, value, headers = {}) => ask("POST", path, value, head
 export const declare = (value) => ask("POST", "/declarations", value, {}, DECLARE_PATIENCE_MS);
 export const remove = (path) => ask("DELETE", path);
 
+// Makes the changes that a dry run has shown. Resolves to false, with nothing changed, if they would be others by now.
+export async function declareAsShown(value, { plan }) {
+  try {
+    await declare({ ...value, plan });
+    return true;
+  } catch (error) {
+    if (error.status === 409 && (await declare({ ...value, dryRun: true })).plan !== plan) return false;
+    throw error;
+  }
+}
+
 async function ask(method, path, value, headers = {}, patience = PATIENCE_MS) {
   const init = { method, headers: { accept: "application/json", ...headers }, cache: "no-store" };
   if (method !== "GET") init.headers["x-stint-page"] = "1";

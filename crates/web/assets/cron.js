@@ -5,6 +5,7 @@ import { get, may, post } from "./api.js";
 import { differences } from "./diff.js";
 import { freeFields, isLine, lines, parametersOf, tell, whole } from "./form.js";
 import { parseAmounts, pill, shownZone, zoned } from "./format.js";
+import { lastRun, trouble } from "./health.js";
 import { ago } from "./time.js";
 
 const encode = encodeURIComponent;
@@ -16,7 +17,15 @@ export const called = ({ action, name }) => (name ? `${action} ${name}` : action
 export function lastJob(cron) {
   if (!cron.lastJobID) return h("span.faint", "none yet");
   if (!cron.lastJobStatus) return h("span.faint", "not kept");
-  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "last", "aria-label": `The last job of ${called(cron)}` }, pill(cron.lastJobStatus));
+  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "job", "aria-label": `The last job of ${called(cron)}` }, pill(cron.lastJobStatus));
+}
+
+// How its last run ended, whether another is under way, and since when it has been failing. Of runs from before
+// an upgrade only the job knows.
+export function outcome(cron) {
+  const run = cron.health?.lastRun;
+  const isUnderWay = ["waiting", "running", "cancel_request"].includes(cron.lastJobStatus);
+  return [run ? lastRun(run) : lastJob(cron), trouble(cron.health), run && isUnderWay && h("span.why", "now ", lastJob(cron))];
 }
 
 // When it comes next, by its own clock.
@@ -98,14 +107,12 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     problem, h("div.buttons", h("button.primary", cron ? "Change it" : "Create it"), h("button", { type: "button", onclick: () => box.close() }, "Leave it")));
   const box = dialog(cron ? `The cron of ${called(cron)}` : "A new cron", form);
 
+  const calendars = (name) => form.elements[name].value.split(",").map((it) => it.trim()).filter(Boolean);
   function read() {
     const data = new FormData(form);
     const value = { action: data.get("action"), schedule: data.get("schedule").trim(), missed: data.get("missed"), overlap: data.get("overlap") };
     for (const name of ["name", "timeZone", "missedWindow", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
-    for (const name of ["except", "only"]) {
-      const calendars = data.get(name).split(",").map((it) => it.trim()).filter(Boolean);
-      if (calendars.length) value[name] = calendars;
-    }
+    for (const name of ["except", "only"]) if (calendars(name).length) value[name] = calendars(name);
     value.retries = whole(form.elements.retries);
     if (data.get("capacityMap").trim()) value.capacityMap = parseAmounts(data.get("capacityMap"));
     value.parameters = parametersOf([...lines(form.elements.parameters), ...long.read()]);
@@ -129,10 +136,11 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     const mine = round;
     const data = new FormData(form);
     compare();
+    const asked = { schedule: data.get("schedule"), timeZone: data.get("timeZone"), except: calendars("except").join(), only: calendars("only").join() };
+    for (const name of Object.keys(asked)) form.elements[name].removeAttribute("aria-invalid");
     try {
-      const next = await get("/schedules/next", { schedule: data.get("schedule"), timeZone: data.get("timeZone"), n: 10 });
+      const next = await get("/schedules/next", { ...asked, n: 10 });
       if (mine === round) fill(preview, ticksOf(next));
-      form.elements.schedule.removeAttribute("aria-invalid");
     } catch (error) {
       if (mine !== round) return;
       fill(preview, h("p.problem", error.detail?.problem ?? error.message));

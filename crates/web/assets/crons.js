@@ -2,11 +2,11 @@
 
 import { act, confirm, fill, h, keyed, s, toast } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
-import { called, declaredBy, edit, lastJob, nextRun, place, ticksOf } from "./cron.js";
+import { called, declaredBy, edit, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
 import { amounts, clock, counted, number, parameters, short, shownZone, span, time } from "./format.js";
 import { searchField } from "./form.js";
 import { ago } from "./time.js";
-import { follow } from "./watch.js";
+import { RARE_LOOK_MS, follow } from "./watch.js";
 
 const HOUR = 3600000;
 const WINDOWS = [["hour", HOUR], ["day", 24 * HOUR], ["week", 7 * 24 * HOUR]];
@@ -45,12 +45,13 @@ function all() {
     h("div.stack",
       h("section.card", { "aria-labelledby": "strip-title" }, h("div.tools", h("h2", { id: "strip-title" }, "What comes next"), h("span.push"), pick), strips),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "All crons" }, h("table",
-        h("thead", h("tr", ["Cron", "Schedule", "Next", "Last job"].map((it) => h("th", { scope: "col" }, it)), ["Became jobs", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
+        h("thead", h("tr", ["Cron", "Last run", "Schedule", "Next"].map((it) => h("th", { scope: "col" }, it)), ["Became jobs", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
           h("th", { scope: "col" }, "Declared by"), h("th", { scope: "col" }, h("span.aside", "What to do")))), rows)), more));
   const row = (cron) => h("tr",
     h("td", h("a", { href: place(cron), "data-name": "open" }, h("b", cron.action), cron.name && ` ${cron.name}`), h("span.why", parameters(cron.parameters))),
+    h("td.outcome", outcome(cron)),
     h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone))),
-    h("td", nextRun(cron)), h("td", lastJob(cron), cron.lastTick && h("span.why", time(cron.lastTick))),
+    h("td", nextRun(cron)),
     h("td.num.wide-only", number(cron.fired)), h("td.wide-only", skipped(cron)),
     h("td", declaredBy(cron), h("span.why", h("a", { href: `/actions/${encodeURIComponent(cron.action)}`, "data-name": "action" }, "its action"))),
     h("td.acts", actions(cron, refresh)));
@@ -60,8 +61,10 @@ function all() {
     more.hidden = crons.length <= rowsMax;
     crons = crons.slice(0, rowsMax);
     const paused = crons.filter((it) => it.isPaused).length;
+    const failing = crons.filter((it) => it.health?.failingSince).length;
     const none = text ? "No cron has that in its name." : "There is no cron yet.";
-    fill(summary, crons.length ? `${more.hidden ? "" : "the first "}${counted(crons.length, "cron")}${paused ? `, ${paused} paused` : ""}` : none);
+    const said = crons.length ? `${more.hidden ? "" : "the first "}${counted(crons.length, "cron")}${failing ? `, ${failing} failing` : ""}${paused ? `, ${paused} paused` : ""}` : none;
+    if (summary.textContent !== said) fill(summary, said);
     keyed(rows, crons, called, row);
     const state = crons.map((it) => [it.id, it.isPaused]).join();
     if (state !== stripped) await loadStrips();
@@ -80,7 +83,7 @@ function all() {
     const drawn = live.map((cron) => strip(cron, ahead.get(cron.id).filter((it) => it >= from), from, ahead.get(cron.id).length === TICKS_MAX));
     fill(strips, drawn.length ? [axis(from), drawn] : h("p.faint", "Nothing is scheduled."), crons.filter((it) => !it.isPaused).length > live.length && h("p.faint", `the first ${STRIPS_MAX} are shown`));
   }
-  const refresh = follow(["crons"], load);
+  const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
   setInterval(() => { if (!document.hidden) loadStrips().catch(() => {}); }, 30000);
 }
 
@@ -138,6 +141,7 @@ function one() {
     h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "What became of its ticks"),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "History" }, h("table",
         h("thead", h("tr", ["Tick", "How many", "Became", "Late by", "Why"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
+  let drawn = "";
   // A job knows the id of its cron, and not the name.
   async function name() {
     if (!asked.has("id")) return asked.get("name");
@@ -154,6 +158,9 @@ function one() {
     }
     document.title = `${called(cron)} · crons · stint`;
     const [ahead, { history }] = await Promise.all([get("/schedules/next", { action: chosen, name: cron.name, n: 10 }), get(place(cron, "/history"))]);
+    const state = JSON.stringify([cron, ahead.ticks, history]);
+    if (state === drawn) return;
+    drawn = state;
     fill(title, h("h1", called(cron)), cron.isPaused ? h("span.pill.warn", "paused") : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "never again"),
       cron.lastJobID && h("span", "last ", lastJob(cron)),
       h("div.buttons", actions(cron, refresh), may("DeleteCron") && act("Delete", { kind: "danger.small" }, async () => {
@@ -163,18 +170,20 @@ function one() {
       })));
     const row = (name, value) => value && [h("dt", name), h("dd", value)];
     fill(facts, h("h2", "The cron"), h("dl.facts", row("Action", h("a", { href: `/actions/${encodeURIComponent(cron.action)}` }, cron.action)), row("Declared by", declaredBy(cron)),
+      row("Last run", outcome(cron)), row("Last success", cron.health?.lastSuccess && time(cron.health.lastSuccess)),
+      row("Success expected by", cron.health?.expectedBy && time(cron.health.expectedBy)),
       row("Schedule", h("code", cron.schedule)), row("Time zone", cron.timeZone || "UTC"),
       row("When missed", { one: "one job for all that were missed", skip: "nothing", all: "a job for each" }[cron.missed]), row("Late after", cron.missedWindow),
       row("While a job is not over", { allow: "the next one starts all the same", skip: "the tick is skipped", replace: "the job is canceled for the next one" }[cron.overlap]), row("Spread over", cron.jitter),
       row("Not on the days of", cron.except?.join(", ")), row("Only on the days of", cron.only?.join(", ")),
       row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "as the action says"),
-      row("Became jobs", h("a", { href: `/?action=${encodeURIComponent(chosen)}` }, number(cron.fired))), row("Skipped", skipped(cron))));
+      row("Became jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, number(cron.fired))), row("Skipped", skipped(cron))));
     fill(next, h("h2", "Its next ticks"), cron.isPaused && h("p.warn", "It is paused: none of these becomes a job before it is resumed."), ticksOf(ahead));
     none.hidden = history.length > 0;
     const ids = history.map((it) => it.jobID).filter(Boolean);
     keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids) })), (it) => `${it.first} ${it.decidedAt}`, historyRow);
   }
-  const refresh = follow(["crons"], load);
+  const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
 }
 
 function historyRow(it) {

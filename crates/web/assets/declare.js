@@ -4,8 +4,8 @@
 // taken out of one that was there is removed.
 
 import { fill, h, toast } from "./dom.js";
-import { declare, get, may } from "./api.js";
-import { differences, summary } from "./diff.js";
+import { declare, declareAsShown, get, may } from "./api.js";
+import { differences, outdated, summary } from "./diff.js";
 
 const asked = new URLSearchParams(location.search);
 const [set, action] = [asked.get("set") ?? "", asked.get("action") ?? ""];
@@ -63,12 +63,12 @@ async function open() {
   });
   const wanted = () => ({ text: area.value, prune: kind !== "new", action: kind === "action" ? action : undefined });
   // Sends the text, and says what is wrong with it beside its lines.
-  async function send(request, button) {
+  async function send(work, button) {
     button.disabled = true;
     fill(problems);
     mark([]);
     try {
-      return await declare(request);
+      return await work();
     } catch (error) {
       const wrong = error.message.split("\n").map(place);
       mark(wrong.map((it) => it.line));
@@ -78,24 +78,30 @@ async function open() {
       button.disabled = false;
     }
   }
-  form.addEventListener("submit", async (event) => {
+  form.addEventListener("submit", (event) => {
     event.preventDefault();
+    compare();
+  });
+  async function compare(isAgain = false) {
     fill(outcome);
     const request = wanted();
-    const planned = await send({ ...request, dryRun: true }, look);
+    const planned = await send(() => declare({ ...request, dryRun: true }), look);
     if (!planned || area.value !== request.text) return;
     if (!planned.changed) return void fill(outcome, h("p.pill.good", "The cluster is so already: nothing would change."));
     const go = h("button.primary", { type: "button" }, "Do it");
     go.addEventListener("click", async () => {
-      const done = await send(request, go);
+      const done = await send(() => declareAsShown(request, planned), go);
+      if (done === false) return compare(true);
       if (!done) return void fill(outcome);
+      if (planned.differences.every((it) => ["defaults", "notifier", "check"].includes(it.kind))) return leave("/alarms");
       const named = planned.differences.filter((it) => it.kind === "action" && it.change !== "remove");
       const one = named.length === 1 ? named[0].action : kind === "action" && !planned.differences.some((it) => it.kind === "action") && action;
       leave(one ? `/actions/${encodeURIComponent(one)}` : "/actions");
     });
-    fill(outcome, h("div.card", h("h2", "What would change"), h("p.faint", summary(planned)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
-    go.focus();
-  });
+    fill(outcome, h("div.card", h("h2", "What would change"), isAgain && outdated(), h("p.faint", summary(planned)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
+    // A second Enter must not agree to what nobody has read.
+    (isAgain ? outcome.querySelector(".diffs") : go).focus();
+  }
 }
 
 // Where a mistake is, of what the cluster says: text:3:11: actions.backup.retries: ...

@@ -13,6 +13,9 @@ export function differences(texts, others = 0) {
   return h("div.diffs", { tabindex: "0", role: "region", "aria-label": "Differences" }, texts.slice(0, SHOWN_MAX).map(block), more > 0 && h("p.faint", `and ${number(more)} more`));
 }
 
+// Why differences are shown a second time.
+export const outdated = () => h("p.warn", { role: "alert" }, "Nothing was done: the cluster has changed since you looked. This is what would change now.");
+
 function block(text) {
   const [title, ...lines] = text.split("\n");
   const runs = [];

@@ -48,7 +48,7 @@ function elsewhere(cluster) {
   return ["The same at other replicas:", links];
 }
 
-const PLACES = { j: "/", c: "/crons", a: "/actions", w: "/workers", l: "/cluster", s: "/settings" };
+const PLACES = { h: "/", j: "/jobs", c: "/crons", a: "/actions", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
 let isGoing = false;
 
 addEventListener("keydown", (event) => {
@@ -68,7 +68,7 @@ addEventListener("keydown", (event) => {
 
 function keys() {
   const all = [
-    ["g then j, c, a, w, l, s", "jobs, crons, actions, workers, cluster, settings"],
+    ["g then h, j, c, a, m, w, l, s", "what needs you, jobs, crons, actions, alarms, workers, cluster, settings"],
     ["/", "search"],
     ["n", "something new: a job, a cron, an action, a token"],
     ["s, e, f", "in a log: its start, its end, follow it"],

@@ -1,12 +1,15 @@
 // One job: what it is, what became of it, and its output.
 
-import { act, confirm, fill, h, toast } from "./dom.js";
-import { get, may, post, remove } from "./api.js";
+import { act, confirm, fill, h, keyed, toast } from "./dom.js";
+import { get, may, post, query, remove } from "./api.js";
 import { amounts, clock, ending, pill, short, span, statusName, time } from "./format.js";
 import { ago } from "./time.js";
-import { follow } from "./watch.js";
+import { RARE_LOOK_MS, follow } from "./watch.js";
 import { logView } from "./log.js";
 import { submit } from "./submit.js";
+
+// How the actions of mail and webhook notifiers begin. Nobody submits to them, and they have no page.
+const SENDER_PREFIX = "notify ";
 
 let id = decodeURIComponent(location.pathname.split("/")[2]);
 const main = document.getElementById("main");
@@ -14,14 +17,19 @@ const title = h("div.title");
 const facts = h("section.card", { "aria-label": "What it is" });
 const runs = h("section.card", { "aria-label": "Attempts" });
 const family = h("section.card", { "aria-label": "Children", hidden: true });
+const messages = h("ul.family");
+const told = h("section.card", { "aria-label": "Notifications", hidden: true }, h("h2", "Notifications"), messages);
 const output = h("div");
 let job;
 let drawn = "";
+// Its notifications, and how the job was when they were asked for.
+let notifications = { jobs: [], of: "" };
 
-fill(main, title, h("div.stack", h("div.halves", facts, h("div.stack", runs, family)), output));
+fill(main, title, h("div.stack", h("div.halves", facts, h("div.stack", runs, family, told)), output));
 fill(title, h("h1", "Job ", h("code", id)));
 
 const isLive = (it) => ["waiting", "running", "cancel_request", "worker_resurrection"].includes(it.status) || (it.status.startsWith("worker_") && !it.retriedByID);
+const isSender = () => job.action.startsWith(SENDER_PREFIX);
 const link = (other, among) => h("a", { href: `/jobs/${other}`, title: other }, h("code", short(other, among)));
 
 async function load() {
@@ -31,17 +39,21 @@ async function load() {
     // The address may have the beginning of an id, which several jobs may have.
     if (error.status !== 404 && error.status !== 400) throw error;
     document.title = "No such job · stint";
-    return void fill(main, h("h1", error.status === 404 ? "No such job" : "Which job?"), h("p", error.message), h("p", h("a", { href: "/" }, "All jobs")));
+    return void fill(main, h("h1", error.status === 404 ? "No such job" : "Which job?"), h("p", error.message), h("p", h("a", { href: "/jobs" }, "All jobs")));
   }
   if (job.id !== id) {
     id = job.id;
-    history.replaceState(null, "", `/jobs/${id}`);
+    history.replaceState(null, "", `/jobs/${id}${location.hash}`);
   }
   document.title = `${statusName(job.status)}: ${job.action} ${short(id)} · stint`;
   const state = JSON.stringify(job);
   if (state !== drawn) draw();
   drawn = state;
-  if (!output.firstChild && job.status !== "deleted") output.append(logView(id, () => job, refresh));
+  if (!output.firstChild && job.status !== "deleted") {
+    output.append(logView(id, () => job, refresh));
+    if (location.hash === "#output") output.scrollIntoView({ block: "nearest" });
+  }
+  if (notifications.of !== stage() || notifications.jobs.some((it) => it.status === "running" || it.waitDetail?.kind === "soon")) refreshNotifications();
   if (job.childrenLeft !== undefined) await loadChildren();
 }
 
@@ -50,11 +62,11 @@ function draw() {
   fill(title, h("h1", job.action, " ", h("code", short(id))), pill(job.status), job.waitReason && h("span.warn", job.waitReason), buttons());
   if (focused) title.querySelector(`[data-name="${focused}"]`)?.focus();
   const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
-  const wait = job.waitDetail;
   fill(facts, h("h2", "What it is"), h("dl.facts",
     row("Id", h("code", id)),
-    row("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
-    row("Why it waits", job.waitReason, wait?.jobIDs?.length > 0 && [": ", wait.jobIDs.map((it) => [link(it, wait.jobIDs), " "])]),
+    isSender() ? [row("Notifier", h("a", { href: "/alarms" }, job.action.slice(SENDER_PREFIX.length))), row("It tells of", job.parameters?.job && link(job.parameters.job))]
+      : row("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
+    row("Why it waits", job.waitReason, job.waitDetail && waitsFor(job.waitDetail)),
     row("Scheduled", time(job.scheduledAt)),
     row("Last change", time(job.lastUpdated)),
     row("To be claimed until", job.expiresAt && time(job.expiresAt)),
@@ -75,6 +87,14 @@ function draw() {
   drawRuns(job.attempts, job.attempt);
 }
 
+// What has to end or come before it can start.
+function waitsFor({ kind, jobIDs, until, limit }) {
+  if (kind === "rate") return ["; the next job may start at ", time(until)];
+  // The jobs of any action may hold a limit that has a name.
+  if (kind === "limit" || kind === "concurrency_key") return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : job.action, status: "running,cancel_request" })}` }, "what is running")];
+  return jobIDs?.length > 0 && [": ", jobIDs.map((it) => [link(it, jobIDs), " "])];
+}
+
 function buttons() {
   const canCancel = ["waiting", "running", "worker_dead", "worker_shutdown", "worker_resurrection"].includes(job.status);
   return h("div.buttons",
@@ -87,11 +107,11 @@ function buttons() {
       const created = await post(`/jobs/${id}/retry`, undefined, { "idempotency-key": `page-${id}-${job.lastUpdated}` });
       location.assign(`/jobs/${created.id}`);
     }),
-    may("SubmitJob") && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit one like it"),
+    may("SubmitJob") && !isSender() && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit one like it"),
     may("DeleteJob") && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
       if (!await confirm("Delete this job?", "Its record and its output are gone for good.", "Delete")) return;
       await remove(`/jobs/${id}`);
-      location.assign("/");
+      location.assign("/jobs");
     }));
 }
 
@@ -120,7 +140,23 @@ async function loadChildren() {
   family.hidden = false;
   fill(family, h("h2", "Children", h("span.faint", ` ${job.childrenLeft} not over, ${job.childrenFailed} failed`)),
     h("ul.family", jobs.map((it) => h("li", pill(it.status), " ", it.action, " ", link(it.id, jobs.map((other) => other.id))))),
-    next && h("p", h("a", { href: `/?parent=${id}` }, "All of them")));
+    next && h("p", h("a", { href: `/jobs?parent=${id}` }, "All of them")));
 }
 
+const stage = () => `${job.status} ${job.lastUpdated}`;
+
+// The replica has to search for them, so they are not asked for whenever some other job changes.
+async function loadNotifications() {
+  if (!job || isSender()) return;
+  const of = stage();
+  if (notifications.of === of && ![job, ...notifications.jobs].some(isLive)) return;
+  const { jobs } = await get(`/jobs/${id}/notifications`);
+  notifications = { jobs, of };
+  told.hidden = jobs.length === 0;
+  keyed(messages, jobs, (it) => it.id, (it) => h("li", pill(it.status), " ",
+    h("a", { href: `/jobs/${it.id}`, "data-name": "open" }, `${it.parameters.event.replace("_", " ")} to ${it.parameters.notifier}`), " ",
+    h("span.faint", time(it.lastUpdated), it.retriedByID && ", retried"), it.waitReason && h("span.why", it.waitReason)));
+}
+
+const refreshNotifications = follow(["queues"], loadNotifications, RARE_LOOK_MS);
 const refresh = follow(["jobs"], load);

@@ -241,7 +241,7 @@ function row(job) {
     h("td.id-cell", h("code", { title: job.id }, job.shortID)),
     h("td.num.when", time(job.scheduledAt)),
     h("td.num", tookCell(job)),
-    h("td.wide-only", job.workerID ? h("a.plain", { href: `/?worker=${job.workerID}` }, h("code", job.workerID.replace(/^0+(?=.)/, ""))) : h("span.faint", "–")),
+    h("td.wide-only", job.workerID ? h("a.plain", { href: `/jobs?worker=${job.workerID}` }, h("code", job.workerID.replace(/^0+(?=.)/, ""))) : h("span.faint", "–")),
     h("td.acts",
       canCancel(job) && act("Cancel", { "aria-label": `Cancel ${label}`, kind: "small", "data-name": "cancel" }, () => post(`/jobs/${job.id}/cancel`)),
       canRetry(job) && act("Retry", { "aria-label": `Retry ${label}`, kind: "small", "data-name": "retry" }, () => retry(job))));
@@ -267,7 +267,7 @@ async function loadCounts() {
   const [{ queues }, { jobs }] = await Promise.all([get("/queues"), get("/statistics", { since: now })]);
   const sum = (name) => queues.reduce((all, queue) => all + queue[name], 0);
   const paused = queues.filter((queue) => queue.paused).length;
-  const count = (label, amount, status) => h("li", h("a", { href: `/?status=${status}` }, h("b", number(amount)), ` ${label}`));
+  const count = (label, amount, status) => h("li", h("a", { href: `/jobs?status=${status}` }, h("b", number(amount)), ` ${label}`));
   const over = Object.entries(jobs ?? {}).filter(([status, amount]) => amount > 0 && OVER.includes(status));
   fill(counts, count("waiting", sum("due"), "waiting"), count("for later", sum("scheduled"), "waiting"), count("running", sum("running"), "running,cancel_request"),
     paused > 0 && h("li.warn", h("b", paused), " paused"),

@@ -9,6 +9,9 @@ export let status = { replica: true, leader: true, cluster: null };
 
 // Between two loads of a view, however much happens.
 const PAUSE_MS = 500;
+// Alarms and the reports of checks are no events. Pages that are about them look so often, others rarely.
+export const LOOK_MS = 5000;
+export const RARE_LOOK_MS = 15000;
 const views = new Set();
 
 port.onmessage = ({ data }) => {
@@ -30,8 +33,8 @@ addEventListener("pagehide", () => port.postMessage("bye"));
 addEventListener("pageshow", (event) => event.persisted && tellSeen());
 
 // Calls `load` now, and whenever one of the topics has changed while somebody can see the page; never
-// twice at once. Gives a function that asks for it out of turn.
-export function follow(topics, load) {
+// twice at once. With `everyMs` also that often. Gives a function that asks for it out of turn.
+export function follow(topics, load, everyMs) {
   let isDue = false;
   let isRunning = false;
   async function run() {
@@ -52,6 +55,7 @@ export function follow(topics, load) {
   }
   const view = { topics, due: () => { isDue = true; run(); } };
   views.add(view);
+  if (everyMs) setInterval(view.due, everyMs);
   document.addEventListener("visibilitychange", run);
   view.due();
   return view.due;

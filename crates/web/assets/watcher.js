@@ -10,7 +10,9 @@ const KINDS = [
   "job_resurrected", "job_awaits_children", "job_ended", "job_expired", "job_deleted", "worker_changed", "worker_lost",
   "worker_left", "cron_changed", "cron_deleted", "cron_fired", "cron_skipped", "queue_paused", "queue_resumed",
 ];
-const ALL = Object.values(TOPICS);
+// A topic of their own, so that other jobs do not have lists of crons loaded.
+const CRON_JOBS = "cron jobs";
+const ALL = [...Object.values(TOPICS), CRON_JOBS];
 
 // How long changes are gathered before pages are told.
 const GATHER_MS = 250;
@@ -61,9 +63,10 @@ function open() {
     if (status.replica) ask();
   };
   for (const kind of KINDS) {
-    source.addEventListener(kind, () => {
+    source.addEventListener(kind, ({ data }) => {
       events += 1;
       note(TOPICS[kind.split("_")[0]]);
+      if (/"cronID":"\w/.test(data)) note(CRON_JOBS);
       if (events > EVENTS_MAX) rest();
     });
   }

@@ -59,7 +59,7 @@ function card(worker) {
     h("div.meters", names.length === 0 ? h("p.faint", "It has no named capacity: only jobs that need none run here.") : names.map((name) => meter(name, worker.capacityInUse[name] ?? 0, worker.capacityMap[name] ?? 0))),
     h("ul.runs", worker.runs.slice(0, RUNS_SHOWN).map((job) => h("li", h("a", { href: `/jobs/${job.id}`, "data-name": job.id }, h("b", job.action), " ", h("code", job.shortID)), " ", h("span.words", parameters(job.map)), h("span.push.num", job.since && ago(job.since))))),
     worker.running > worker.runs.slice(0, RUNS_SHOWN).length
-      ? h("p", h("a", { href: `/?worker=${worker.id}&status=running,cancel_request` }, `all ${number(worker.running)} that run here`))
+      ? h("p", h("a", { href: `/jobs?worker=${worker.id}&status=running,cancel_request` }, `all ${number(worker.running)} that run here`))
       : worker.running === 0 && h("p.faint", "Nothing runs here."),
     h("details", h("summary", counted(worker.actions.length, "action")), h("p.words", worker.actions.join(", ") || "none")),
     h("div.buttons",
@@ -113,7 +113,7 @@ function drain(worker) {
 
 function queueRow(queue) {
   return h("tr",
-    h("td", h("a", { href: `/?action=${encodeURIComponent(queue.action)}`, "data-name": "open" }, h("b", queue.action))),
+    h("td", h("a", { href: `/jobs?action=${encodeURIComponent(queue.action)}`, "data-name": "open" }, h("b", queue.action))),
     h("td.num", number(queue.due)), h("td.num", number(queue.running)), h("td.num.wide-only", number(queue.scheduled)),
     h("td.num.wide-only", queue.oldestDue ? ago(queue.oldestDue) : h("span.faint", "–")),
     h("td", queue.paused ? [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)] : h("span.faint", "claimed as they come")),

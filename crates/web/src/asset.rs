@@ -1,7 +1,10 @@
 //! The files that pages load, within the program, and the version of them all.
 
-use std::sync::LazyLock;
+use std::io::Write as _;
+use std::sync::{LazyLock, OnceLock};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
 /// One file.
@@ -21,8 +24,10 @@ macro_rules! assets {
 /// All of them.
 const ALL: &[Asset] = assets![
     "actions.js",
+    "alarms.js",
     "ansi.js",
     "api.js",
+    "attention.js",
     "bulk.js",
     "cluster.js",
     "cron.js",
@@ -33,6 +38,7 @@ const ALL: &[Asset] = assets![
     "form.js",
     "format.js",
     "frame.js",
+    "health.js",
     "icon.svg",
     "job.js",
     "jobs.js",
@@ -65,6 +71,18 @@ impl Asset {
     /// The file of this name.
     pub fn named(name: &str) -> Option<Self> {
         ALL.iter().copied().find(|asset| asset.name == name)
+    }
+
+    /// Its text in gzip, which is made once, when it is first asked for.
+    pub fn gzipped(self) -> &'static [u8] {
+        static MADE: [OnceLock<Vec<u8>>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
+        let found = ALL.iter().zip(&MADE).find(|(asset, _)| asset.name == self.name);
+        let (_, made) = found.expect("every asset comes from the list");
+        made.get_or_init(|| {
+            let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+            let written = encoder.write_all(self.text.as_bytes());
+            written.and_then(|()| encoder.finish()).expect("writing to memory does not fail")
+        })
     }
 
     /// Its content type.

@@ -128,6 +128,6 @@ mod tests {
     fn the_navigation_says_where_one_is() {
         let html = frame("ann").html();
         assert_eq!(html.matches("aria-current=\"page\"").count(), 1);
-        assert!(html.contains("<a href=\"/\" aria-current=\"page\">Jobs</a>"), "{html}");
+        assert!(html.contains("<a href=\"/jobs\" aria-current=\"page\">Jobs</a>"), "{html}");
     }
 }

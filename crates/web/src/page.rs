@@ -3,6 +3,8 @@
 /// One page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
+    /// What needs somebody.
+    Attention,
     /// All jobs.
     Jobs,
     /// One job with its output.
@@ -13,6 +15,8 @@ pub enum Page {
     Actions,
     /// The text of what is declared.
     Declare,
+    /// Notifiers and checks.
+    Alarms,
     /// All workers.
     Workers,
     /// The members of the cluster, and what happened lately.
@@ -23,12 +27,14 @@ pub enum Page {
 
 impl Page {
     /// All of them, in the order of the navigation.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
+        Self::Attention,
         Self::Jobs,
         Self::Job,
         Self::Crons,
         Self::Actions,
         Self::Declare,
+        Self::Alarms,
         Self::Workers,
         Self::Cluster,
         Self::Settings,
@@ -38,11 +44,13 @@ impl Page {
     pub fn at(path: &str) -> Option<Self> {
         let mut parts = path.strip_prefix('/')?.split('/');
         let page = match (parts.next()?, parts.next()) {
-            ("", None) => Self::Jobs,
+            ("", None) => Self::Attention,
+            ("jobs", None) => Self::Jobs,
             ("jobs", Some(id)) if !id.is_empty() => Self::Job,
             ("crons", _) => Self::Crons,
             ("actions", _) => Self::Actions,
             ("declare", None) => Self::Declare,
+            ("alarms", None) => Self::Alarms,
             ("workers", None) => Self::Workers,
             ("cluster", None) => Self::Cluster,
             ("settings", None) => Self::Settings,
@@ -54,10 +62,12 @@ impl Page {
     /// Where it is, if it is in the navigation.
     pub const fn path(self) -> Option<&'static str> {
         match self {
-            Self::Jobs => Some("/"),
+            Self::Attention => Some("/"),
+            Self::Jobs => Some("/jobs"),
             Self::Job | Self::Declare => None,
             Self::Crons => Some("/crons"),
             Self::Actions => Some("/actions"),
+            Self::Alarms => Some("/alarms"),
             Self::Workers => Some("/workers"),
             Self::Cluster => Some("/cluster"),
             Self::Settings => Some("/settings"),
@@ -67,11 +77,13 @@ impl Page {
     /// Its name.
     pub const fn title(self) -> &'static str {
         match self {
+            Self::Attention => "What needs you",
             Self::Jobs => "Jobs",
             Self::Job => "Job",
             Self::Crons => "Crons",
             Self::Actions => "Actions",
             Self::Declare => "Declarations",
+            Self::Alarms => "Alarms",
             Self::Workers => "Workers",
             Self::Cluster => "Cluster",
             Self::Settings => "Settings",
@@ -81,11 +93,13 @@ impl Page {
     /// The module that draws it.
     pub const fn module(self) -> &'static str {
         match self {
+            Self::Attention => "attention.js",
             Self::Jobs => "jobs.js",
             Self::Job => "job.js",
             Self::Crons => "crons.js",
             Self::Actions => "actions.js",
             Self::Declare => "declare.js",
+            Self::Alarms => "alarms.js",
             Self::Workers => "workers.js",
             Self::Cluster => "cluster.js",
             Self::Settings => "settings.js",
@@ -96,9 +110,11 @@ impl Page {
     #[must_use]
     pub const fn section(self) -> Self {
         match self {
+            Self::Attention => Self::Attention,
             Self::Jobs | Self::Job => Self::Jobs,
             Self::Crons => Self::Crons,
             Self::Actions | Self::Declare => Self::Actions,
+            Self::Alarms => Self::Alarms,
             Self::Workers => Self::Workers,
             Self::Cluster => Self::Cluster,
             Self::Settings => Self::Settings,
@@ -126,7 +142,7 @@ mod tests {
         for path in [
             "",
             "/x",
-            "/jobs",
+            "/alarms/a",
             "/jobs/",
             "/jobs/a/b",
             "/workers/a",

@@ -86,8 +86,8 @@ class Browser:
         """Has the cookie that the form gives, which is a test of its own, and opens the list of jobs."""
         cookie = {"name": "__Host-stint", "value": secret, "url": url, "path": "/", "secure": True, "httpOnly": True, "sameSite": "Lax"}
         assert self.driver.execute_cdp_cmd("Network.setCookie", cookie)["success"]
-        self.go(url)
-        until("the list of jobs", lambda: self.path() == "/" and self.has("table.jobs"))
+        self.go(f"{url}/jobs")
+        until("the list of jobs", lambda: self.path() == "/jobs" and self.has("table.jobs"))
 
     def path(self):
         return self.js("return location.pathname + location.search")

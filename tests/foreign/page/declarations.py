@@ -19,6 +19,11 @@ parameters.WHAT = { default = "orders" }
 schedule = "30 2 * * *"
 time_zone = "America/New_York"
 """
+WEEKLY = """
+[[actions.nightly.schedules]]
+name = "weekly"
+schedule = "@weekly"
+"""
 
 
 def write(browser, text):
@@ -73,6 +78,12 @@ def an_action_is_declared_after_its_differences_and_then_changed(cluster, browse
     browser.click("button", "Show what changes")
     browser.until_text("- schedule of nightly", ".diffs")
     browser.until_text("~ action nightly", ".diffs")
+    # What somebody else declares meanwhile does not go unseen.
+    cluster.call("POST", "/declarations", {"text": text + WEEKLY})
+    browser.click("button", "Do it")
+    browser.until_text("Nothing was done", "#main")
+    browser.until_text("- schedule weekly of nightly", ".diffs")
+    assert "bills" not in exported(cluster)
     browser.click("button", "Do it")
     until("its page", lambda: browser.path() == "/actions/nightly")
     browser.until_text("only when somebody submits", "#main")
@@ -84,6 +95,10 @@ def an_action_is_declared_after_its_differences_and_then_changed(cluster, browse
     until("the dialog to go", lambda: not browser.has("dialog"))
     assert "nightly" in exported(cluster), "nothing is done yet"
     browser.click(".title button", "Remove")
+    browser.find("dialog .diffs")
+    cluster.call("POST", "/declarations", {"text": text + WEEKLY})
+    browser.click("dialog button.danger", "Remove it")
+    browser.until_text("- schedule weekly of nightly", "dialog .diffs")
     browser.click("dialog button.danger", "Remove it")
     until("the list", lambda: browser.path() == "/actions")
     assert exported(cluster) == before
@@ -180,6 +195,14 @@ def the_form_of_a_cron_says_what_changes_before_it_does(cluster, browser):
     browser.until_text('+ time_zone = "Europe/Berlin"', "#changes")
     browser.until_text("+ paused = true", "#changes")
     browser.until_text("By the clock of Europe/Berlin", "#preview")
+    ticks = "return [...document.querySelectorAll('#preview time')].map((it) => it.dateTime)"
+    before = browser.js(ticks)
+    cluster.call("POST", "/declarations", {"text": f'set = "days"\n[calendars.closed]\ndates = ["{before[2][:10]}"]'})
+    browser.click("dialog summary")
+    browser.fill("dialog [name=except]", "close")
+    browser.until_text("a declared calendar", "#preview")
+    browser.press("d")
+    until("that day to be left out", lambda: before[3] in (now := browser.js(ticks)) and before[2] not in now)
     browser.axe("the form of a cron that changes")
     browser.shot("cron-changes")
     browser.click("dialog button.primary", "Change it")

@@ -12,7 +12,7 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
     done = cluster.submit("noop", parameters={"batch": "choice"})
     cluster.until_status(done, "done")
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
-    browser.go(f"{cluster.url(0)}/?text=choice")
+    browser.go(f"{cluster.url(0)}/jobs?text=choice")
     until("all four", lambda: len(browser.all("tbody tr")) == 4)
     for job in [*waits[:2], done]:
         browser.click(f"tr[data-key='{job}'] [data-name=pick]")
@@ -59,6 +59,7 @@ def children_are_told_by_their_parent_and_lead_back_to_it(cluster, browser):
     browser.click(".family li a")
     browser.until_text("Parent", ".facts")
     browser.until_text(parent[:13], ".facts")
+    # As in a bookmark from before the list had an address of its own.
     browser.go(f"{cluster.url(0)}/?parent={parent}")
     until("its children alone", lambda: len(browser.all("tbody tr")) == 3)
     browser.until_text(f"Children of {parent[:13]} only")

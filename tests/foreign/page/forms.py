@@ -18,7 +18,7 @@ def refused(browser, words):
     browser.until_text(words, "dialog .problem")
 
 
-def the_job(cluster, browser, before="/"):
+def the_job(cluster, browser, before="/jobs"):
     path = until("its page", lambda: browser.path().startswith("/jobs/") and browser.path() != before and browser.path())
     return cluster.call("GET", path)
 
@@ -30,7 +30,7 @@ def a_date_without_a_time_of_day_is_no_date_and_runs_nothing(cluster, browser):
     browser.find("[name=scheduledAt]").send_keys("12242030")
     refused(browser, "Not before: say the whole date, and the time of day")
     assert browser.find("[name=scheduledAt]").get_attribute("aria-invalid") == "true"
-    assert browser.path() == "/", "nothing was submitted"
+    assert browser.path() == "/jobs", "nothing was submitted"
     browser.shot("half-a-date")
     browser.js("document.querySelector('[name=scheduledAt]').value = '2030-12-24T18:00'")
     browser.click("dialog button.primary")
@@ -38,7 +38,7 @@ def a_date_without_a_time_of_day_is_no_date_and_runs_nothing(cluster, browser):
     assert job["scheduledAt"].startswith("2030-12-24T") and job["status"] == "waiting", job
     cluster.call("DELETE", f"/jobs/{job['id']}")
     # A filter that is half typed would be none: what is done to all that match would be done to more.
-    browser.go(f"{cluster.url(0)}/")
+    browser.go(f"{cluster.url(0)}/jobs")
     browser.find(".filters [name=since]").send_keys("12242030")
     browser.click("button", "All that match")
     assert not browser.has("dialog"), "no filter, no bulk"
@@ -119,7 +119,7 @@ def a_new_cron_asks_before_it_takes_the_place_of_another(cluster, browser):
 def a_short_id_is_one_jobs_alone_and_leads_to_it(cluster, browser):
     jobs = [cluster.submit("noop", parameters={"batch": "short"}) for _ in range(20)]
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
-    browser.go(f"{cluster.url(0)}/?text=short")
+    browser.go(f"{cluster.url(0)}/jobs?text=short")
     until("them all", lambda: len(browser.all("tbody tr")) == len(jobs))
     shown = browser.js("return [...document.querySelectorAll('.id-cell code')].map((it) => it.textContent)")
     assert len(set(shown)) == len(jobs), shown

@@ -53,7 +53,7 @@ def filters_by_action_worker_and_time_are_the_clusters(cluster, browser):
     browser.js(set_time, "since", "2020-01-01T00:00:00")
     until("them again", lambda: browser.has(f"tr[data-key='{job}']"))
     browser.click("button", "Clear")
-    until("all of them", lambda: len(set(shown("td.what b"))) > 1 and browser.path() == "/")
+    until("all of them", lambda: len(set(shown("td.what b"))) > 1 and browser.path() == "/jobs")
 
 
 def a_job_that_waits_says_why(cluster, browser):
@@ -69,7 +69,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
     for number in range(60):
         cluster.submit("noop", parameters={"batch": "pages", "number": str(number)})
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
-    browser.go(f"{cluster.url(0)}/?text=pages&limit=25")
+    browser.go(f"{cluster.url(0)}/jobs?text=pages&limit=25")
     keys = lambda: [it.get_attribute("data-key") for it in browser.all("tbody tr")]
     until("a page", lambda: len(keys()) == 25)
     seen = [keys()]
@@ -209,14 +209,14 @@ def attempts_parent_and_retries_are_told(cluster, browser):
     browser.until_text("It retries", ".facts")
     browser.click(".title button", "Delete")
     browser.click("dialog button.danger", "Delete")
-    until("the list", lambda: browser.path() == "/")
+    until("the list", lambda: browser.path() == "/jobs")
     assert cluster.call("GET", f"/jobs/{link.split('/')[2]}")["status"] == "deleted"
 
 
 def a_bulk_is_counted_before_it_is_done(cluster, browser):
     jobs = [cluster.submit("sleep", parameters={"seconds": "300", "batch": "bulk"}, capacityMap={"gold": 1}) for _ in range(30)]
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
-    browser.go(f"{cluster.url(0)}/?text=bulk")
+    browser.go(f"{cluster.url(0)}/jobs?text=bulk")
     browser.find("tbody tr")
     browser.click("button", "All that match")
     browser.until_text("30 jobs are not over", "dialog")

@@ -5,6 +5,7 @@ import sys
 import time
 import traceback
 
+import attention
 import declarations
 import deeds
 import forgery
@@ -17,7 +18,7 @@ import weight
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*places.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *deeds.TESTS, *logs.TESTS, *forgery.TESTS, *weight.TESTS, *loss.TESTS, *deeds.LAST]
+TESTS = [*attention.FIRST, *places.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *deeds.TESTS, *logs.TESTS, *forgery.TESTS, *weight.TESTS, *loss.TESTS, *deeds.LAST]
 
 
 def main():

@@ -6,7 +6,7 @@ from selenium.webdriver.common.keys import Keys
 
 from cluster import until
 
-PAGES = {"jobs": "/", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
+PAGES = {"jobs": "/jobs", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
 
 
 def one_signs_in_by_keyboard_and_is_out_when_the_token_is_revoked(cluster, browser):
@@ -74,8 +74,23 @@ def declare(cluster):
 
 def drawn(browser, place):
     """Waits until a page has what it loads."""
-    selector = {"/": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": "#retention-title"}.get(place, ".facts dd")
+    selector = {"/jobs": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": "#retention-title"}.get(place, ".facts dd")
     browser.find(selector)
+
+
+def fit(browser, name):
+    """The page that is open is accessible and fits its window: light and dark, wide and narrow."""
+    for width, dark in [(1280, False), (1280, True), (390, True), (390, False)]:
+        browser.look(width, 860, dark)
+        kind = f"{name}-{width}-{'dark' if dark else 'light'}"
+        # What is dark differs in nothing but its colours.
+        browser.axe(kind, ["color-contrast"] if dark else None)
+        wide = browser.js("return document.documentElement.scrollWidth - innerWidth")
+        assert wide <= 0, f"{kind} is {wide} pixels too wide"
+        # As it is found, wherever axe has looked last.
+        browser.js("scrollTo(0, 0); for (const it of document.querySelectorAll('.scroll')) it.scrollLeft = 0")
+        browser.shot(kind)
+    browser.look()
 
 
 def all_pages_are_fit_for_everybody_in_light_and_dark_wide_and_narrow(cluster, browser):
@@ -93,21 +108,11 @@ def all_pages_are_fit_for_everybody_in_light_and_dark_wide_and_narrow(cluster, b
     browser.sign_in(cluster.url(0), cluster.secrets["admin"])
     pages = {**PAGES, "job": f"/jobs/{talk}", "cron": "/crons/noop", "action": "/actions/greet", "declare": "/declare"}
     for name, place in pages.items():
-        browser.look()
         browser.go(cluster.url(0) + place)
         drawn(browser, place)
         if name == "job":
             browser.until_text("line 39 of talk", ".log")
-        for width, dark in [(1280, False), (1280, True), (390, True), (390, False)]:
-            browser.look(width, 860, dark)
-            kind = f"{name}-{width}-{'dark' if dark else 'light'}"
-            # What is dark differs in nothing but its colours.
-            browser.axe(kind, ["color-contrast"] if dark else None)
-            wide = browser.js("return document.documentElement.scrollWidth - innerWidth")
-            assert wide <= 0, f"{kind} is {wide} pixels too wide"
-            # As it is found, wherever axe has looked last.
-            browser.js("scrollTo(0, 0); for (const it of document.querySelectorAll('.scroll')) it.scrollLeft = 0")
-            browser.shot(kind)
+        fit(browser, name)
     cluster.call("POST", "/queues/webhook/resume")
 
 
@@ -119,7 +124,7 @@ def whoever_has_no_mouse_gets_everywhere(cluster, browser):
     until("the crons", lambda: browser.path() == "/crons")
     browser.find("main h1")
     browser.press("gj")
-    until("the jobs", lambda: browser.path() == "/")
+    until("the jobs", lambda: browser.path() == "/jobs")
     browser.find("tbody tr")
     browser.press(Keys.TAB)
     assert browser.js("return document.activeElement.className") == "skip"

@@ -11,6 +11,7 @@ BYTES_MAX = 200 * 1024
 # Of one core, for ten pages that nothing happens on: what is promised.
 IDLE_SHARE_MAX = 0.02
 IDLE_SECONDS = float(os.environ.get("STINT_PAGE_IDLE_SECONDS", "6"))
+IDLE_PLACES = ["/", "/", "/jobs", "/jobs", "/crons", "/alarms", "/workers", "/workers", "/cluster", "/settings"]
 # The replica has other work, and its machine too: what pages cost is seen against what it costs without
 # them, each time anew, until once they differ by less than what is promised.
 LOOKS_MAX = 5
@@ -28,7 +29,7 @@ def all_pages_together_are_small(cluster, browser):
     paints.sort()
     browser.driver.execute_cdp_cmd("Network.clearBrowserCache", {})
     total = 0
-    for place in ["/", "/jobs/x", "/crons", "/actions", "/declare", "/workers", "/cluster", "/settings"]:
+    for place in ["/", "/jobs", "/jobs/x", "/alarms", "/crons", "/actions", "/declare", "/workers", "/cluster", "/settings"]:
         browser.go(cluster.url(0) + place)
         until("its scripts", lambda: browser.has("main h1"))
         total += browser.js(
@@ -104,7 +105,7 @@ def hidden(browser, windows, is_it):
 
 def ten_idle_pages_cost_a_replica_little(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
-    for place in ["/", "/crons", "/workers", "/cluster", "/settings"] * 2:
+    for place in IDLE_PLACES:
         browser.window()
         browser.go(cluster.url(0) + place)
         until(f"{place} to be drawn", lambda: browser.has("main h1"))
@@ -119,7 +120,7 @@ def ten_idle_browsers_cost_a_replica_little(cluster, browser):
         browser.window()
         url = cluster.url(0).replace(cluster.host, name)
         browser.sign_in(url, cluster.secrets["viewer"])
-        browser.go(url + ["/", "/crons", "/workers", "/cluster", "/settings"][number % 5])
+        browser.go(url + IDLE_PLACES[number])
         until("it to be drawn", lambda: browser.has("main h1"))
     until("ten watches", lambda: requests(cluster).get("Watch", 0) - before >= 10)
     idle(cluster, browser, "ten idle browsers")

@@ -31,6 +31,8 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Visit {
     Page(Page),
+    /// A page that is at this address instead.
+    Moved(String),
     Asset(Asset, bool),
     Login,
     SignIn,
@@ -56,6 +58,11 @@ impl Visit {
         if !is_read || !wants_html(request.headers()) {
             return None;
         }
+        // People have bookmarks of filtered lists of jobs at `/`, which itself takes no query.
+        if let Some(query) = request.uri().query().filter(|query| path == "/" && !query.is_empty())
+        {
+            return Some(Self::Moved(format!("{}?{query}", Page::Jobs.path()?)));
+        }
         if path == LOGIN_PATH { Some(Self::Login) } else { Page::at(path).map(Self::Page) }
     }
 }
@@ -70,6 +77,12 @@ fn wants_html(headers: &HeaderMap) -> bool {
     kinds.any(|kinds| kinds.contains("text/html"))
 }
 
+/// Browsers name it without a weight. Whoever gives it one gets plain text, which everybody reads.
+fn takes_gzip(headers: &HeaderMap) -> bool {
+    let codings = headers.get(header::ACCEPT_ENCODING).and_then(|all| all.to_str().ok());
+    codings.is_some_and(|all| all.split(',').any(|coding| coding.trim() == "gzip"))
+}
+
 /// Answers to a browser.
 pub(crate) async fn receive(
     api: &Api,
@@ -79,12 +92,13 @@ pub(crate) async fn receive(
     request: Request<Body>,
 ) -> Response {
     let mut response = match visit {
-        Visit::Asset(asset, is_current) => return serve(asset, is_current),
+        Visit::Asset(asset, is_current) => return serve(asset, is_current, request.headers()),
         Visit::Page(page) => {
             let credentials = session.of_document(request.headers());
             let caller = api.authenticate(whence, credentials).await;
             show(api, page, caller, &request)
         }
+        Visit::Moved(address) => see(&address),
         Visit::Login if api.is_open() => see("/"),
         Visit::Login => {
             let query = Query::parse(request.uri().query().unwrap_or_default());
@@ -204,9 +218,15 @@ fn see(path: &str) -> Response {
 
 /// A file. Its address changes with its text, so it may be kept for ever; under the address of another
 /// build it is what this one has, and not to be kept.
-fn serve(asset: Asset, is_current: bool) -> Response {
-    let mut response = Response::new(Body::from(asset.text));
+fn serve(asset: Asset, is_current: bool, asked: &HeaderMap) -> Response {
+    let is_gzipped = takes_gzip(asked);
+    let bytes = if is_gzipped { asset.gzipped() } else { asset.text.as_bytes() };
+    let mut response = Response::new(Body::from(bytes));
     let headers = response.headers_mut();
+    if is_gzipped {
+        headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    }
+    headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(asset.kind()));
     let age = if is_current { "public, max-age=31536000, immutable" } else { "no-cache" };
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(age));
@@ -256,8 +276,10 @@ mod tests {
             Visit::of(&request.body(()).unwrap())
         };
         let browser = "text/html,application/xhtml+xml,*/*;q=0.8";
-        assert_eq!(visit("GET", "/", browser), Some(Visit::Page(Page::Jobs)));
-        assert_eq!(visit("GET", "/?status=done", browser), Some(Visit::Page(Page::Jobs)));
+        assert_eq!(visit("GET", "/", browser), Some(Visit::Page(Page::Attention)));
+        let moved = Visit::Moved("/jobs?status=done".to_owned());
+        assert_eq!(visit("GET", "/?status=done", browser), Some(moved));
+        assert_eq!(visit("GET", "/jobs?status=done", browser), Some(Visit::Page(Page::Jobs)));
         assert_eq!(visit("GET", "/login", browser), Some(Visit::Login));
         for (method, path, accept) in [
             ("GET", "/", "*/*"),
@@ -270,6 +292,17 @@ mod tests {
             ("GET", "/assets/x/nothing.js", "*/*"),
         ] {
             assert_eq!(visit(method, path, accept), None, "{method} {path} {accept}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_compressed_only_for_who_takes_that() {
+        let asset = Asset::named("style.css").unwrap();
+        for (codings, is_gzipped) in [("br, gzip", true), ("gzip;q=0", false), ("", false)] {
+            let asked = [(header::ACCEPT_ENCODING, HeaderValue::from_static(codings))];
+            let answer = serve(asset, true, &HeaderMap::from_iter(asked));
+            let has_coding = answer.headers().contains_key(header::CONTENT_ENCODING);
+            assert_eq!(has_coding, is_gzipped, "{codings}");
         }
     }
 

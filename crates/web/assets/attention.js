@@ -1,0 +1,101 @@
+// What needs you: all that is wrong, the worst first, each with what can be done about it.
+
+import { act, fill, h, keyed, toast } from "./dom.js";
+import { get, may, post, query } from "./api.js";
+import { place } from "./cron.js";
+import { counted, number, short, time } from "./format.js";
+import { ago } from "./time.js";
+import { LOOK_MS, bus, follow, status } from "./watch.js";
+
+const GRAVE = ["critical", "failing", "missing", "failed", "stuck", "dead"];
+const ON_PURPOSE = ["paused", "draining"];
+// The status of the jobs that an item of this kind counts.
+const COUNTED = { failed: "error,worker_dead,worker_shutdown", stuck: "waiting", late: "waiting", slow: "running", paused: "waiting" };
+
+const encode = encodeURIComponent;
+const summary = h("p.faint", { role: "status" });
+const list = h("ul.card.needs", { hidden: true });
+const rest = h("p.faint");
+const calm = h("section.card.all-well", { hidden: true }, h("h2", h("span.dot.good"), " Nothing needs you"),
+  h("p.faint", "Nothing is failing, late, stuck or paused. This page keeps itself up to date."));
+// The retries that were started here, by the job that failed: its item stays until they succeed.
+const retries = new Map();
+
+fill(document.getElementById("main"), h("div.title", h("h1", "What needs you"), summary), h("div.stack", list, calm, rest));
+
+// That all is well is said only while it is known.
+bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
+
+async function load() {
+  const { items, leftOut } = await get("/attention").catch((error) => {
+    calm.hidden = true;
+    throw error;
+  });
+  const others = Object.entries(leftOut ?? {});
+  const count = others.reduce((sum, [, more]) => sum + more, items.length);
+  const said = count ? counted(count, "thing") : "";
+  // Screen readers read it out whenever it is written.
+  if (summary.textContent !== said) fill(summary, said);
+  list.hidden = count === 0;
+  calm.hidden = count > 0;
+  keyed(list, withKeys(items), (it) => it.key, row);
+  fill(rest, others.length > 0 && `Not shown: ${others.map(([kind, more]) => `${number(more)} more ${kind}`).join(", ")}.`);
+}
+
+// Items have no ids, and several may be about the same: warnings, or jobs that are stuck for different reasons.
+function withKeys(items) {
+  const seen = new Map();
+  return items.map((item) => {
+    const about = [item.kind, item.subject, item.action, item.name, item.workerID].filter(Boolean).join(" ");
+    const before = seen.get(about) ?? 0;
+    seen.set(about, before + 1);
+    return { ...item, key: before ? `${about} #${before}` : about, retryID: retries.get(item.jobID) };
+  });
+}
+
+function row(item) {
+  const { kind, description, since, health } = item;
+  const tone = GRAVE.includes(kind) ? "bad" : ON_PURPOSE.includes(kind) ? "calm" : "warn";
+  return h("li", h(`span.pill.${tone}`, kind),
+    h("div", h("a.plain", { href: pageOf(item), "data-name": "open" }, description[0].toUpperCase() + description.slice(1)),
+      h("span.why", since && ["since ", time(since), ago(since, { before: " (", after: ")" })],
+        health?.lastSuccess && [", last success ", time(health.lastSuccess)])),
+    h("div.buttons", { role: "group", "aria-label": description }, links(item), buttons(item)));
+}
+
+function pageOf(item) {
+  if (item.cronID) return place(item);
+  const action = `/actions/${encode(item.action)}`;
+  return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/workers", worker: `/workers#${item.workerID}` }[item.subject] ?? "/cluster";
+}
+
+function links({ kind, action, count, jobID, retryID }) {
+  const link = (label, name, href) => h("a.button", { href, "data-name": name }, label);
+  return [
+    jobID && (kind === "late" ? link("Job", "job", `/jobs/${jobID}`) : link("Output", "job", `/jobs/${jobID}#output`)),
+    COUNTED[kind] && count > (jobID ? 1 : 0) && link("Jobs", "jobs", `/jobs${query({ action, status: COUNTED[kind] })}`),
+    retryID && link("See the retry", "retry", `/jobs/${retryID}`),
+  ];
+}
+
+function buttons(item) {
+  const { kind, subject, jobID, cronID } = item;
+  const button = (label, name, operation, path, then) => may(operation) && act(label, { "data-name": name }, async () => {
+    const answer = await post(path);
+    then?.(answer);
+    refresh();
+  });
+  const started = (job) => toast(`Job ${short(job.id)} is on its way.`);
+  const hasFailed = kind === "failing" || kind === "failed";
+  const queue = `/queues/${encode(item.action)}`;
+  return [
+    hasFailed && jobID && !item.retryID && button("Retry", "retry", "RetryJob", `/jobs/${jobID}/retry`, (job) => { retries.set(jobID, job.id); started(job); }),
+    cronID && !jobID && kind !== "paused" && button("Run now", "run", "RunCron", place(item, "/run"), started),
+    cronID && (item.cronPaused ? button("Resume", "pause", "ResumeCron", place(item, "/resume")) : button("Pause", "pause", "PauseCron", place(item, "/pause"))),
+    hasFailed && subject === "notifier" && button("Send a test", "test", "TestNotifier", `/notifiers/${encode(item.name)}/test`, started),
+    item.queuePaused ? button("Resume queue", "queue", "ResumeQueue", `${queue}/resume`) : kind === "failed" && button("Pause queue", "queue", "PauseQueue", `${queue}/pause`),
+    kind === "draining" && button("Resume", "resume", "ResumeWorker", `/workers/${item.workerID}/resume`),
+  ];
+}
+
+const refresh = follow(["jobs", "workers", "crons", "queues"], load, LOOK_MS);
