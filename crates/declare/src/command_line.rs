@@ -3,8 +3,8 @@
 //! The operator writes the elements, a client only values. A value never becomes an element of its
 //! own, never a program, and never an option that the operator did not write. No shell reads it.
 
-use stint_core::Parameters;
 use stint_core::limits::VARIABLE_BYTES_MAX;
+use stint_core::{KeyPart, Parameters};
 use thiserror::Error;
 
 use crate::limits;
@@ -149,6 +149,17 @@ impl CommandLine {
         }
         Ok(filled)
     }
+}
+
+/// Reads a concurrency key, which has the placeholders of a command line.
+pub(crate) fn key_parts(text: &str) -> Result<Vec<KeyPart>, String> {
+    let Element(parts) = Element::parse(text).map_err(|error| error.0)?;
+    let each = parts.into_iter().map(|part| match part {
+        Part::Text(text) => Ok(KeyPart::Text(text)),
+        Part::Parameter(name) => Ok(KeyPart::Parameter(name)),
+        Part::Secret(_) => Err("a key can hold no secret, only {param:NAME} and text".to_owned()),
+    });
+    each.collect()
 }
 
 impl Element {

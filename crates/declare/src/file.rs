@@ -1,22 +1,26 @@
-//! All that users declare in one go: actions, when they run by themselves, what their jobs are told, and
-//! calendars.
+//! All that users declare in one go: actions, when they run by themselves, what their jobs are told,
+//! calendars, and the rules that limit jobs and tell people of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::NaiveDate;
-use stint_core::{CapacityMap, CronPolicy, Parameters, Timeout};
+use stint_core::{
+    CapacityMap, CronKey, CronPolicy, Parameters, Rule, RuleKey, SET_DEFAULT, Timeout,
+};
 
-use crate::Action;
+use crate::{Action, Sender};
 
 mod calendar;
 mod differences;
 mod read;
+mod rules;
 mod schedule;
 mod tables;
 mod write;
 
 pub use differences::{Difference, Subject, differences};
 pub use read::read;
+pub use rules::{OCCASIONS_OF_A_CHECK, misplaced};
 pub use write::write;
 
 /// What one or more files say together.
@@ -33,10 +37,11 @@ pub struct File {
     pub action_configs: BTreeMap<String, Parameters>,
     /// Days by the names of what they have in common.
     pub calendars: BTreeMap<String, Calendar>,
+    /// Limits, notifiers, checks and who is told what. The action of a rule may be declared elsewhere.
+    pub rules: BTreeMap<RuleKey, Rule>,
+    /// How the notifiers send that run no action, by their names.
+    pub senders: BTreeMap<String, Sender>,
 }
-
-/// The set of a file that names none.
-pub const SET_DEFAULT: &str = "default";
 
 impl Default for File {
     fn default() -> Self {
@@ -46,6 +51,8 @@ impl Default for File {
             schedules: Vec::new(),
             action_configs: BTreeMap::new(),
             calendars: BTreeMap::new(),
+            rules: BTreeMap::new(),
+            senders: BTreeMap::new(),
         }
     }
 }
@@ -86,8 +93,28 @@ pub struct Calendar {
 }
 
 impl File {
-    /// The place of a schedule in their order.
-    pub(crate) fn rank(schedule: &Schedule) -> (&str, Option<&str>) {
-        (&schedule.action, schedule.name.as_deref())
+    /// The same declarations under the name of another set.
+    #[must_use]
+    pub fn into_set(mut self, set: String) -> Self {
+        if let Some(Rule::Default(_, notify)) = self.rules.remove(&RuleKey::Default(self.set)) {
+            let rule = Rule::Default(set.clone(), notify);
+            self.rules.insert(rule.key(), rule);
+        }
+        Self { set, ..self }
+    }
+
+    /// The schedule of this action and name.
+    pub fn schedule(&self, action: &str, name: Option<&str>) -> Option<&Schedule> {
+        let at = self
+            .schedules
+            .binary_search_by_key(&(action, name), |one| (&one.action, one.name.as_deref()));
+        at.ok().and_then(|at| self.schedules.get(at))
+    }
+}
+
+impl Schedule {
+    /// What its cron is found by.
+    pub fn key(&self) -> CronKey {
+        CronKey { action: self.action.clone(), name: self.name.clone() }
     }
 }

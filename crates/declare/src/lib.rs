@@ -13,7 +13,9 @@ mod foreign;
 mod limits;
 mod names;
 mod parameters;
+mod places;
 mod problem;
+mod sender;
 mod source;
 mod text;
 mod toml_text;
@@ -23,12 +25,16 @@ pub use action::{Action, OutputLimits, Written as WrittenAction, action};
 pub use command_line::{BadCommand, CommandLine};
 pub use confinement::Confinement;
 pub use file::{
-    Calendar, Difference, File, SET_DEFAULT, Schedule, Subject, differences, read, write,
+    Calendar, Difference, File, OCCASIONS_OF_A_CHECK, Schedule, Subject, differences, misplaced, read, write,
 };
 pub use foreign::{Foreign, foreign};
 pub use names::{capacity, is_name};
 pub use parameters::keeps_to;
 pub use problem::Problem;
+pub use sender::{
+    Destination, Encoding, Field, Form, Mail, MailTls, Mailbox, Sender, Template, Webhook,
+    is_reserved_header, page_url,
+};
 pub use source::Source;
 pub use text::{Length, Size, duration, length};
 pub use toml_text::{key as toml_key, text as toml_string};

@@ -1,5 +1,9 @@
 //! Every bound of what is written, with its reason.
 
+use std::num::NonZeroU32;
+
+use stint_core::Span;
+
 /// Bytes of one output line; a longer one goes on in the next.
 pub(crate) const LINE_BYTES_MAX_DEFAULT: usize = 16 * 1024;
 
@@ -24,8 +28,29 @@ pub(crate) const PATTERN_PROGRAM_BYTES_MAX: usize = 256 * 1024;
 /// Elements of one action's command line, far below what the kernel takes.
 pub(crate) const ARGUMENTS_MAX: usize = 4_096;
 
-/// Bytes of the name of a schedule or of a set.
+/// Bytes of the name of a schedule, set, notifier, limit or check.
 pub(crate) const LABEL_BYTES_MAX: usize = 64;
 
 /// Problems that are told at once: whoever reads them begins with the first.
 pub(crate) const PROBLEMS_MAX: usize = 100;
+
+/// Receivers of one mail: every server takes so many (RFC 5321).
+pub(crate) const RECEIVERS_MAX: usize = 100;
+
+/// Bytes of a mail address (RFC 5321), and of the name before it.
+pub(crate) const MAILBOX_BYTES_MAX: usize = 254;
+
+/// Bytes of a URL of a notifier.
+pub(crate) const URL_BYTES_MAX: usize = 2_048;
+
+/// Headers that a notifier adds to its requests.
+pub(crate) const HEADERS_MAX: usize = 32;
+
+/// Bytes of the template of a webhook, each of whose placeholders may become a job's last lines.
+pub(crate) const TEMPLATE_BYTES_MAX: usize = 8 * 1024;
+
+/// Notifications of one action and occasion that are sent one by one: more than anybody reads one by one.
+pub(crate) const STORM_MAX_DEFAULT: NonZeroU32 = NonZeroU32::new(10).expect("it is not 0");
+
+/// The time within which they are counted, and so the longest that one of the others is held back.
+pub(crate) const STORM_WITHIN_DEFAULT: Span = Span::from_ms(10 * 60 * 1_000);

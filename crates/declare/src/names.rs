@@ -38,7 +38,7 @@ pub fn capacity(
     Ok(amounts.into_iter().collect())
 }
 
-/// The name of a schedule or of a set, which is shorter.
+/// The name of a schedule, set, notifier, limit or check, which is shorter.
 pub(crate) fn is_label(name: &str) -> Result<(), String> {
     let is_of_one = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if (1..=LABEL_BYTES_MAX).contains(&name.len()) && name.chars().all(is_of_one) {

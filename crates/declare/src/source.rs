@@ -3,10 +3,7 @@
 use std::borrow::Cow;
 use std::fs;
 use std::io;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
-
-use toml::de::{DeTable, DeValue};
 
 use crate::problem::Problem;
 use crate::wrong::Wrong;
@@ -87,30 +84,6 @@ impl Source {
     pub(crate) fn problem(&self, wrong: Wrong) -> Problem {
         Problem::new(&self.name, &self.text, wrong)
     }
-
-    /// What is wrong with tables that can be read, and that only their reader knows. Each is named by the keys
-    /// that lead to it.
-    pub fn problems<'a>(
-        &self,
-        wrongs: impl IntoIterator<Item = (Vec<&'a str>, String)>,
-    ) -> Vec<Problem> {
-        let (root, _) = DeTable::parse_recoverable(&self.text);
-        let problem = |(keys, what): (Vec<&str>, String)| {
-            let place = place(root.get_ref(), &keys).unwrap_or_default();
-            self.problem(Wrong::new(&place, &what))
-        };
-        wrongs.into_iter().map(problem).collect()
-    }
-}
-
-/// Where the key is that the last of these names.
-fn place(table: &DeTable<'_>, keys: &[&str]) -> Option<Range<usize>> {
-    let (first, rest) = keys.split_first()?;
-    let (key, value) = table.get_key_value(*first)?;
-    if let (DeValue::Table(inner), false) = (value.get_ref(), rest.is_empty()) {
-        return place(inner, rest);
-    }
-    Some(key.span())
 }
 
 fn files_of(dir: &Path) -> io::Result<Vec<PathBuf>> {

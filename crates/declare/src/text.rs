@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer};
 use stint_core::Timeout;
 
 /// Reads an amount that has a unit, and says of a bare number how it is written with one.
-fn with_unit<'de, D, T>(deserializer: D, unit: &'static str) -> Result<T, D::Error>
+pub(crate) fn with_unit<'de, D, T>(deserializer: D, unit: &'static str) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: TryFrom<String, Error = String>,

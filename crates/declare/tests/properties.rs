@@ -196,6 +196,7 @@ fn file() -> impl Strategy<Value = File> {
                 .collect(),
             action_configs,
             calendars: [("free".to_owned(), Calendar { dates })].into(),
+            ..File::default()
         },
     )
 }

@@ -4,15 +4,24 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use similar::{ChangeTag, TextDiff};
+use stint_core::RuleKey;
 
-use super::{File, Schedule};
+use super::{File, rules};
 
 /// One thing that users declare.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
+    /// Who is told by default in this set.
+    Defaults(String),
+    /// The notifier of this name.
+    Notifier(String),
+    /// The shared limit of this name.
+    Limit(String),
+    /// The check of this name.
+    Check(String),
     /// The days of this name.
     Calendar(String),
-    /// What this action runs.
+    /// What this action runs, and its rules.
     Action(String),
     /// What every job of this action is told.
     ActionConfig(String),
@@ -34,23 +43,98 @@ pub struct Difference {
     pub now: Option<String>,
     /// Its keys as they are wanted; `None` if it is to be removed.
     pub wanted: Option<String>,
+    /// The action, cron or sender itself stays as it is, if there is one.
+    pub is_of_rules_alone: bool,
 }
 
 /// What has to change for a cluster that has `now` to have what is `wanted`, in the order of the subjects. What is
 /// there and not wanted stays, unless it is to be pruned.
 pub fn differences(now: &File, wanted: &File, prune: bool) -> Vec<Difference> {
-    let mut texts: BTreeMap<Subject, (Option<String>, Option<String>)> = BTreeMap::new();
-    now.texts(None, |subject, text| texts.entry(subject).or_default().0 = Some(text));
-    wanted.texts(Some(now), |subject, text| texts.entry(subject).or_default().1 = Some(text));
-    let differ = texts.into_iter().filter(|(_, (now, wanted))| now != wanted);
-    let each = differ.map(|(subject, (now, wanted))| Difference { subject, now, wanted });
-    each.filter(|one| prune || one.wanted.is_some()).collect()
+    let mut tables: BTreeMap<Subject, (Table, Table)> = BTreeMap::new();
+    now.texts(None, |subject, text| tables.entry(subject).or_default().0.own = Some(text));
+    wanted.texts(Some(now), |subject, text| tables.entry(subject).or_default().1.own = Some(text));
+    for (key, rule) in &now.rules {
+        let (table, _) = tables.entry(key.into()).or_default();
+        table.rules.get_or_insert_default().push_str(&rules::keys(rule));
+    }
+    for (key, rule) in &wanted.rules {
+        let (_, table) = tables.entry(key.into()).or_default();
+        table.rules.get_or_insert_default().push_str(&rules::keys(rule));
+    }
+    let differ = tables.into_iter().filter(|(_, (now, wanted))| now != wanted);
+    let each = differ.filter(|(_, (_, wanted))| prune || *wanted != Table::default());
+    each.map(|(subject, (now, wanted))| Difference::new(subject, now, wanted)).collect()
+}
+
+/// The keys of one subject: those of the thing itself, and those of its rules, which the cluster keeps apart.
+#[derive(Default, PartialEq, Eq)]
+struct Table {
+    own: Option<String>,
+    rules: Option<String>,
+}
+
+impl Table {
+    fn into_text(self) -> Option<String> {
+        self.own.into_iter().chain(self.rules).reduce(|own, rules| own + &rules)
+    }
+}
+
+impl Difference {
+    fn new(subject: Subject, mut now: Table, mut wanted: Table) -> Self {
+        let is_of_rules_alone = now.own == wanted.own;
+        if subject.action().is_some() && now.own.is_none() {
+            if wanted.own.is_none() {
+                // An action or a cron does not come or go with its rules.
+                (now.own, wanted.own) = (Some(String::new()), Some(String::new()));
+            } else if now.rules == wanted.rules {
+                // It is new, though its rules have waited for it.
+                now.rules = None;
+            }
+        }
+        Self { subject, now: now.into_text(), wanted: wanted.into_text(), is_of_rules_alone }
+    }
+}
+
+impl Subject {
+    /// The action that it is, or belongs to.
+    pub fn action(&self) -> Option<&str> {
+        match self {
+            Self::Action(action) | Self::ActionConfig(action) | Self::Schedule { action, .. } => {
+                Some(action)
+            }
+            Self::Defaults(_)
+            | Self::Notifier(_)
+            | Self::Limit(_)
+            | Self::Check(_)
+            | Self::Calendar(_) => None,
+        }
+    }
+}
+
+impl From<&RuleKey> for Subject {
+    /// That in whose table the rule stands.
+    fn from(key: &RuleKey) -> Self {
+        use stint_core::Subject as Of;
+        match key.clone() {
+            RuleKey::Default(set) => Self::Defaults(set),
+            RuleKey::Notifier(name) => Self::Notifier(name),
+            RuleKey::Pool(name) => Self::Limit(name),
+            RuleKey::Alerts(Of::Check(name)) => Self::Check(name),
+            RuleKey::Limits(action) | RuleKey::Alerts(Of::Action(action)) => Self::Action(action),
+            RuleKey::Alerts(Of::Schedule(cron)) => {
+                Self::Schedule { action: cron.action, name: cron.name }
+            }
+        }
+    }
 }
 
 impl File {
-    /// Gives all that is in it, with its keys. A schedule that does not say whether it is paused is as it is
-    /// there.
+    /// Gives all that is in it but rules, with its keys. A schedule that does not say whether it is paused is as
+    /// it is there.
     fn texts(&self, there: Option<&Self>, mut give: impl FnMut(Subject, String)) {
+        for (name, sender) in &self.senders {
+            give(Subject::Notifier(name.clone()), sender.definition());
+        }
         for name in self.calendars.keys() {
             give(Subject::Calendar(name.clone()), self.calendar(name).unwrap_or_default());
         }
@@ -63,23 +147,21 @@ impl File {
         }
         for schedule in &self.schedules {
             let (action, name) = (schedule.action.clone(), schedule.name.clone());
-            let former = there.and_then(|there| there.schedule(schedule));
+            let former = there.and_then(|there| there.schedule(&action, name.as_deref()));
             let paused = schedule.paused.or(former.and_then(|former| former.paused));
             let text = schedule.text(paused.filter(|is_so| *is_so));
             give(Subject::Schedule { action, name }, text);
         }
-    }
-
-    /// The schedule of the same action and name.
-    fn schedule(&self, other: &Schedule) -> Option<&Schedule> {
-        let at = self.schedules.binary_search_by_key(&Self::rank(other), Self::rank);
-        at.ok().and_then(|at| self.schedules.get(at))
     }
 }
 
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Defaults(set) => write!(f, "defaults of set {set}"),
+            Self::Notifier(name) => write!(f, "notifier {name}"),
+            Self::Limit(name) => write!(f, "limit {name}"),
+            Self::Check(name) => write!(f, "check {name}"),
             Self::Calendar(name) => write!(f, "calendar {name}"),
             Self::Action(name) => write!(f, "action {name}"),
             Self::ActionConfig(action) => write!(f, "config of action {action}"),

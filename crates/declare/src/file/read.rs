@@ -7,15 +7,16 @@ use std::ops::Range;
 use serde::Deserialize;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
-    BUILT_IN_ACTIONS, CapacityMap, Mismatch, Parameters, can_be_told, offers_within_limits,
+    Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Rule, RuleKey,
+    SET_DEFAULT, Subject, can_be_told, offers_within_limits,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::rules::{KEYS_OF_AN_ACTION, Told};
 use super::schedule::{self, Value};
-use super::tables::{Read, table};
-use super::{File, SET_DEFAULT, Schedule, calendar};
-use crate::Action;
+use super::tables::{Read, split_off, table};
+use super::{File, Schedule, calendar};
 use crate::action::Written;
 use crate::foreign::foreign;
 use crate::limits::PROBLEMS_MAX;
@@ -24,6 +25,9 @@ use crate::parameters::Rules;
 use crate::problem::Problem;
 use crate::source::Source;
 use crate::wrong::Wrong;
+use crate::{Action, Sender};
+
+mod ruled;
 
 /// Reads what several texts say together. An action may be in one and its schedules in another.
 ///
@@ -54,15 +58,22 @@ struct Reading {
     known: schedule::Known,
     action_configs: BTreeMap<String, (Parameters, Place)>,
     calendars: BTreeMap<String, (super::Calendar, Place)>,
+    /// Who is told by default. It becomes a rule when the set is known.
+    notify: Option<Notify>,
+    rules: BTreeMap<RuleKey, Rule>,
+    senders: BTreeMap<String, Sender>,
+    /// How many notifiers there are.
+    notifiers: usize,
     wrongs: Vec<(usize, Wrong)>,
     problems: Vec<Problem>,
 }
 
-/// What holds for all schedules of a text that say nothing.
+/// What holds where nothing else is said.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Defaults {
     time_zone: Option<Spanned<String>>,
+    notify: Option<Spanned<Told>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -73,11 +84,12 @@ struct ActionConfig {
 }
 
 /// The tables and keys of a file.
-const KEYS: &[&str] = &["set", "defaults", "actions", "action_configs", "calendars"];
+const KEYS: &[&str] =
+    &["set", "defaults", "actions", "action_configs", "calendars", "notifiers", "limits", "checks"];
 
 /// Those of a replica's own file, which may have actions as well.
 const KEYS_OF_A_REPLICA: &[&str] =
-    &["replica", "cluster", "tls", "limits", "raft", "worker", "webhook", "log", "traces"];
+    &["replica", "cluster", "tls", "raft", "worker", "webhook", "log", "traces"];
 
 impl Reading {
     fn source(&mut self, source: &Source) {
@@ -92,7 +104,14 @@ impl Reading {
         }
         self.has_something |= !root.is_empty();
         if errors.is_empty() {
-            let zone = defaults(&mut root, &mut wrongs);
+            let defaults =
+                root.remove("defaults").and_then(|value| table("defaults", value, &mut wrongs));
+            let Defaults { time_zone, notify } =
+                defaults.map(|read| read.value).unwrap_or_default();
+            let zone = time_zone.and_then(|name| zone(name, &mut wrongs));
+            if let Some(notify) = notify {
+                self.notify(notify, &mut wrongs);
+            }
             for (key, value) in root {
                 match &**key.get_ref() {
                     "set" => self.set(&value, &mut wrongs),
@@ -106,6 +125,15 @@ impl Reading {
                     }
                     "calendars" => each(value, "calendars", &mut wrongs, |name, value, wrongs| {
                         self.calendar(source, name, value, wrongs);
+                    }),
+                    "notifiers" => each(value, "notifiers", &mut wrongs, |name, value, wrongs| {
+                        self.notifier(name, value, wrongs);
+                    }),
+                    "limits" => each(value, "limits", &mut wrongs, |name, value, wrongs| {
+                        self.limit(name, value, wrongs);
+                    }),
+                    "checks" => each(value, "checks", &mut wrongs, |name, value, wrongs| {
+                        self.check(name, value, wrongs);
                     }),
                     other => wrongs.push(Wrong::new(&key.span(), &unknown(other))),
                 }
@@ -131,8 +159,8 @@ impl Reading {
         }
     }
 
-    /// One action and its schedules. Of an action that is declared elsewhere, or is built in, there are only
-    /// these.
+    /// One action with its rules and schedules. Of an action that is declared elsewhere, or is built in, there
+    /// are only these.
     fn action(
         &mut self,
         name: &Spanned<String>,
@@ -149,8 +177,9 @@ impl Reading {
         } else {
             None
         };
+        let rules = split_off(&mut value, KEYS_OF_AN_ACTION);
         let has_keys = value.get_ref().as_table().is_none_or(|table| !table.is_empty());
-        if has_keys || schedules.is_none() {
+        if has_keys || schedules.is_none() && rules.is_none() {
             let before = wrongs.len();
             let action = action(name, &path, value, wrongs).filter(|_| wrongs.len() == before);
             let place = (self.number, name.span());
@@ -165,6 +194,9 @@ impl Reading {
                     }
                 }
             }
+        }
+        if let Some(rules) = rules {
+            self.rules_of_action(name, rules, wrongs);
         }
         let Some(schedules) = schedules else { return };
         let place = schedules.span();
@@ -188,7 +220,11 @@ impl Reading {
         let path = format!("actions.{action}.schedules");
         let Some(Read { value, .. }) = table(&path, value, wrongs) else { return };
         let schedule = schedule::schedule(action, zone, value, &mut self.known, wrongs);
-        let Some(schedule) = schedule else { return };
+        let Some((schedule, alerts)) = schedule else { return };
+        if alerts != Alerts::default() {
+            let rule = Rule::Alerts(Subject::Schedule(schedule.key()), alerts);
+            self.rules.insert(rule.key(), rule);
+        }
         match self.schedules.entry((action.to_owned(), schedule.name.clone())) {
             Entry::Vacant(entry) => {
                 entry.insert((schedule, (self.number, place)));
@@ -305,12 +341,17 @@ impl Reading {
             self.problems.dedup();
             return Err(self.problems);
         }
+        let set = self.set.unwrap_or_else(|| SET_DEFAULT.to_owned());
+        let default = self.notify.map(|notify| Rule::Default(set.clone(), notify));
+        self.rules.extend(default.map(|rule| (rule.key(), rule)));
         Ok(File {
-            set: self.set.unwrap_or_else(|| SET_DEFAULT.to_owned()),
+            set,
             actions: without_places(self.actions),
             schedules: self.schedules.into_values().map(|(schedule, _)| schedule).collect(),
             action_configs: without_places(self.action_configs),
             calendars: without_places(self.calendars),
+            rules: self.rules,
+            senders: self.senders,
         })
     }
 }
@@ -332,9 +373,7 @@ fn unknown(key: &str) -> String {
 }
 
 /// The time zone of schedules that name none.
-fn defaults(root: &mut DeTable<'_>, wrongs: &mut Vec<Wrong>) -> Option<String> {
-    let read = table::<Defaults>("defaults", root.remove("defaults")?, wrongs)?;
-    let zone = read.value.time_zone?;
+fn zone(zone: Spanned<String>, wrongs: &mut Vec<Wrong>) -> Option<String> {
     if stint_schedule::Zone::named(zone.get_ref()).is_some() {
         return Some(zone.into_inner());
     }
@@ -374,12 +413,16 @@ fn action(
     let place = name.span();
     if BUILT_IN_ACTIONS.contains(&name.get_ref().as_str()) {
         let what = format!(
-            "{path}: this action is built in: it can have schedules here, and no other keys"
+            "{path}: this action is built in: it can have schedules, limits, alarms and `notify` \
+             here, and no other keys"
         );
         wrongs.push(Wrong::new(&place, &what));
         return None;
     }
-    let Read { value, is_partial } = table::<Spanned<Written>>(path, value, wrongs)?;
+    let before = wrongs.len();
+    let read = table::<Spanned<Written>>(path, value, wrongs);
+    wrongs.iter_mut().skip(before).for_each(expect_rules_too);
+    let Read { value, is_partial } = read?;
     if let Some(dir) =
         value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
     {
@@ -401,6 +444,14 @@ fn action(
         wrongs.push(Wrong::new(&place, &format!("{path}: {why}")));
     }
     Some(action)
+}
+
+/// The parser of an action lists the keys that it expects, and has never seen those that were split off.
+fn expect_rules_too(wrong: &mut Wrong) {
+    let known = "\"interpreter\", ";
+    let more = KEYS_OF_AN_ACTION.join("\", \"");
+    wrong.message =
+        wrong.message.replacen(known, &format!("{known}\"schedules\", \"{more}\", "), 1);
 }
 
 #[cfg(test)]

@@ -5,11 +5,12 @@ use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::{CronPolicy, Missed, Overlap, Span, Timeout, limits};
+use stint_core::{Alerts, CronPolicy, Missed, Overlap, Span, Timeout, limits};
 use stint_schedule::ScheduleError;
 use toml::Spanned;
 
 use super::Schedule;
+use super::rules::{self, Period, Told};
 use crate::names::{capacity, is_label};
 use crate::text::Time;
 use crate::wrong::Wrong;
@@ -38,6 +39,11 @@ pub(super) struct Written {
     except: BTreeSet<String>,
     #[serde(default)]
     only: BTreeSet<String>,
+    late: Option<Period>,
+    slow: Option<Period>,
+    expect_every: Option<Period>,
+    #[serde(default)]
+    notify: Told,
 }
 
 /// What a job is told. A number or a truth value is told as it is written.
@@ -115,7 +121,7 @@ pub(super) fn schedule(
     written: Written,
     known: &mut Known,
     wrongs: &mut Vec<Wrong>,
-) -> Option<Schedule> {
+) -> Option<(Schedule, Alerts)> {
     let path = format!("actions.{action}.schedules");
     let before = wrongs.len();
     if let Some(name) = &written.name
@@ -151,7 +157,7 @@ pub(super) fn schedule(
         capacity(&format!("{path}.capacity"), given).map_err(|wrong| wrongs.push(wrong)).ok()
     });
     let (schedule, time_zone) = schedule.ok().filter(|_| wrongs.len() == before)?;
-    Some(Schedule {
+    let schedule = Schedule {
         action: action.to_owned(),
         name: written.name.map(Spanned::into_inner),
         schedule,
@@ -170,7 +176,11 @@ pub(super) fn schedule(
             only: written.only,
         },
         paused: written.paused,
-    })
+    };
+    Some((
+        schedule,
+        rules::alerts(written.notify, [written.late, written.slow, written.expect_every]),
+    ))
 }
 
 /// A schedule and its time zone as they are written, and as they are kept.

@@ -46,6 +46,16 @@ pub(super) fn table<T: DeserializeOwned>(
     None
 }
 
+/// Takes these keys out of a table, as a table of their own; `None` if it has none of them.
+pub(super) fn split_off<'a>(
+    value: &mut Spanned<DeValue<'a>>,
+    keys: &[&str],
+) -> Option<Spanned<DeValue<'a>>> {
+    let DeValue::Table(table) = value.get_mut() else { return None };
+    let taken: DeTable<'a> = keys.iter().filter_map(|key| table.remove_entry(*key)).collect();
+    (!taken.is_empty()).then(|| Spanned::new(value.span(), DeValue::Table(taken)))
+}
+
 /// Takes out the key that is there, or whose value is; false if there is none.
 fn remove_at(table: &mut DeTable<'_>, place: &Range<usize>) -> bool {
     let is_there = |span: Range<usize>| span.start <= place.start && place.start < span.end;

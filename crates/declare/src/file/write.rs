@@ -1,8 +1,12 @@
 //! Declarations as a file that a person can go on with.
 
-use super::{File, Schedule};
+use std::collections::BTreeSet;
+
+use stint_core::{CronKey, Missed, Overlap, Rule, RuleKey, Subject};
+
+use super::{File, Schedule, rules};
+use crate::Sender;
 use crate::toml_text::{Keys, amounts, key, line, list, parameters};
-use stint_core::{Missed, Overlap};
 
 /// The text of it, which [`read`](super::read) reads as the same.
 pub fn write(file: &File) -> String {
@@ -14,6 +18,33 @@ pub fn write(file: &File) -> String {
         text.extend([header, "\n", keys]);
     };
     table(&format!("set = {}", line(&file.set)), "");
+    let keys_of = |key: RuleKey| file.rules.get(&key).map(rules::keys);
+    if let Some(keys) = keys_of(RuleKey::Default(file.set.clone())) {
+        table("[defaults]", &keys);
+    }
+    let of_schedules = file.schedules.iter().map(|schedule| &schedule.action);
+    let mut actions: BTreeSet<_> = file.actions.keys().chain(of_schedules).collect();
+    for rule in file.rules.values() {
+        match rule {
+            Rule::Notifier(name, _) => {
+                let sender = file.senders.get(name).map(Sender::definition).unwrap_or_default();
+                table(&format!("[notifiers.{}]", key(name)), &(sender + &rules::keys(rule)));
+            }
+            Rule::Pool(name, _) => table(&format!("[limits.{}]", key(name)), &rules::keys(rule)),
+            Rule::Alerts(Subject::Check(name), _) => {
+                table(&format!("[checks.{}]", key(name)), &rules::keys(rule));
+            }
+            Rule::Limits(action, _) | Rule::Alerts(Subject::Action(action), _) => {
+                actions.insert(action);
+            }
+            Rule::Alerts(Subject::Schedule(cron), _) => {
+                if file.schedule(&cron.action, cron.name.as_deref()).is_none() {
+                    table(&left_behind(cron, rule), "");
+                }
+            }
+            Rule::Default(..) => {}
+        }
+    }
     for name in file.calendars.keys() {
         table(&format!("[calendars.{}]", key(name)), &file.calendar(name).unwrap_or_default());
     }
@@ -21,18 +52,30 @@ pub fn write(file: &File) -> String {
         let keys = file.action_config(action).unwrap_or_default();
         table(&format!("[action_configs.{}]", key(action)), &keys);
     }
-    let of_schedules = file.schedules.iter().map(|schedule| &schedule.action);
-    let actions: std::collections::BTreeSet<_> = file.actions.keys().chain(of_schedules).collect();
     let mut schedules = file.schedules.iter().peekable();
     for name in actions {
-        if let Some(action) = file.actions.get(name) {
-            table(&format!("[actions.{}]", key(name)), &action.definition());
+        let mut keys = file.actions.get(name).map(crate::Action::definition).unwrap_or_default();
+        keys.extend(keys_of(RuleKey::Limits(name.clone())));
+        keys.extend(keys_of(RuleKey::Alerts(Subject::Action(name.clone()))));
+        if !keys.is_empty() {
+            table(&format!("[actions.{}]", key(name)), &keys);
         }
         while let Some(schedule) = schedules.next_if(|schedule| schedule.action == *name) {
-            table(&format!("[[actions.{}.schedules]]", key(name)), &schedule.text(schedule.paused));
+            let mut keys = schedule.text(schedule.paused);
+            keys.extend(keys_of(RuleKey::Alerts(Subject::Schedule(schedule.key()))));
+            table(&format!("[[actions.{}.schedules]]", key(name)), &keys);
         }
     }
     text
+}
+
+/// A comment on the rule of a schedule that is gone, which has no table to stand in.
+fn left_behind(cron: &CronKey, rule: &Rule) -> String {
+    let (action, keys) = (line(&cron.action), rules::keys(rule));
+    let text = format!(
+        "# The {cron} of {action} was deleted or replaced by hand. This holds until it is pruned:\n{keys}"
+    );
+    text.trim_end().replace('\n', "\n#   ")
 }
 
 impl File {

@@ -66,7 +66,11 @@ impl<'a> Source<'a> {
 
     /// Reads the text as a `T`.
     pub(crate) fn parse<T: serde::de::DeserializeOwned>(self) -> Result<T, Error> {
-        T::deserialize(toml::Deserializer::from(self.tree()?)).map_err(|error| self.said(error))
+        let tree = self.tree()?;
+        if let Some(wrong) = stint_declare::misplaced(tree.get_ref()) {
+            return Err(self.at(&wrong));
+        }
+        T::deserialize(toml::Deserializer::from(tree)).map_err(|error| self.said(error))
     }
 
     /// The file with all that stands over it.

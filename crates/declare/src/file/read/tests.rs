@@ -91,7 +91,7 @@ retries = 9999
 umask = 22
 [[actions.a.schedules]]
 schedule = "61 * * * *"
-late = "5m"
+soon = "5m"
 [[actions.a.schedules]]
 [actions.b]
 command = ["b", "{param"]
@@ -108,7 +108,7 @@ dates = ["25.12.2026"]
         ("6:11: ", "actions.a.retries: 9999 is out of range"),
         ("7:9: ", "actions.a.umask: "),
         ("9:12: ", "actions.a.schedules.schedule: "),
-        ("10:1: ", "actions.a.schedules: unknown key \"late\""),
+        ("10:1: ", "actions.a.schedules: unknown key \"soon\""),
         ("11:1: ", "actions.a.schedules: missing key \"schedule\""),
         ("13:11: ", "actions.b.command: "),
         ("14:15: ", "actions.b.working_dir: "),

@@ -1,0 +1,108 @@
+//! The tables that hold rules, gathered from all texts.
+
+use stint_core::{ActionLimits, Alerts, Rule, Subject, limits};
+use toml::Spanned;
+use toml::de::DeValue;
+
+use super::Reading;
+use crate::file::rules::{self, Told};
+use crate::names::is_label;
+use crate::wrong::Wrong;
+
+impl Reading {
+    /// The `notify` of `[defaults]`. It holds for the set, in whichever of its files it stands.
+    pub(super) fn notify(&mut self, notify: Spanned<Told>, wrongs: &mut Vec<Wrong>) {
+        let (place, Told(notify)) = (notify.span(), notify.into_inner());
+        if *self.notify.get_or_insert_with(|| notify.clone()) != notify {
+            let what = "defaults.notify: it holds for the whole set, and another file says \
+                        something else: keep one of them";
+            wrongs.push(Wrong::new(&place, what));
+        }
+    }
+
+    pub(super) fn notifier(
+        &mut self,
+        name: &Spanned<String>,
+        value: Spanned<DeValue<'_>>,
+        wrongs: &mut Vec<Wrong>,
+    ) {
+        let path = path("notifiers", name, wrongs);
+        self.notifiers += 1;
+        if self.notifiers == limits::NOTIFIERS_MAX + 1 {
+            let what = format!("{path}: a cluster can have {} notifiers", limits::NOTIFIERS_MAX);
+            wrongs.push(Wrong::new(&name.span(), &what));
+        }
+        let Some((notifier, sender)) = rules::notifier(name.get_ref(), value, wrongs) else {
+            return;
+        };
+        self.senders.extend(sender.map(|sender| (name.get_ref().clone(), sender)));
+        self.rule(Rule::Notifier(name.get_ref().clone(), notifier), &path, name, wrongs);
+    }
+
+    pub(super) fn limit(
+        &mut self,
+        name: &Spanned<String>,
+        value: Spanned<DeValue<'_>>,
+        wrongs: &mut Vec<Wrong>,
+    ) {
+        let path = path("limits", name, wrongs);
+        let Some(limit) = rules::limit(&path, value, wrongs) else { return };
+        self.rule(Rule::Pool(name.get_ref().clone(), limit), &path, name, wrongs);
+    }
+
+    pub(super) fn check(
+        &mut self,
+        name: &Spanned<String>,
+        value: Spanned<DeValue<'_>>,
+        wrongs: &mut Vec<Wrong>,
+    ) {
+        let path = path("checks", name, wrongs);
+        let Some(alerts) = rules::check(&path, value, wrongs) else { return };
+        self.rule(
+            Rule::Alerts(Subject::Check(name.get_ref().clone()), alerts),
+            &path,
+            name,
+            wrongs,
+        );
+    }
+
+    pub(super) fn rules_of_action(
+        &mut self,
+        name: &Spanned<String>,
+        value: Spanned<DeValue<'_>>,
+        wrongs: &mut Vec<Wrong>,
+    ) {
+        let action = name.get_ref();
+        let path = format!("actions.{action}");
+        let Some((limits, alerts)) = rules::of_action(&path, value, wrongs) else { return };
+        if limits != ActionLimits::default() {
+            self.rule(Rule::Limits(action.clone(), limits), &path, name, wrongs);
+        }
+        if alerts != Alerts::default() {
+            self.rule(Rule::Alerts(Subject::Action(action.clone()), alerts), &path, name, wrongs);
+        }
+    }
+
+    fn rule(&mut self, rule: Rule, path: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) {
+        let what = match rule {
+            Rule::Limits(..) => "limits for it",
+            Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for it",
+            Rule::Notifier(..) | Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) => "it",
+        };
+        if self.rules.insert(rule.key(), rule).is_some() {
+            wrongs.push(Wrong::new(
+                &name.span(),
+                &format!("{path}: another file has {what} as well"),
+            ));
+        }
+    }
+}
+
+/// The keys that lead to a table. Its name stands in URLs and commands as it is.
+fn path(table: &str, name: &Spanned<String>, wrongs: &mut Vec<Wrong>) -> String {
+    let path = format!("{table}.{}", name.get_ref().escape_debug());
+    if let Err(why) = is_label(name.get_ref()) {
+        wrongs.push(Wrong::new(&name.span(), &format!("{path}: {why}")));
+    }
+    path
+}

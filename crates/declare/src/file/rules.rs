@@ -1,0 +1,278 @@
+//! The keys that say how many jobs may run and who is told of them: what can be written, and what it means.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+
+use serde::Deserialize;
+use stint_core::{
+    ActionLimits, Alerts, Limit, Mismatch, Notification, Notifier, Occasion, Parameters, PerKey,
+    Rate, SENDER_PREFIX, can_be_told, limits,
+};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::schedule::Value;
+use super::tables::{Read, split_off, table};
+use crate::limits::{STORM_MAX_DEFAULT, STORM_WITHIN_DEFAULT};
+use crate::names::is_name;
+use crate::sender::{self, Sender};
+use crate::wrong::Wrong;
+
+mod values;
+mod write;
+
+use values::{Count, Key, Names, Starts};
+pub(super) use values::{Period, Told};
+pub(super) use write::keys;
+
+/// The keys of an action that are no part of what it runs.
+pub(super) const KEYS_OF_AN_ACTION: &[&str] = &[
+    "max_running",
+    "concurrency_key",
+    "max_running_per_key",
+    "rate",
+    "burst",
+    "uses",
+    "late",
+    "slow",
+    "expect_every",
+    "notify",
+];
+
+/// What can happen to a check, which has no queue, no ticks and no worker.
+pub const OCCASIONS_OF_A_CHECK: [Occasion; 5] =
+    [Occasion::Failure, Occasion::Recovery, Occasion::Success, Occasion::Slow, Occasion::Missing];
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfAction {
+    max_running: Option<Count>,
+    concurrency_key: Option<Key>,
+    max_running_per_key: Option<Spanned<Count>>,
+    rate: Option<Starts>,
+    burst: Option<Count>,
+    #[serde(default)]
+    uses: Names<{ limits::USES_MAX }>,
+    late: Option<Period>,
+    slow: Option<Period>,
+    expect_every: Option<Period>,
+    #[serde(default)]
+    notify: Told,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfLimit {
+    max_running: Option<Count>,
+    rate: Option<Starts>,
+    burst: Option<Count>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfCheck {
+    expect_every: Option<Period>,
+    slow: Option<Period>,
+    notify: Option<Spanned<Told>>,
+}
+
+/// A notifier that runs an action.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ByAction {
+    action: Spanned<String>,
+    parameters: Option<Spanned<BTreeMap<String, Value>>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Storm {
+    max: Option<Count>,
+    within: Option<Period>,
+}
+
+/// Reads the [`KEYS_OF_AN_ACTION`].
+pub(super) fn of_action(
+    path: &str,
+    value: Spanned<DeValue<'_>>,
+    wrongs: &mut Vec<Wrong>,
+) -> Option<(ActionLimits, Alerts)> {
+    let has_key = value.get_ref().get("concurrency_key").is_some();
+    burst_has_a_rate(path, &value, wrongs);
+    let written = table::<OfAction>(path, value, wrongs)?.value;
+    if let Some(count) = &written.max_running_per_key {
+        let mut wrong = |what: &str| {
+            wrongs.push(Wrong::new(&count.span(), &format!("{path}.max_running_per_key: {what}")));
+        };
+        let (found, most) = (count.get_ref().0.get(), limits::RUNNING_PER_KEY_MAX);
+        if !has_key {
+            wrong("there is no key to count by: add `concurrency_key = \"{param:NAME}\"`");
+        } else if found > most {
+            wrong(&format!("{found} is out of range: it is 1 to {most}"));
+        }
+    }
+    let OfAction { max_running, rate, burst, late, slow, expect_every, notify, .. } = written;
+    let of_each = written.max_running_per_key.map_or(NonZeroU32::MIN, |count| count.into_inner().0);
+    let limits = ActionLimits {
+        own: OfLimit { max_running, rate, burst }.into(),
+        per_key: written.concurrency_key.map(|key| PerKey { key: key.0, max_running: of_each }),
+        uses: written.uses.0,
+    };
+    Some((limits, alerts(notify, [late, slow, expect_every])))
+}
+
+/// Who is told, with `late`, `slow` and `expect_every`.
+pub(super) fn alerts(notify: Told, alarms: [Option<Period>; 3]) -> Alerts {
+    let [late, slow, expect_every] = alarms.map(|alarm| alarm.map(|period| period.0));
+    Alerts { notify: notify.0, late, slow, expect_every }
+}
+
+/// Reads a `[limits.NAME]`.
+pub(super) fn limit(
+    path: &str,
+    value: Spanned<DeValue<'_>>,
+    wrongs: &mut Vec<Wrong>,
+) -> Option<Limit> {
+    let what = match value.get_ref().as_table() {
+        None => {
+            "write a [limits.NAME] for each limit that actions share; limits on requests are for a \
+             replica's own configuration"
+        }
+        Some(keys) if keys.is_empty() => "it limits nothing: add `max_running` or `rate`",
+        Some(_) => {
+            burst_has_a_rate(path, &value, wrongs);
+            return table::<OfLimit>(path, value, wrongs).map(|read| read.value.into());
+        }
+    };
+    wrongs.push(Wrong::new(&value.span(), &format!("{path}: {what}")));
+    None
+}
+
+impl From<OfLimit> for Limit {
+    fn from(written: OfLimit) -> Self {
+        let burst = written.burst.map(|count| count.0);
+        Self {
+            max_running: written.max_running.map(|count| count.0),
+            rate: written.rate.map(|Starts { count, per }| Rate { count, per, burst }),
+        }
+    }
+}
+
+fn burst_has_a_rate(path: &str, table: &Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
+    if let (Some(burst), None) = (table.get_ref().get("burst"), table.get_ref().get("rate")) {
+        let what = format!("{path}.burst: it needs a rate: add one like `rate = \"30/m\"`");
+        wrongs.push(Wrong::new(&burst.span(), &what));
+    }
+}
+
+/// Reads a `[checks.NAME]`.
+pub(super) fn check(
+    path: &str,
+    value: Spanned<DeValue<'_>>,
+    wrongs: &mut Vec<Wrong>,
+) -> Option<Alerts> {
+    let OfCheck { expect_every, slow, notify } = table(path, value, wrongs)?.value;
+    if let Some(notify) = &notify {
+        for never in notify.get_ref().0.keys().filter(|one| !OCCASIONS_OF_A_CHECK.contains(one)) {
+            let (never, known) =
+                (never.name(), OCCASIONS_OF_A_CHECK.map(Occasion::name).join(", "));
+            let what =
+                format!("{path}.notify.{never}: this never happens to a check; it has {known}");
+            wrongs.push(Wrong::new(&notify.span(), &what));
+        }
+    }
+    Some(alerts(notify.map(Spanned::into_inner).unwrap_or_default(), [None, slow, expect_every]))
+}
+
+/// Reads a `[notifiers.NAME]`. It has a sender unless it runs an action.
+pub(super) fn notifier(
+    name: &str,
+    mut value: Spanned<DeValue<'_>>,
+    wrongs: &mut Vec<Wrong>,
+) -> Option<(Notifier, Option<Sender>)> {
+    let path = format!("notifiers.{name}");
+    let storm = split_off(&mut value, &["storm"]);
+    let storm = storm.and_then(|keys| keys.get_ref().get("storm").cloned());
+    let storm = storm.and_then(|storm| table::<Storm>(&format!("{path}.storm"), storm, wrongs));
+    let Storm { max, within } = storm.map(|read| read.value).unwrap_or_default();
+    let notifier = |action, parameters| Notifier {
+        action,
+        parameters,
+        storm_max: max.map_or(STORM_MAX_DEFAULT, |count| count.0),
+        storm_within: within.map_or(STORM_WITHIN_DEFAULT, |period| period.0),
+    };
+    let has = |key: &&str| value.get_ref().get(*key).is_some();
+    if value.get_ref().is_table()
+        && ["mail", "webhook", "action"].into_iter().filter(has).count() != 1
+    {
+        let what = format!("{path}: a notifier has exactly one of `mail`, `webhook` and `action`");
+        wrongs.push(Wrong::new(&value.span(), &what));
+        return None;
+    }
+    if has(&"action") {
+        let ByAction { action, parameters } = table(&path, value, wrongs)?.value;
+        if let Err(wrong) = is_name("action", action.get_ref(), &action.span()) {
+            wrongs.push(Wrong::new(&wrong.place, &format!("{path}.action: {}", wrong.message)));
+        }
+        let parameters = parameters.map(|written| beside_a_notification(&path, written, wrongs));
+        return Some((notifier(action.into_inner(), parameters.unwrap_or_default()), None));
+    }
+    let Read { value, is_partial } = table::<Spanned<sender::Written>>(&path, value, wrongs)?;
+    let sender = sender::sender(name, value).map_err(|more| {
+        wrongs.extend(more.into_iter().filter(|wrong| !(is_partial && wrong.is_of_absence)));
+    });
+    Some((notifier(format!("{SENDER_PREFIX}{name}"), Parameters::new()), Some(sender.ok()?)))
+}
+
+/// The parameters of a notifier, which its jobs get together with those of a notification.
+fn beside_a_notification(
+    path: &str,
+    written: Spanned<BTreeMap<String, Value>>,
+    wrongs: &mut Vec<Wrong>,
+) -> Parameters {
+    let place = written.span();
+    let mut wrong = |name: &str, what: &str| {
+        let what = format!("{path}.parameters: the parameter {name:?} {what}");
+        wrongs.push(Wrong::new(&place, &what));
+    };
+    let own = written.into_inner().into_iter();
+    let own: Parameters = own.map(|(name, value)| (name, value.0)).collect();
+    let mut all = own.clone();
+    // The worker adds the last two.
+    for name in Notification::PARAMETERS.into_iter().chain(["link", "retry"]) {
+        if own.contains_key(name) {
+            wrong(name, "is set by each notification: choose another name");
+        }
+        all.insert(name.to_owned(), String::new());
+    }
+    if let Err(Mismatch { parameter, problem }) = can_be_told(&all) {
+        wrong(&parameter, &problem);
+    }
+    own
+}
+
+/// The first key in a replica's own file that can only be declared for the whole cluster.
+pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
+    let within = |key: &str| root.get(key).and_then(|value| value.get_ref().as_table());
+    let tables = ["defaults", "notifiers", "checks", "calendars", "action_configs"].into_iter();
+    let tables = tables.filter_map(|key| Some((root.get_key_value(key)?.0.span(), key.to_owned())));
+    let limits = within("limits").into_iter().flatten();
+    let limits = limits.filter(|(_, value)| value.get_ref().is_table());
+    let limits = limits.map(|(name, _)| (name.span(), format!("limits.{name}")));
+    let of_actions = within("actions").into_iter().flatten().flat_map(|(name, action)| {
+        KEYS_OF_AN_ACTION.iter().chain(&["schedules"]).filter_map(move |key| {
+            let (found, _) = action.get_ref().as_table()?.get_key_value(*key)?;
+            Some((found.span(), format!("actions.{name}.{key}")))
+        })
+    });
+    let (place, key) =
+        tables.chain(limits).chain(of_actions).min_by_key(|(place, _)| place.start)?;
+    let what = format!(
+        "{key}: this is for the whole cluster, not for one replica: move it to a file of its own, and \
+         declare that with `stint apply`"
+    );
+    Some(Wrong::new(&place, &what))
+}
+
+#[cfg(test)]
+mod tests;

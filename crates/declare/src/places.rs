@@ -1,0 +1,89 @@
+//! Places in a text by the keys that lead to them, for mistakes that only a cluster can find.
+//!
+//! A schedule is reached by `schedules` and then its name, which is empty if it has none.
+
+use std::ops::Range;
+
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::limits::PROBLEMS_MAX;
+use crate::problem::Problem;
+use crate::source::Source;
+use crate::wrong::Wrong;
+
+impl Source {
+    /// What is wrong with tables that can be read, and that only their reader knows, in the order of the lines.
+    /// Each is named by the keys that lead to it.
+    pub fn problems<'a>(
+        &self,
+        wrongs: impl IntoIterator<Item = (Vec<&'a str>, String)>,
+    ) -> Vec<Problem> {
+        let root = self.root();
+        let problem = |(keys, what): (Vec<&str>, String)| match places(&root, &keys).last() {
+            Some(place) => self.problem(Wrong::new(place, &what)),
+            None => Problem::of_file(&self.name, what),
+        };
+        let mut problems: Vec<_> = wrongs.into_iter().take(PROBLEMS_MAX).map(problem).collect();
+        problems.sort();
+        problems
+    }
+
+    /// Moves problems of this text to where the same keys stand in the sources from which it was written.
+    pub fn trace(&self, problems: &mut [Problem], sources: &[Self]) {
+        let root = self.root();
+        let roots: Vec<_> = sources.iter().map(|source| (source, source.root())).collect();
+        for problem in problems {
+            let keys = self.offset(problem).and_then(|at| keys_to(&root, at)).unwrap_or_default();
+            let found = roots.iter().map(|(source, root)| (source, places(root, &keys)));
+            let nearest = found.max_by_key(|(_, places)| places.len());
+            *problem = match nearest.and_then(|(source, mut places)| Some((source, places.pop()?)))
+            {
+                Some((source, place)) => source.problem(Wrong::new(&place, &problem.message)),
+                None => Problem::of_file("", problem.message.as_str()),
+            };
+        }
+    }
+
+    fn root(&self) -> DeValue<'_> {
+        DeValue::Table(DeTable::parse_recoverable(&self.text).0.into_inner())
+    }
+
+    fn offset(&self, problem: &Problem) -> Option<usize> {
+        let lines = self.text.split_inclusive('\n').take(problem.line.checked_sub(1)?);
+        let start: usize = lines.map(str::len).sum();
+        let (within, _) =
+            self.text.get(start..)?.char_indices().nth(problem.column.checked_sub(1)?)?;
+        Some(start + within)
+    }
+}
+
+/// Where each of these keys is, as far as they are there.
+fn places(root: &DeValue<'_>, keys: &[&str]) -> Vec<Range<usize>> {
+    let found = keys.iter().scan(root, |value, key| {
+        let (place, inner) = if let Some(table) = value.as_table() {
+            table.get_key_value(*key).map(|(key, inner)| (key.span(), inner))?
+        } else {
+            value.as_array()?.iter().find(|one| name(one) == *key).map(|one| (one.span(), one))?
+        };
+        *value = inner.get_ref();
+        Some(place)
+    });
+    found.collect()
+}
+
+/// The keys that lead to what begins at this byte.
+fn keys_to<'a>(value: &'a DeValue<'_>, at: usize) -> Option<Vec<&'a str>> {
+    let keys = value.as_table().into_iter().flatten();
+    let keys = keys.map(|(key, inner)| (&**key.get_ref(), key.span(), inner));
+    let tables = value.as_array().into_iter().flatten().map(|one| (name(one), one.span(), one));
+    keys.chain(tables).find_map(|(key, place, inner)| {
+        let mut keys = if place.start == at { Vec::new() } else { keys_to(inner.get_ref(), at)? };
+        keys.insert(0, key);
+        Some(keys)
+    })
+}
+
+fn name<'a>(table: &'a Spanned<DeValue<'_>>) -> &'a str {
+    table.get_ref().get("name").and_then(|name| name.get_ref().as_str()).unwrap_or_default()
+}
