@@ -12,6 +12,8 @@ use crate::harness::program::{Run, stint};
 use crate::harness::records::lines;
 use crate::harness::{Cluster, Options, wait_for};
 
+mod rules;
+
 const GREET: &str = r#"
 set = "shop"
 [actions.greet]

@@ -10,8 +10,10 @@ use super::jobs::done;
 use super::{Api, ApiError, Caller};
 use crate::limits;
 
+mod fit;
 mod plan;
 mod there;
+mod told;
 
 pub(crate) use plan::Difference;
 
@@ -29,6 +31,8 @@ pub(crate) struct DeclareForm {
     pub(crate) is_dry_run: bool,
     /// What is removed because the text does not have it.
     pub(crate) prune: Prune,
+    /// The fingerprint of the differences that somebody has agreed to; empty agrees to any.
+    pub(crate) plan: String,
 }
 
 /// What is removed of that which a set has declared, and a later text of it does not have.
@@ -50,11 +54,11 @@ impl Prune {
         }
     }
 
-    /// Whether what belongs to an action may go.
-    fn takes(&self, action: &str) -> bool {
+    /// Whether what belongs to an action, or to none, may go.
+    fn takes(&self, action: Option<&str>) -> bool {
         match self {
             Self::Nothing => false,
-            Self::Action(only) => only == action,
+            Self::Action(only) => Some(only.as_str()) == action,
             Self::All => true,
         }
     }
@@ -69,6 +73,8 @@ pub(crate) struct Declared {
     pub(crate) differences: Vec<Difference>,
     /// How many there are beyond those.
     pub(crate) left_out: u64,
+    /// The fingerprint of all of them.
+    pub(crate) plan: String,
 }
 
 /// What a text is called where it is told what is wrong in it.
@@ -98,7 +104,7 @@ impl Api {
         caller: &Caller,
         form: DeclareForm,
     ) -> Result<Declared, ApiError> {
-        let DeclareForm { text, set, is_dry_run, prune } = form;
+        let DeclareForm { text, set, is_dry_run, prune, plan: agreed } = form;
         if text.is_empty() {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
@@ -106,20 +112,28 @@ impl Api {
         let read = Arc::clone(&source);
         let wanted = Arc::new(self.work(caller, move || wanted(&read, set)).await?);
         let prune = Arc::new(prune);
+        let needs = if wanted.rules.is_empty() { Level::THIRD } else { Level::FOURTH };
         let mut refusal = None;
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;
             let has = self.replica.with_state(stint_core::State::level);
-            if has < Level::THIRD {
-                return Err(Error::LevelTooLow { needs: Level::THIRD, has }.into());
+            if has < needs {
+                return Err(Error::LevelTooLow { needs, has }.into());
             }
             let there = self.replica.with_state(There::of);
             let (now, wanted, source, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
             let plan = move || Plan::new(&there, &wanted, &prune, now, &source);
-            let Plan { set, revision, differences, left_out, changes } =
+            let Plan { set, revision, differences, left_out, fingerprint, changes } =
                 self.work(caller, plan).await?;
-            let declared = Declared { set: set.clone(), is_dry_run, differences, left_out };
+            // Without changes it may be a request that is repeated because its answer was lost.
+            if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
+                let why = "the declarations were changed meanwhile, and the differences are no longer those \
+                           that were shown; nothing was changed: look at them again";
+                return Err(ApiError::Conflict(why.to_owned()));
+            }
+            let declared =
+                Declared { set: set.clone(), is_dry_run, differences, left_out, plan: fingerprint };
             if is_dry_run || changes.is_empty() {
                 return Ok(declared);
             }
@@ -154,8 +168,8 @@ fn is_of_others(refusal: &Refusal) -> bool {
 /// What a text says.
 fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
     let file = stint_declare::read(std::slice::from_ref(source)).map_err(|all| wrong(&all))?;
-    let set = set.unwrap_or(file.set);
-    Ok(File { set, ..file })
+    let set = set.unwrap_or_else(|| file.set.clone());
+    Ok(file.into_set(set))
 }
 
 /// All that is wrong in a text, a line for each, or as many as an answer has room for.

@@ -229,7 +229,7 @@ async fn all_that_is_wrong_in_a_text_is_said_at_once_and_nothing_is_done() {
             unknown,
             &["text:3:11: actions.b: there is no such action", "text:5:17: action_configs.c"],
         ),
-        (calendar, &["text:1:11: actions.noop.schedules: there is no [calendars.feasts]"]),
+        (calendar, &["text:1:1: actions.noop.schedules: there is no [calendars.feasts]"]),
         ("0 3 * * * /bin/a\n", &["text: this is a crontab, which `stint import crontab` reads"]),
     ] {
         let answer = house.post("/api/v0/declarations", &json!({"text": text}).to_string()).await;

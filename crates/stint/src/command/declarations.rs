@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use anyhow::bail;
-use stint_client::v0;
+use anyhow::{anyhow, bail};
+use stint_client::{Code, Error, v0};
 use stint_declare::{File, Problem, Source};
 
 use super::{Caller, is_agreed, is_somebody_there};
@@ -34,32 +34,22 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
 
 async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let Apply { file, dry_run, yes, prune, set } = args;
-    let text = match text(&file) {
-        Ok(text) => text,
-        Err(problems) => {
-            for problem in &problems {
-                print::note(&problem.to_string());
-            }
-            bail!("{}; nothing was changed", counted(problems.len(), "problem"));
-        }
-    };
+    let texts = Texts::load(&file).map_err(|problems| refused(&problems))?;
     let set = set.unwrap_or_default();
     // Whoever has written it here has said it already, and the terminal is read to its end.
     let is_asked = !dry_run && !yes && file != Path::new("-") && is_somebody_there();
-    let dry_run_first = dry_run || is_asked;
-    let wanted =
-        v0::DeclareRequest { text, set, dry_run: dry_run_first, prune, ..Default::default() };
-    let mut declared = caller.client.declare(wanted.clone()).await?;
+    let text = texts.sent.text.clone();
+    let wanted = v0::DeclareRequest { text, set, dry_run, prune, ..Default::default() };
     let is_for_people = caller.printer.0 == Output::Table;
-    if is_for_people {
-        show(&declared)?;
-    }
-    if is_asked && declared.changed {
-        if !is_agreed("Make these changes? Write yes:")? {
-            bail!("nothing was changed");
+    let declared = if is_asked {
+        agreed(caller, &wanted, &texts).await?
+    } else {
+        let declared = caller.client.declare(wanted).await.map_err(|error| texts.explain(error))?;
+        if is_for_people {
+            show(caller, &declared)?;
         }
-        declared = caller.client.declare(v0::DeclareRequest { dry_run: false, ..wanted }).await?;
-    }
+        declared
+    };
     if !is_for_people {
         print::json(&declared)?;
     } else if declared.changed && !dry_run {
@@ -68,15 +58,95 @@ async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     Ok(if dry_run && declared.changed { Exit::WouldChange } else { Exit::Done })
 }
 
-/// What a path has, as one text. A file alone is sent as it is, so that its lines are those of which the
-/// cluster speaks, unless it names files of calendars, which are on this machine.
-fn text(path: &Path) -> Result<String, Vec<Problem>> {
-    let mut sources = Source::load(path)?;
-    let file = stint_declare::read(&sources)?;
-    match sources.pop() {
-        Some(only) if sources.is_empty() && is_whole(&file, &only) => Ok(only.text),
-        Some(_) | None => Ok(stint_declare::write(&file)),
+/// Shows the differences, asks, and makes these very changes. If they are others by then, it asks again.
+async fn agreed(
+    caller: &Caller,
+    wanted: &v0::DeclareRequest,
+    texts: &Texts,
+) -> anyhow::Result<v0::DeclareResponse> {
+    loop {
+        let planned = caller.client.declare(v0::DeclareRequest { dry_run: true, ..wanted.clone() });
+        let planned = planned.await.map_err(|error| texts.explain(error))?;
+        show(caller, &planned)?;
+        if !planned.changed {
+            return Ok(planned);
+        }
+        if !is_agreed("Make these changes? Write yes:")? {
+            bail!("nothing was changed");
+        }
+        match caller
+            .client
+            .declare(v0::DeclareRequest { plan: planned.plan, ..wanted.clone() })
+            .await
+        {
+            Err(error) if error.code() == Some(&Code::Conflict) => {
+                print::note(
+                    "not done: somebody changed the declarations meanwhile. Now it would be:",
+                );
+            }
+            Ok(declared) if !declared.changed => return show(caller, &declared).map(|()| declared),
+            answer => return answer.map_err(|error| texts.explain(error)),
+        }
     }
+}
+
+/// What a path has, and the one text that the cluster gets.
+struct Texts {
+    sent: Source,
+    sources: Vec<Source>,
+}
+
+impl Texts {
+    /// A file alone is sent as it is, unless it names files of calendars, which are on this machine.
+    fn load(path: &Path) -> Result<Self, Vec<Problem>> {
+        let sources = Source::load(path)?;
+        let file = stint_declare::read(&sources)?;
+        let sent = match sources.as_slice() {
+            [only] if is_whole(&file, only) => only.clone(),
+            _ => Source::of_text("", &stint_declare::write(&file)),
+        };
+        Ok(Self { sent, sources })
+    }
+
+    /// Tells what the cluster finds wrong in the text by the files and lines where it was written.
+    fn explain(&self, error: Error) -> anyhow::Error {
+        let Error::Refused { message, .. } = &error else { return error.into() };
+        if !message.starts_with("text:") {
+            return error.into();
+        }
+        let mut problems: Vec<_> = message.lines().map(problem).collect();
+        if let [only] = self.sources.as_slice()
+            && *only == self.sent
+        {
+            for problem in problems.iter_mut().filter(|problem| problem.line > 0) {
+                problem.file.clone_from(&only.name);
+            }
+        } else {
+            self.sent.trace(&mut problems, &self.sources);
+        }
+        for problem in &problems {
+            print::note(&problem.to_string());
+        }
+        anyhow!("the cluster refused it; nothing was changed")
+    }
+}
+
+/// A line of the cluster's answer, such as `text:3:11: actions.backup.uses: ...`.
+fn problem(said: &str) -> Problem {
+    let said = said.strip_prefix("text:").unwrap_or(said);
+    let placed = said.split_once(": ").and_then(|(place, message)| {
+        let (line, column) = place.split_once(':')?;
+        Some((line.parse().ok()?, column.parse().ok()?, message))
+    });
+    let (line, column, message) = placed.unwrap_or((0, 0, said.trim_start()));
+    Problem { file: String::new(), line, column, message: print::plain(message) }
+}
+
+fn refused(problems: &[Problem]) -> anyhow::Error {
+    for problem in problems {
+        print::note(&problem.to_string());
+    }
+    anyhow!("{}; nothing was changed", counted(problems.len(), "problem"))
 }
 
 /// Whether the text alone says all that is in the file.
@@ -85,18 +155,20 @@ fn is_whole(file: &File, source: &Source) -> bool {
     file.calendars.is_empty() || alone().is_ok()
 }
 
-fn show(planned: &v0::DeclareResponse) -> anyhow::Result<()> {
+fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     if !planned.changed {
         print::note("nothing to change: the cluster is as the file says");
         return Ok(());
     }
-    for difference in &planned.differences {
-        for line in difference.text.lines() {
-            print::line(&print::plain(&line.replace('\t', "    ")))?;
+    let more = (planned.left_out > 0).then(|| format!("and {} more", planned.left_out));
+    let lines = planned.differences.iter().flat_map(|difference| difference.text.lines());
+    for line in lines.chain(more.as_deref()) {
+        let line = line.replace('\t', "    ");
+        match caller.printer.0 {
+            Output::Table => print::line(&print::plain(&line))?,
+            // Whoever is asked has to see it, and standard output is for JSON alone.
+            Output::Json => print::note(&print::plain(&line)),
         }
-    }
-    if planned.left_out > 0 {
-        print::line(&format!("and {} more", planned.left_out))?;
     }
     if planned.dry_run {
         print::note(&summary(planned));

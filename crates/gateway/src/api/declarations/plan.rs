@@ -1,18 +1,18 @@
 //! What has to change for the cluster to be as a file says, in the order in which it is done.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
+use sha2::{Digest as _, Sha256};
 use stint_core::{
-    ActionConfig, ActionConfigId, Calendar, Cron, CronId, CronKey, DeclaredChange, Firing, JobSpec,
-    NewCron, Timestamp,
+    ActionConfig, ActionConfigId, Cron, CronId, CronKey, DeclaredChange, Firing, JobSpec, NewCron,
+    SENDER_PREFIX, Timestamp,
 };
 use stint_declare::{File, Schedule, Source, Subject, differences};
 use stint_schedule::day_of;
 use uuid::Uuid;
 
 use super::there::There;
-use super::{Prune, wrong};
+use super::{Prune, fit};
 use crate::api::ApiError;
 use crate::limits;
 
@@ -21,11 +21,11 @@ use crate::limits;
 pub(crate) struct Difference {
     /// `add`, `change` or `remove`.
     pub(crate) change: &'static str,
-    /// `calendar`, `action`, `action_config` or `schedule`.
+    /// `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
     pub(crate) kind: &'static str,
-    /// Empty for a calendar.
+    /// Empty for what belongs to none.
     pub(crate) action: String,
-    /// That of the calendar, or of the schedule, if it has one.
+    /// Its own, if it has one beside that of its action.
     pub(crate) name: Option<String>,
     /// What it is, and below that the lines that go and come.
     pub(crate) text: String,
@@ -40,6 +40,8 @@ pub(super) struct Plan {
     pub(super) differences: Vec<Difference>,
     /// How many there are beyond those.
     pub(super) left_out: u64,
+    /// Of all differences. Unlike the revision it stays the same while others change what this does not touch.
+    pub(super) fingerprint: String,
     pub(super) changes: Vec<DeclaredChange>,
 }
 
@@ -52,28 +54,22 @@ impl Plan {
         now: Timestamp,
         source: &Source,
     ) -> Result<Self, ApiError> {
-        all_are_known(there, wanted, prune, source)?;
-        let found = differences(&there.beside(wanted, prune)?, wanted, *prune != Prune::Nothing);
+        let former = there.beside(wanted, prune)?;
+        fit::check(there, &former, wanted, source)?;
+        let found = differences(&former, wanted, *prune != Prune::Nothing);
         let found = found.into_iter().map(|difference| (difference.subject.clone(), difference));
         // Calendars and actions come before what needs them.
         let mut found: BTreeMap<Subject, stint_declare::Difference> = found.collect();
-        for (subject, former) in of_other_sets(there, wanted) {
-            let difference = found.entry(subject).or_insert_with_key(|subject| {
-                let (subject, same) = (subject.clone(), Some(String::new()));
-                stint_declare::Difference { subject, now: same.clone(), wanted: same }
-            });
-            let line = |set: &str| format!("set = \"{set}\"\n");
-            let former = former.map(line).unwrap_or_default();
-            difference.now = difference.now.take().map(|text| text + &former);
-            difference.wanted = difference.wanted.take().map(|text| text + &line(&wanted.set));
-        }
+        take_over(there, wanted, &mut found);
         let (mut told, mut left_out, mut bytes) = (Vec::new(), 0, 0);
         let mut changes = Vec::with_capacity(found.len());
         let anchor = now.max(there.now);
-        let schedules: BTreeMap<_, _> =
-            wanted.schedules.iter().map(|schedule| (key(schedule), schedule)).collect();
+        let mut digest = Sha256::new_with_prefix(&wanted.set);
         for difference in found.values() {
-            changes.push(change(there, wanted, &schedules, &difference.subject, anchor)?);
+            add_to(&mut digest, difference);
+            if !difference.is_of_rules_alone {
+                changes.extend(change(there, wanted, &difference.subject, anchor)?);
+            }
             if bytes >= limits::DIFFERENCES_BYTES_MAX {
                 left_out += 1;
                 continue;
@@ -82,16 +78,24 @@ impl Plan {
             bytes += difference.text.len();
             told.push(difference);
         }
+        changes.extend(of_rules(there, &former, wanted));
         // The schedules that have named them do so no more by then.
         changes.sort_by_key(|change| matches!(change, DeclaredChange::RemoveCalendar { .. }));
         let (set, revision) = (wanted.set.clone(), there.revision);
-        Ok(Self { set, revision, differences: told, left_out, changes })
+        let number =
+            digest.finalize().iter().take(16).fold(0, |sum, byte| sum << 8 | u128::from(*byte));
+        let fingerprint = format!("{number:032x}");
+        Ok(Self { set, revision, differences: told, left_out, fingerprint, changes })
     }
 }
 
 impl Difference {
     fn of(difference: &stint_declare::Difference) -> Self {
         let (kind, action, name) = match difference.subject.clone() {
+            Subject::Defaults(name) => ("defaults", String::new(), Some(name)),
+            Subject::Notifier(name) => ("notifier", String::new(), Some(name)),
+            Subject::Limit(name) => ("limit", String::new(), Some(name)),
+            Subject::Check(name) => ("check", String::new(), Some(name)),
             Subject::Calendar(name) => ("calendar", String::new(), Some(name)),
             Subject::Action(action) => ("action", action, None),
             Subject::ActionConfig(action) => ("action_config", action, None),
@@ -106,60 +110,61 @@ impl Difference {
     }
 }
 
-/// Refuses schedules and action configs of actions that nobody knows, and schedules with such calendars, all of
-/// them at once.
-fn all_are_known(
+/// Adds a difference to a fingerprint. No text has the byte that ends each of its parts.
+fn add_to(digest: &mut Sha256, difference: &stint_declare::Difference) {
+    let subject = difference.subject.to_string();
+    for text in [Some(&subject), difference.now.as_ref(), difference.wanted.as_ref()] {
+        digest.update(text.map_or("-", String::as_str));
+        digest.update([0xff]);
+    }
+}
+
+/// The rules that go, and those that come, change or become this set's.
+fn of_rules(there: &There, former: &File, wanted: &File) -> impl Iterator<Item = DeclaredChange> {
+    let gone = former.rules.keys().filter(|key| !wanted.rules.contains_key(key));
+    let new = wanted.rules.iter().filter(|(key, rule)| {
+        there.rule(key).is_none_or(|now| now.set != wanted.set || now.rule != **rule)
+    });
+    let new = new.map(|(_, rule)| DeclaredChange::PutRule(Box::new(rule.clone())));
+    gone.cloned().map(DeclaredChange::RemoveRule).chain(new)
+}
+
+/// Has all that goes over to the set of the file be a difference, with lines that name the sets.
+fn take_over(
     there: &There,
     wanted: &File,
-    prune: &Prune,
-    source: &Source,
-) -> Result<(), ApiError> {
-    let is_left = |action: &str| {
-        let declared = there.action(action);
-        declared.is_some_and(|declared| !prune.takes(action) || declared.set != wanted.set)
-    };
-    let is_known = |action: &str| {
-        wanted.actions.contains_key(action) || there.is_offered(action) || is_left(action)
-    };
-    let of_schedules = wanted.schedules.iter().map(|schedule| ("actions", &schedule.action));
-    let of_configs = wanted.action_configs.keys().map(|action| ("action_configs", action));
-    let mut unknown: Vec<_> =
-        of_schedules.chain(of_configs).filter(|(_, action)| !is_known(action)).collect();
-    unknown.dedup();
-    let unknown = unknown.into_iter().map(|(table, action)| {
-        let what = format!(
-            "{table}.{action}: there is no such action, neither in this text nor in the cluster"
-        );
-        (vec![table, action.as_str()], what)
-    });
-    let all: Vec<_> = unknown.chain(unknown_calendars(there, wanted, prune)).collect();
-    if all.is_empty() { Ok(()) } else { Err(wrong(&source.problems(all))) }
+    found: &mut BTreeMap<Subject, stint_declare::Difference>,
+) {
+    // The sets that it comes from, and whether more than its rules do.
+    let mut taken: BTreeMap<Subject, (BTreeSet<&str>, bool)> = of_other_sets(there, wanted)
+        .map(|(subject, set)| (subject, (set.into_iter().collect(), true)))
+        .collect();
+    for key in wanted.rules.keys() {
+        let Some(former) = there.rule(key).filter(|one| one.set != wanted.set) else { continue };
+        let subject = Subject::from(key);
+        let sends =
+            matches!(&subject, Subject::Notifier(name) if wanted.senders.contains_key(name));
+        let (sets, _) = taken.entry(subject).or_insert((BTreeSet::new(), sends));
+        sets.insert(&former.set);
+    }
+    let line = |set: &str| format!("set = \"{set}\"\n");
+    for (subject, (sets, is_whole)) in taken {
+        let difference = found.entry(subject).or_insert_with_key(|subject| {
+            let (subject, same) = (subject.clone(), Some(String::new()));
+            stint_declare::Difference {
+                subject,
+                now: same.clone(),
+                wanted: same,
+                is_of_rules_alone: true,
+            }
+        });
+        difference.is_of_rules_alone &= !is_whole;
+        difference.now.get_or_insert_default().extend(sets.into_iter().map(line));
+        difference.wanted.get_or_insert_default().push_str(&line(&wanted.set));
+    }
 }
 
-/// The places of schedules that name a calendar which is neither declared nor to be.
-fn unknown_calendars<'a>(
-    there: &There,
-    wanted: &'a File,
-    prune: &Prune,
-) -> impl Iterator<Item = (Vec<&'a str>, String)> {
-    let prunes = *prune == Prune::All;
-    let is_known = move |name: &str| {
-        let is_left = |there: &Arc<Calendar>| !prunes || there.set != wanted.set;
-        wanted.calendars.contains_key(name) || there.calendar(name).is_some_and(is_left)
-    };
-    wanted.schedules.iter().flat_map(move |schedule| {
-        let action = schedule.action.as_str();
-        let unknown = schedule.policy.calendars().filter(move |name| !is_known(name));
-        unknown.map(move |name| {
-            let what = format!(
-                "actions.{action}.schedules: there is no [calendars.{name}], neither in this text nor in the cluster"
-            );
-            (vec!["actions", action], what)
-        })
-    })
-}
-
-/// What the file takes over from another set, or from whoever has put it by hand.
+/// What the file takes over from another set, or from whoever has put it by hand, rules aside.
 fn of_other_sets<'a>(
     there: &'a There,
     wanted: &'a File,
@@ -169,7 +174,7 @@ fn of_other_sets<'a>(
         Some((Subject::Action(name.clone()), Some(former.set.as_str())))
     });
     let schedules = wanted.schedules.iter().filter_map(move |schedule| {
-        let former = there.cron(&key(schedule))?;
+        let former = there.cron(&schedule.key())?;
         let is_other = former.set.as_ref() != Some(&wanted.set);
         is_other.then(|| (subject(schedule), former.set.as_deref()))
     });
@@ -180,23 +185,30 @@ fn of_other_sets<'a>(
     actions.chain(schedules).chain(calendars)
 }
 
-fn key(schedule: &Schedule) -> CronKey {
-    CronKey { action: schedule.action.clone(), name: schedule.name.clone() }
-}
-
 fn subject(schedule: &Schedule) -> Subject {
     Subject::Schedule { action: schedule.action.clone(), name: schedule.name.clone() }
 }
 
-/// What makes one thing as the file has it; of what it does not have, that it goes.
+/// What makes one thing as the file has it, rules aside; of what it does not have, that it goes.
 fn change(
     there: &There,
     wanted: &File,
-    schedules: &BTreeMap<CronKey, &Schedule>,
     subject: &Subject,
     anchor: Timestamp,
-) -> Result<DeclaredChange, ApiError> {
-    Ok(match subject {
+) -> Result<Option<DeclaredChange>, ApiError> {
+    Ok(Some(match subject {
+        Subject::Defaults(_) | Subject::Limit(_) | Subject::Check(_) => return Ok(None),
+        Subject::Notifier(notifier) => {
+            let name = format!("{SENDER_PREFIX}{notifier}");
+            match wanted.senders.get(notifier) {
+                None => DeclaredChange::RemoveAction { name },
+                Some(sender) => DeclaredChange::PutAction {
+                    name,
+                    definition: sender.definition(),
+                    offer: Box::new(sender.offer()),
+                },
+            }
+        }
         Subject::Calendar(name) => match wanted.calendars.get(name) {
             None => DeclaredChange::RemoveCalendar { name: name.clone() },
             Some(calendar) => {
@@ -223,7 +235,7 @@ fn change(
         Subject::Schedule { action, name } => {
             let key = CronKey { action: action.clone(), name: name.clone() };
             let former = there.cron(&key);
-            match schedules.get(&key) {
+            match wanted.schedule(action, name.as_deref()) {
                 None => {
                     let undecided = former.and_then(|cron| undecided(cron, anchor)).map(Box::new);
                     DeclaredChange::DeleteCron { cron: key, undecided }
@@ -234,7 +246,7 @@ fn change(
                 }
             }
         }
-    })
+    }))
 }
 
 fn new_cron(

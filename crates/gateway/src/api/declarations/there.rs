@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use stint_consensus::Error;
 use stint_core::{
-    ActionConfig, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron, CronKey, DeclaredAction,
-    State, Timestamp,
+    ActionConfig, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron, CronKey,
+    DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, State,
+    Timestamp, Worker,
 };
-use stint_declare::{Action, File, SET_DEFAULT, Schedule};
+use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
 
-use super::Prune;
+use super::{Prune, told};
 use crate::api::ApiError;
 
 /// All declarations, each kind in the order of its names. Records are shared, so that this is soon made.
@@ -23,20 +24,27 @@ pub(super) struct There {
     crons: Vec<Arc<Cron>>,
     configs: Vec<Arc<ActionConfig>>,
     calendars: Vec<Arc<Calendar>>,
-    /// The actions of the workers' own files.
-    offered: BTreeSet<String>,
+    rules: Vec<Arc<DeclaredRule>>,
+    /// The actions that send for notifiers. Files know them as notifiers alone.
+    senders: Vec<Arc<DeclaredAction>>,
+    /// For the actions of their own files.
+    workers: Vec<Arc<Worker>>,
 }
 
 impl There {
     pub(super) fn of(state: &State) -> Self {
+        let declared = state.declared_actions().cloned();
+        let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
         Self {
             revision: state.revision(),
             now: state.now(),
-            actions: state.declared_actions().cloned().collect(),
+            actions,
             crons: state.crons().cloned().collect(),
             configs: state.action_configs().cloned().collect(),
             calendars: state.calendars().cloned().collect(),
-            offered: state.workers().flat_map(|worker| worker.actions.keys().cloned()).collect(),
+            rules: state.rules().cloned().collect(),
+            senders,
+            workers: state.workers().cloned().collect(),
         }
     }
 
@@ -56,9 +64,29 @@ impl There {
         at.ok().and_then(|at| self.calendars.get(at))
     }
 
+    /// What every job of an action is told.
+    pub(super) fn config(&self, action: &str) -> Option<&Parameters> {
+        let at = self.configs.binary_search_by(|config| config.action.as_str().cmp(action));
+        self.configs.get(at.ok()?)?.parameters.as_ref()
+    }
+
+    pub(super) fn rules(&self) -> impl Iterator<Item = &Arc<DeclaredRule>> {
+        self.rules.iter()
+    }
+
+    pub(super) fn rule(&self, key: &RuleKey) -> Option<&Arc<DeclaredRule>> {
+        let at = self.rules.binary_search_by(|declared| declared.rule.key().cmp(key));
+        at.ok().and_then(|at| self.rules.get(at))
+    }
+
+    /// What an action is to a worker that has it in its own file.
+    pub(super) fn own_offer(&self, action: &str) -> Option<&ActionOffer> {
+        self.workers.iter().find_map(|worker| worker.actions.get(action))
+    }
+
     /// Whether there is such an action beside the declared ones.
     pub(super) fn is_offered(&self, action: &str) -> bool {
-        BUILT_IN_ACTIONS.contains(&action) || self.offered.contains(action)
+        BUILT_IN_ACTIONS.contains(&action) || self.own_offer(action).is_some()
     }
 
     /// All of it, or what came with one set, or what belongs to one action, as a file.
@@ -93,7 +121,31 @@ impl There {
         if action.is_none() {
             file.calendars = self.calendars.iter().filter(is_in).map(|one| days(one)).collect();
         }
+        for declared in self.rules.iter().filter(|one| set.is_none_or(|set| set == one.set)) {
+            let is_of_others = matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
+            if !is_of_others
+                && (action.is_none() || Subject::from(&declared.rule.key()).action() == action)
+            {
+                self.add_rule(&mut file, &declared.rule)?;
+            }
+        }
+        if set.is_none() {
+            told::keep(self, &mut file);
+        }
         Ok(file)
+    }
+
+    /// Puts a rule into a file, and with a notifier its sender.
+    fn add_rule(&self, file: &mut File, rule: &Rule) -> Result<(), ApiError> {
+        if let Rule::Notifier(name, notifier) = rule
+            && let Some(declared) = self.senders.iter().find(|one| one.name == notifier.action)
+        {
+            let sender = Sender::parse(name, &declared.definition);
+            let sender = sender.map_err(|problems| unreadable("notifier", name, &problems))?;
+            file.senders.insert(name.clone(), sender);
+        }
+        file.rules.insert(rule.key(), rule.clone());
+        Ok(())
     }
 
     /// The set that a file is of: if all of the cluster has one, it is that.
@@ -101,6 +153,7 @@ impl There {
         let of_crons = self.crons.iter().filter_map(|cron| cron.set.as_deref());
         let of_calendars = self.calendars.iter().map(|calendar| calendar.set.as_str());
         let sets = self.actions.iter().map(|action| action.set.as_str());
+        let sets = sets.chain(self.rules.iter().map(|rule| rule.set.as_str()));
         let sets: BTreeSet<_> = sets.chain(of_crons).chain(of_calendars).collect();
         let only = sets.first().filter(|_| sets.len() == 1).copied();
         set.or(only).unwrap_or(SET_DEFAULT).to_owned()
@@ -116,19 +169,20 @@ impl There {
                 let is_same = action.definition() == declared.definition;
                 let action = if is_same { action.clone() } else { read(declared)? };
                 file.actions.insert(name.clone(), action);
-            } else if prune.takes(name) && declared.set == wanted.set {
+            } else if prune.takes(Some(name)) && declared.set == wanted.set {
                 file.actions.insert(name.clone(), read(declared)?);
             }
         }
         let theirs: BTreeSet<_> = wanted.schedules.iter().map(rank_of).collect();
-        let is_of_set =
-            |cron: &Cron| prune.takes(&cron.spec.action) && cron.set.as_ref() == Some(&wanted.set);
+        let is_of_set = |cron: &Cron| {
+            prune.takes(Some(&cron.spec.action)) && cron.set.as_ref() == Some(&wanted.set)
+        };
         let crons = self.crons.iter();
         let crons = crons.filter(|cron| theirs.contains(&rank(cron)) || is_of_set(cron));
         file.schedules = crons.map(|cron| schedule(cron)).collect();
         let is_asked = |calendar: &&Arc<Calendar>| {
             wanted.calendars.contains_key(&calendar.name)
-                || *prune == Prune::All && calendar.set == wanted.set
+                || prune.takes(None) && calendar.set == wanted.set
         };
         file.calendars = self.calendars.iter().filter(is_asked).map(|one| days(one)).collect();
         for config in &self.configs {
@@ -142,7 +196,30 @@ impl There {
                 file.action_configs.insert(config.action.clone(), parameters);
             }
         }
+        for declared in self.rules.iter().filter(|one| self.is_replaced(one, wanted, prune)) {
+            self.add_rule(&mut file, &declared.rule)?;
+        }
         Ok(file)
+    }
+
+    /// Whether a file decides what becomes of a rule. A table says all of its subject, so a key that was taken out
+    /// of it goes without pruning. What a third set says of an action stays.
+    fn is_replaced(&self, declared: &DeclaredRule, wanted: &File, prune: &Prune) -> bool {
+        let key = declared.rule.key();
+        let (subject, is_ours) = (Subject::from(&key), declared.set == wanted.set);
+        if wanted.rules.contains_key(&key) || is_ours && prune.takes(subject.action()) {
+            return true;
+        }
+        if let Subject::Schedule { action, name } = &subject {
+            return wanted.schedule(action, name.as_deref()).is_some();
+        }
+        let Subject::Action(name) = subject else { return false };
+        if wanted.actions.contains_key(&name) {
+            return is_ours || self.action(&name).is_some_and(|action| action.set == declared.set);
+        }
+        let both =
+            [RuleKey::Limits(name.clone()), RuleKey::Alerts(stint_core::Subject::Action(name))];
+        is_ours && both.iter().any(|key| wanted.rules.contains_key(key))
     }
 }
 
@@ -154,14 +231,17 @@ fn rank_of(schedule: &Schedule) -> (&str, Option<&str>) {
     (&schedule.action, schedule.name.as_deref())
 }
 
-/// What the cluster keeps of an action. One of a later version may say what this one does not know.
+/// What the cluster keeps of an action.
 fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
-    Action::parse(&declared.name, &declared.definition).map_err(|problems| {
-        let why = problems.first().map(ToString::to_string).unwrap_or_default();
-        let name = &declared.name;
-        let what = format!("this replica cannot read the action \"{name}\" ({why}); ask another");
-        Error::Unavailable(what).into()
-    })
+    Action::parse(&declared.name, &declared.definition)
+        .map_err(|problems| unreadable("action", &declared.name, &problems))
+}
+
+/// A definition of a later version may say what this one does not know.
+fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
+    let why = problems.first().map(ToString::to_string).unwrap_or_default();
+    let what = format!("this replica cannot read the {kind} \"{name}\" ({why}); ask another");
+    Error::Unavailable(what).into()
 }
 
 /// A calendar by its name, as a file has it.

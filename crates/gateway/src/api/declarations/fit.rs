@@ -1,0 +1,263 @@
+//! Whether a file fits this cluster: all that it names will be there, and nothing goes that others need.
+
+use std::collections::BTreeSet;
+
+use stint_core::{
+    Alerts, Declarations, DeclaredRule, KeyPart, Notification, Notifier, Occasion, Parameters,
+    PerKey, Rule, RuleKey, Subject,
+};
+use stint_declare::{File, Source, keeps_to};
+
+use super::there::There;
+use super::wrong;
+use crate::api::ApiError;
+
+/// Refuses all that does not fit at once. `former` is what the file replaces or prunes.
+pub(super) fn check(
+    there: &There,
+    former: &File,
+    wanted: &File,
+    source: &Source,
+) -> Result<(), ApiError> {
+    let mut then = Then { there, former, wanted, wrongs: BTreeSet::new() };
+    for schedule in &wanted.schedules {
+        let action = schedule.action.as_str();
+        then.needs_action(&["actions", action], action);
+        for name in schedule.policy.calendars() {
+            let is_left = there.calendar(name).is_some() && !former.calendars.contains_key(name);
+            if !is_left && !wanted.calendars.contains_key(name) {
+                let what = absent(&format!("[calendars.{name}]"), there.calendar(name).is_some());
+                then.wrong(
+                    &["actions", action, "schedules", schedule.name.as_deref().unwrap_or("")],
+                    &what,
+                );
+            }
+        }
+    }
+    for action in wanted.action_configs.keys() {
+        then.needs_action(&["action_configs", action], action);
+    }
+    for rule in wanted.rules.values() {
+        then.rule(rule);
+    }
+    for left in there.rules().filter(|one| !former.rules.contains_key(&one.rule.key())) {
+        then.rule_that_stays(left);
+    }
+    if then.wrongs.is_empty() { Ok(()) } else { Err(wrong(&source.problems(then.wrongs))) }
+}
+
+/// The cluster as it would be.
+struct Then<'a> {
+    there: &'a There,
+    former: &'a File,
+    wanted: &'a File,
+    /// Each with the keys that lead to it.
+    wrongs: BTreeSet<(Vec<&'a str>, String)>,
+}
+
+impl<'a> Then<'a> {
+    fn wrong(&mut self, keys: &[&'a str], what: &str) {
+        // The name of a schedule leads to its line, and is no key.
+        let path = match keys {
+            ["actions", action, "schedules", _, rest @ ..] => {
+                [&["actions", action, "schedules"], rest].concat()
+            }
+            _ => keys.to_vec(),
+        };
+        self.wrongs.insert((keys.to_vec(), format!("{}: {what}", path.join("."))));
+    }
+
+    fn rule(&mut self, rule: &'a Rule) {
+        let (table, notify) = match rule {
+            Rule::Pool(..) => return,
+            Rule::Notifier(name, _) if self.wanted.senders.contains_key(name) => return,
+            Rule::Notifier(name, notifier) => {
+                let keys = ["notifiers", name, "action"];
+                self.needs_action(&keys, &notifier.action);
+                return self.needs_notifications_taken(&keys, name, notifier);
+            }
+            Rule::Limits(action, limits) => {
+                self.needs_action(&["actions", action], action);
+                for name in &limits.uses {
+                    self.needs_rule(
+                        &["actions", action, "uses"],
+                        &RuleKey::Pool(name.clone()),
+                        "limits",
+                        name,
+                    );
+                }
+                if let Some(per_key) = &limits.per_key {
+                    self.needs_key_filled(
+                        action,
+                        per_key,
+                        self.former.rules.get(&rule.key()) != Some(rule),
+                    );
+                }
+                return;
+            }
+            Rule::Default(_, notify) => (vec!["defaults"], notify),
+            Rule::Alerts(Subject::Check(name), Alerts { notify, .. }) => {
+                (vec!["checks", name], notify)
+            }
+            Rule::Alerts(Subject::Action(action), Alerts { notify, .. }) => {
+                self.needs_action(&["actions", action], action);
+                (vec!["actions", action], notify)
+            }
+            Rule::Alerts(Subject::Schedule(cron), Alerts { notify, .. }) => (
+                vec!["actions", &cron.action, "schedules", cron.name.as_deref().unwrap_or("")],
+                notify,
+            ),
+        };
+        for (occasion, names) in notify {
+            let keys = [table.as_slice(), &["notify", occasion.name()]].concat();
+            for name in names {
+                self.needs_rule(&keys, &RuleKey::Notifier(name.clone()), "notifiers", name);
+            }
+        }
+    }
+
+    /// A rule that the file does not touch must keep what it needs.
+    fn rule_that_stays(&mut self, DeclaredRule { set, rule }: &'a DeclaredRule) {
+        let gone = rule.needs().into_iter().filter(|needed| !self.has_rule(needed));
+        let mut gone: Vec<_> = gone.map(|needed| needed.to_string()).collect();
+        if let Rule::Notifier(name, notifier) = rule {
+            let action = &notifier.action;
+            if self.wanted.actions.contains_key(action) {
+                self.needs_notifications_taken(&["actions", action], name, notifier);
+            } else if self.wanted.action_configs.contains_key(action) {
+                self.needs_notifications_taken(&["action_configs", action], name, notifier);
+            }
+            if self.former.actions.contains_key(action) && !self.has_action(action) {
+                gone.push(format!("the action \"{action}\""));
+            }
+        }
+        for needed in gone {
+            let by = rule.key();
+            let what = format!(
+                "{needed} would be removed, but is still needed by {by}: keep it, or change that in the set \
+                 \"{set}\" first"
+            );
+            self.wrongs.insert((Vec::new(), what));
+        }
+    }
+
+    fn has_action(&self, name: &str) -> bool {
+        self.wanted.actions.contains_key(name)
+            || self.there.is_offered(name)
+            || self.there.action(name).is_some() && !self.former.actions.contains_key(name)
+    }
+
+    fn has_rule(&self, key: &RuleKey) -> bool {
+        self.wanted.rules.contains_key(key)
+            || self.there.rule(key).is_some() && !self.former.rules.contains_key(key)
+    }
+
+    fn needs_action(&mut self, keys: &[&'a str], name: &str) {
+        if !self.has_action(name) {
+            self.wrong(keys, &absent("such action", self.there.action(name).is_some()));
+        }
+    }
+
+    fn needs_rule(&mut self, keys: &[&'a str], key: &RuleKey, table: &str, name: &str) {
+        if !self.has_rule(key) {
+            self.wrong(keys, &absent(&format!("[{table}.{name}]"), self.there.rule(key).is_some()));
+        }
+    }
+
+    /// What the parameters of an action may be, and those that its action config gives.
+    fn parameters(&self, action: &str) -> (Declarations, Parameters) {
+        let left = self.there.action(action).filter(|_| !self.former.actions.contains_key(action));
+        let offer = left.map(|left| &left.offer).or_else(|| self.there.own_offer(action));
+        let new = self.wanted.actions.get(action).map(stint_declare::Action::whole_declarations);
+        let declared = new.or_else(|| offer.map(|offer| offer.declarations.clone()));
+        let config = self.wanted.action_configs.get(action).or_else(|| self.there.config(action));
+        (declared.unwrap_or_default(), config.cloned().unwrap_or_default())
+    }
+
+    /// Jobs without the parameter have one key, so a slip in its name would have all of them run in a row.
+    fn needs_key_filled(&mut self, action: &'a str, per_key: &PerKey, is_new: bool) {
+        let (declared, config) = self.parameters(action);
+        let all = &self.wanted.schedules;
+        let first = all.partition_point(|one| one.action.as_str() < action);
+        let schedules = || all.iter().skip(first).take_while(|one| one.action == action);
+        for part in &per_key.key {
+            let KeyPart::Parameter(name) = part else { continue };
+            let is_given = config.contains_key(name)
+                || schedules().any(|one| one.parameters.contains_key(name));
+            let why = if declared.parameters.contains_key(name) {
+                continue;
+            } else if declared.is_closed {
+                "the action takes no such parameter"
+            } else if is_new && !is_given && schedules().next().is_some() {
+                "neither the action nor any of its schedules has this parameter"
+            } else {
+                continue;
+            };
+            let what = format!(
+                "{{param:{name}}} cannot be filled: {why}; check its name, or add it to `parameters`"
+            );
+            self.wrong(&["actions", action, "concurrency_key"], &what);
+        }
+    }
+
+    fn needs_notifications_taken(&mut self, keys: &[&'a str], name: &str, notifier: &Notifier) {
+        let action = &notifier.action;
+        let (declared, mut given) = self.parameters(action);
+        for (name, value) in &notifier.parameters {
+            given.insert(name.to_owned(), value.to_owned());
+        }
+        if let Err(why) = takes_notifications(declared, &given, name) {
+            self.wrong(
+                keys,
+                &format!("the notifier \"{name}\" could never run \"{action}\": {why}"),
+            );
+        }
+    }
+}
+
+/// Whether a job with these parameters and those of some notification keeps to the declarations.
+fn takes_notifications(
+    mut declared: Declarations,
+    given: &Parameters,
+    notifier: &str,
+) -> Result<(), String> {
+    let all = Notification::PARAMETERS.into_iter();
+    let unknown: Vec<_> = all.filter(|name| !declared.parameters.contains_key(*name)).collect();
+    if declared.is_closed && !unknown.is_empty() {
+        let unknown = unknown.join(", ");
+        return Err(format!(
+            "it takes only declared parameters, and a notification also has {unknown}"
+        ));
+    }
+    let events = Occasion::DECLARED.map(Occasion::name);
+    // The worker adds the last two.
+    for name in Notification::PARAMETERS.into_iter().chain(["link", "retry"]) {
+        let Some(rules) = declared.parameters.get_mut(name).map(std::mem::take) else { continue };
+        let values: &[&str] = match name {
+            "notifier" => &[notifier],
+            "event" => &events,
+            "kind" => &["action", "schedule", "check"],
+            "failing" => &["true", "false"],
+            // What the others will be is not known.
+            _ => continue,
+        };
+        let alone =
+            Declarations { parameters: [(name.to_owned(), rules)].into(), is_closed: false };
+        let fits = |value: &&str| {
+            keeps_to(alone.clone(), &[(name.to_owned(), (*value).to_owned())].into()).is_ok()
+        };
+        if !values.iter().any(fits) {
+            return Err(format!("its parameter \"{name}\" takes none of {}", values.join(", ")));
+        }
+    }
+    keeps_to(declared, given)
+}
+
+/// What is said of something that will not be there.
+fn absent(what: &str, is_pruned: bool) -> String {
+    if is_pruned {
+        format!("there is no {what} in this text, and the one in the cluster would be pruned")
+    } else {
+        format!("there is no {what}, neither in this text nor in the cluster")
+    }
+}

@@ -1,0 +1,80 @@
+//! An export of several sets is one set, with one `[defaults]`. What the defaults of the others said is written
+//! into their actions, schedules and checks, so that applying it does not change who is told.
+
+use std::collections::BTreeSet;
+
+use stint_core::{Alerts, Notify, Occasion, Rule, RuleKey, SET_DEFAULT, Subject};
+use stint_declare::{File, OCCASIONS_OF_A_CHECK};
+
+use super::there::There;
+
+/// Adds `notify` wherever others would be told once everything in the file belongs to its set.
+pub(super) fn keep(there: &There, file: &mut File) {
+    if !there.rules().any(|declared| matches!(declared.rule, Rule::Default(..))) {
+        return;
+    }
+    let default = |set: Option<&str>| notify(&there.rule(&RuleKey::Default(set?.to_owned()))?.rule);
+    for subject in subjects(file) {
+        let whole = subject.action().map_or(subject.clone(), |name| Subject::Action(name.into()));
+        let keys = [&subject, &whole].map(|one| RuleKey::Alerts(one.clone()));
+        let sets = [set_of(there, &subject), set_of(there, &whole), Some(SET_DEFAULT)];
+        let own = keys.iter().map(|key| notify(&there.rule(key)?.rule));
+        let now: Vec<_> = own.chain(sets.map(default)).flatten().collect();
+        let defaults = [Some(file.set.as_str()), Some(SET_DEFAULT)].map(default);
+        let is_check = subject.action().is_none();
+        // Failures come first, which alarms follow.
+        for occasion in Occasion::DECLARED {
+            let own = keys.iter().map(|key| notify(file.rules.get(key)?));
+            let then: Vec<_> = own.chain(defaults).flatten().collect();
+            let names = told(&now, occasion);
+            if names == told(&then, occasion)
+                || is_check && !OCCASIONS_OF_A_CHECK.contains(&occasion)
+            {
+                continue;
+            }
+            let new = Rule::Alerts(subject.clone(), Alerts::default());
+            if let Rule::Alerts(_, alerts) = file.rules.entry(new.key()).or_insert(new) {
+                alerts.notify.insert(occasion, names.cloned().unwrap_or_default());
+            }
+        }
+    }
+}
+
+/// All that has a table in the file; actions before the schedules, which go by them.
+fn subjects(file: &File) -> BTreeSet<Subject> {
+    let of_rules = file.rules.keys().filter_map(|key| match key {
+        RuleKey::Limits(action) => Some(Subject::Action(action.clone())),
+        RuleKey::Alerts(subject) => Some(subject.clone()),
+        RuleKey::Notifier(_) | RuleKey::Pool(_) | RuleKey::Default(_) => None,
+    });
+    let schedules = file.schedules.iter().map(|schedule| Subject::Schedule(schedule.key()));
+    file.actions.keys().cloned().map(Subject::Action).chain(schedules).chain(of_rules).collect()
+}
+
+/// The set whose defaults hold for it, as `core/state/rules.rs` decides.
+fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
+    let of_rule = |key: RuleKey| there.rule(&key).map(|rule| rule.set.as_str());
+    of_rule(RuleKey::Alerts(subject.clone())).or_else(|| match subject {
+        Subject::Schedule(cron) => there.cron(cron)?.set.as_deref(),
+        Subject::Action(name) => {
+            let declared = there.action(name).map(|action| action.set.as_str());
+            declared.or_else(|| of_rule(RuleKey::Limits(name.clone())))
+        }
+        Subject::Check(_) => None,
+    })
+}
+
+fn notify(rule: &Rule) -> Option<&Notify> {
+    match rule {
+        Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => Some(notify),
+        Rule::Notifier(..) | Rule::Pool(..) | Rule::Limits(..) => None,
+    }
+}
+
+/// Who is told by the first of these that says it; `None` is nobody.
+fn told<'a>(all: &[&'a Notify], occasion: Occasion) -> Option<&'a BTreeSet<String>> {
+    let said = |occasion| all.iter().find_map(|notify| notify.get(&occasion));
+    let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
+    let names = said(occasion).or_else(|| said(Occasion::Failure).filter(|_| is_alarm));
+    names.filter(|names| !names.is_empty())
+}

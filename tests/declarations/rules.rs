@@ -1,0 +1,157 @@
+//! Notifiers, limits and alarms in files: between sets, in exports, and while somebody is being asked.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+
+use pty_process::blocking::Command;
+use serde_json::json;
+
+use super::apply;
+use crate::actions::wait_for_newest_level;
+use crate::harness::cluster::path;
+use crate::harness::program::{STINT, stint};
+use crate::harness::{Cluster, Options, wait_for};
+
+const BASE: &str = r#"set = "base"
+[notifiers.chat]
+webhook = { url = "{secret:chat}", form = "slack" }
+[notifiers.one]
+action = "page"
+[notifiers.two]
+action = "page"
+[limits.database]
+max_running = 5
+[actions.page]
+command = ["true", "{param:event}"]
+"#;
+
+const SHOP: &str = r#"set = "shop"
+[defaults]
+notify.success = "one"
+[checks.old]
+expect_every = "25h"
+[actions.sync]
+shell = "true"
+uses = "database"
+[[actions.sync.schedules]]
+schedule = "@every 1000h"
+late = "10m"
+"#;
+
+fn cluster() -> Cluster {
+    let worker = "declared_actions = true";
+    let cluster = Cluster::start(&Options { replicas: 1, worker, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    changed(&cluster, BASE, &[]);
+    changed(&cluster, SHOP, &[]);
+    cluster
+}
+
+/// Applies a text, and gives the differences.
+fn changed(cluster: &Cluster, text: &str, options: &[&str]) -> String {
+    let run = apply(cluster, text, options);
+    assert_eq!(run.code, Some(0), "{text}{run:?}");
+    run.out
+}
+
+fn call(cluster: &Cluster, args: &[&str]) -> String {
+    let run = stint(&[&["--address", &cluster.addresses()], args].concat());
+    assert_eq!(run.code, Some(0), "{run:?}");
+    run.out
+}
+
+#[test]
+fn rules_are_changed_taken_over_and_pruned_and_never_left_without_what_they_name() {
+    let cluster = cluster();
+    for set in ["base", "shop"] {
+        let exported = call(&cluster, &["export", "--set", set]);
+        assert_eq!(changed(&cluster, &exported, &["--prune"]), "");
+    }
+    for (text, words) in [
+        ("set = 'base'", "limit \"database\" would be removed, but is still needed by the action"),
+        ("set = 'base'\nnotifiers.one.action = 'page'", "jobs.toml:2:15: notifiers.one.action: "),
+        (&BASE.replace("param:event", "param:team"), "the parameter \"team\" is missing"),
+        ("[actions.page]\nshell = 'a'\nonly_declared = true", "\"one\" could never run \"page\""),
+        (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" takes none of failure"),
+        (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
+    ] {
+        let run = apply(&cluster, text, &["--prune"]);
+        assert!(run.code == Some(1) && run.err.contains(words), "{words}: {run:?}");
+    }
+    let dir = cluster.dir().join("jobs");
+    fs::create_dir(&dir).expect("a directory");
+    fs::write(dir.join("a.toml"), SHOP.replace("database", "db")).expect("a file");
+    let more = "[[actions.sync.schedules]]\nname = 'b'\nschedule = '@daily'\nnotify.late = 'who'";
+    fs::write(dir.join("b.toml"), more).expect("a file");
+    let said = stint(&["apply", path(&dir), "--address", &cluster.addresses()]).err;
+    for words in ["a.toml:8:1: actions.sync.uses: there is no [limits.db]", "b.toml:4:8: "] {
+        assert!(said.contains(words), "{said}");
+    }
+
+    // A key that is taken out goes, and what another set has said of the action stays.
+    changed(&cluster, "set = 'night'\nactions.sync.slow = '1h'", &[]);
+    let fewer = changed(&cluster, &SHOP.replace("uses", "# uses"), &[]);
+    assert_eq!(fewer, "~ action sync\n    - uses = [\"database\"]\n");
+    changed(&cluster, "set = 'night'", &["--prune"]);
+
+    call(&cluster, &["cron", "delete", "sync"]);
+    assert!(call(&cluster, &["export"]).contains("#   late = \"10m\""));
+    let of_page = json!({"text": "set = 'shop'", "prune": true, "action": "sync"}).to_string();
+    assert_eq!(cluster.post(0, "/api/v0/declarations", &of_page).expect("an answer").status, 200);
+    let left = call(&cluster, &["export", "--set", "shop"]);
+    assert!(!left.contains("sync") && left.contains("[defaults]") && left.contains("[checks.old]"));
+
+    assert!(changed(&cluster, BASE, &["--set", "shop"]).starts_with("~ notifier chat\n    - set"));
+    assert_eq!(changed(&cluster, "set = 'base'", &["--prune"]), "");
+    changed(&cluster, "set = 'shop'", &["--prune"]);
+    assert_eq!(call(&cluster, &["export"]), "set = \"default\"\n");
+    assert!(!call(&cluster, &["queue", "list"]).contains("chat"));
+}
+
+#[test]
+fn an_export_of_several_sets_tells_the_same_people() {
+    let cluster = cluster();
+    let night = "set = 'night'\ndefaults.notify.success = 'two'\n\
+                 [[actions.sync.schedules]]\nname = 'night'\nschedule = '@every 1000h'";
+    changed(&cluster, night, &[]);
+    changed(&cluster, "defaults.notify.success = 'chat'", &[]);
+    for round in 1..=2 {
+        call(&cluster, &["cron", "run", "sync"]);
+        call(&cluster, &["cron", "run", "sync", "--name", "night"]);
+        wait_for("a notification of each schedule", || {
+            let jobs = cluster.list(0, "action=page")?;
+            let told = [("", "one"), ("night", "two")].map(|(schedule, by)| {
+                let all = jobs.iter().map(|job| &job["parameters"]);
+                all.filter(|told| told["schedule"] == schedule && told["notifier"] == by).count()
+            });
+            if told == [round; 2] { Ok(()) } else { Err(format!("{jobs:?}")) }
+        });
+        let taken = changed(&cluster, &call(&cluster, &["export"]), &["--prune"]);
+        assert_eq!(taken.is_empty(), round == 2, "{taken}");
+    }
+}
+
+#[test]
+fn a_terminal_is_asked_again_if_more_would_change_than_it_was_shown() {
+    let cluster = cluster();
+    let file = cluster.dir().join("nothing.toml");
+    fs::write(&file, "set = 'shop'").expect("a file");
+    let (pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
+    let args = ["apply", path(&file), "--prune", "--address", &cluster.addresses()];
+    let mut child = Command::new(STINT).args(args).spawn(pts).expect("it starts");
+    let mut lines = BufReader::new(&pty).lines().map_while(Result::ok);
+    let mut shown =
+        || lines.by_ref().take_while(|line| !line.contains("Write yes")).collect::<String>();
+    assert!(shown().contains("- check old"));
+
+    changed(&cluster, "set = 'shop'\n[checks.new]", &[]);
+    (&pty).write_all(b"yes\n").expect("it is typed");
+    assert!(shown().contains("- check new"));
+    assert!(call(&cluster, &["export"]).contains("[checks.old]"), "nothing was done");
+
+    // What it does not touch is no reason to ask.
+    changed(&cluster, "set = 'other'\n[checks.other]", &[]);
+    (&pty).write_all(b"yes\n").expect("it is typed");
+    assert!(shown().contains("done: 0 new, 0 changed, 5 removed"));
+    assert!(child.wait().expect("an exit").success());
+}
