@@ -79,6 +79,9 @@ impl<'a> Reader<'a> {
                 Err(problem) => return self.problems.push(problem),
             },
         };
+        if is_system && self.options.form.is_none() {
+            self.plan.parts.extend(form::doubt(&entries).map(Part::Remark));
+        }
         let locks = prefix::shared_locks(entries.iter().map(|rest| {
             if is_system {
                 rest.split_once([' ', '\t']).map_or("", |(_, command)| command.trim_start())
@@ -182,12 +185,11 @@ impl<'a> Reader<'a> {
         };
         self.has_local_times |= variables.time_zone().is_none();
         self.has_owner |= user.is_none();
-        let command::Command { script, overlap, deadline, stop_timeout, mut remarks } =
+        let command::Command { script, overlap, mut keys, deadline, stop_timeout, mut remarks } =
             command::of(&command, variables, locks, &place);
         if let Some(remark) = &timing.remark {
             remarks.push(format!("{place}: {remark}."));
         }
-        let mut keys = Keys::default();
         keys.set("shell", script);
         if let Some(user) = user {
             keys.set("user", user);

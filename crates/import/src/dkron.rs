@@ -4,6 +4,7 @@ use crate::names::Names;
 use crate::node::{self, Node};
 use crate::options::{Options, Source};
 use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
+use crate::shared::Mail;
 use crate::shell;
 use crate::timing::{self, Dialect};
 
@@ -77,8 +78,13 @@ fn action(
         action.keys.set("retries", retries.min(i64::from(stint_core::limits::RETRIES_MAX)));
     }
     schedule(&mut job, &id, &mut action, source, options)?;
+    restrain(&mut job, &mut action, source);
     for (name, value) in job.into_pairs() {
-        left_out(&name.text, name.line, &value, source, &mut left);
+        let owner = value.as_text().filter(|_| name.text == "owner_email");
+        match owner.and_then(|to| Mail::new(to, None)) {
+            Some(mail) => action.keys.set("notify", Value::Mail(mail)),
+            None => left_out(&name.text, name.line, &value, source, &mut left),
+        }
     }
     action.remarks.extend(left.into_remarks());
     Ok(action)
@@ -92,7 +98,7 @@ fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut L
             // It says what has happened, and nothing of what is to.
             return;
         }
-        "owner" | "owner_email" => "nobody is told of failures by this file",
+        "owner" | "owner_email" => "only a mail address in owner_email is told of failures",
         "tags" => "a job runs where workers offer its action",
         "metadata" => "an action has a description and no other marks",
         "processors" => "output is kept, and `stint job logs` prints it",
@@ -116,8 +122,6 @@ fn schedule(
     source: &Source,
     options: &Options,
 ) -> Result<(), String> {
-    let disabled = job.take_text("disabled").is_some_and(|(text, _)| text == "true");
-    let concurrency = job.take_text("concurrency");
     let zone = job.take_text("timezone").map(|(zone, _)| zone).filter(|zone| !zone.is_empty());
     let zone = zone.or_else(|| options.time_zone.clone());
     let Some((text, line)) = job.take_text("schedule") else { return Ok(()) };
@@ -146,14 +150,27 @@ fn schedule(
     if let Some(zone) = timing.time_zone {
         schedule.keys.set("time_zone", zone);
     }
-    if concurrency.is_some_and(|(text, _)| text == "forbid") {
-        schedule.keys.set("overlap", "skip");
-    }
-    if disabled {
-        schedule.keys.set("paused", Value::True);
-    }
     action.schedules.push(schedule);
     Ok(())
+}
+
+/// Whether it may run at all, and twice at a time.
+fn restrain(job: &mut Node, action: &mut Action, source: &Source) {
+    if job.take_text("concurrency").is_some_and(|(text, _)| text == "forbid") {
+        match action.schedules.first_mut() {
+            Some(schedule) => schedule.keys.set("overlap", "skip"),
+            None => action.keys.set("max_running", 1),
+        }
+    }
+    if let Some((_, line)) = job.take_text("disabled").filter(|(text, _)| text == "true") {
+        let place = source.lines(line, line);
+        match action.schedules.first_mut() {
+            Some(schedule) => schedule.keys.set("paused", Value::True),
+            None => action.remarks.push(format!(
+                "disabled: true ({place}): `stint queue pause` holds its jobs back."
+            )),
+        }
+    }
 }
 
 /// Dkron puts a number in the place of `~` that is made from the name of the job: the same one is written.
@@ -268,7 +285,7 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
     if let Some(body) = text("body") {
         option("--data-binary", body);
     }
-    if let Some(code) = text("expectCode").filter(|code| !code.starts_with('2')) {
+    if let Some(code) = text("expectCode") {
         left.add(format!("expectCode: {code}"), "curl fails with 400 and above");
     }
     if let Some(body) = text("expectBody") {
@@ -277,7 +294,6 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
     if text("tlsNoVerifyPeer").is_some_and(|text| text == "true") {
         words.push("--insecure".to_owned());
     }
-    drop(text("debug"));
     words.push(url);
     action.keys.run(words);
     Ok(())

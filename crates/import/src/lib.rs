@@ -24,6 +24,7 @@ mod names;
 mod node;
 mod options;
 mod plan;
+mod shared;
 mod shell;
 mod systemd;
 mod timing;
@@ -31,6 +32,7 @@ mod write;
 
 pub use error::Error;
 pub use options::{Form, Options, Source, Tool};
+pub use shell::quoted;
 
 /// A file of declarations, and what there is to say of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,7 +66,7 @@ pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Impor
         (Err(_), Some(found)) => Err(Error::Other { tool, found }),
         (Ok(plan), Some(found)) if is_empty(&plan) => Err(Error::Other { tool, found }),
         (Err(problems), None) => Err(Error::Wrong(problems)),
-        (Ok(plan), _) => Ok(write::imported(&plan)),
+        (Ok(plan), _) => Ok(write::imported(&plan, options.mail_server.as_deref())),
     }
 }
 

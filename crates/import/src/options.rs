@@ -72,6 +72,8 @@ pub struct Options {
     pub form: Option<Form>,
     /// The time zone of schedules that name none; UTC if nobody says.
     pub time_zone: Option<String>,
+    /// The SMTP server, with its port. Without it notifiers are written as comments.
+    pub mail_server: Option<String>,
 }
 
 /// The two forms of crontabs.

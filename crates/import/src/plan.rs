@@ -1,5 +1,6 @@
 //! What all readers make: actions in the order of the input, with what was said beside them.
 
+use crate::shared::Mail;
 use crate::shell;
 
 /// A whole file of declarations.
@@ -61,6 +62,10 @@ pub(crate) enum Value {
     Number(i64),
     True,
     Pairs(Vec<(String, String)>),
+    /// Who is told of failures.
+    Mail(Mail),
+    /// The limit that stands for the lock on this file.
+    Lock(String),
 }
 
 impl From<&str> for Value {
@@ -112,10 +117,7 @@ impl Keys {
 
     /// The text of a key, if it has one.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        match self.get(name) {
-            Some(Value::Text(text)) => Some(text),
-            Some(Value::Words(_) | Value::Number(_) | Value::True | Value::Pairs(_)) | None => None,
-        }
+        if let Value::Text(text) = self.get(name)? { Some(text) } else { None }
     }
 }
 

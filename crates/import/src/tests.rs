@@ -66,6 +66,72 @@ fn a_job_that_has_no_equal_is_told_and_the_others_are_there() {
     assert!(file.text.contains("line 1: the job a has the executor rabbitmq"), "{}", file.text);
 }
 
+#[test]
+fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
+    let unit = |timer: &str, service: &str| {
+        format!(
+            "# a.timer\n[Timer]\nOnCalendar=daily\n{timer}\n# a.service\n[Service]\n{service}\nExecStart=/bin/a"
+        )
+    };
+    let job = |rest: &str| format!(r#"{{"name": "a", "command": "/bin/a", {rest}}}"#);
+    let request = r#""executor": "http", "executor_config": {"url": "u", "expectCode": "200,404"}"#;
+    let manifest = "kind: CronJob\nmetadata: {name: a}\nspec:\n  schedule: '@daily'\n  suspend: True\n  \
+                    jobTemplate: {spec: {template: {spec: {containers: [{image: a}]}}}}\n";
+    for (tool, text, said) in [
+        (Tool::Systemd, unit("", "Nice=1\n#OnFailure=mail@%n.service"), "/bin/a"),
+        (Tool::Systemd, unit("", "CapabilityBoundingSet="), "CapabilityBoundingSet="),
+        (Tool::Systemd, unit("", "Type=forking"), "Type=forking"),
+        (Tool::Systemd, unit("", "Environment=A=%h"), "a letter behind %"),
+        (Tool::Systemd, unit("RandomizedDelaySec=3d", ""), "at most a day"),
+        (
+            Tool::Systemd,
+            unit("# b.timer\n[Timer]\nUnit=a.service\nOnCalendar=5:00", ""),
+            "schedule-2",
+        ),
+        (Tool::Dkron, job(r#""concurrency": "forbid""#), "max_running = 1"),
+        (Tool::Dkron, job(r#""disabled": true"#), "disabled: true"),
+        (Tool::Dkron, job(request), "200,404"),
+        (Tool::Kubernetes, manifest.to_owned(), "paused = true"),
+        (Tool::Crontab, "5 * * * * mytool backup".to_owned(), "mytool was read as a user"),
+    ] {
+        let file = imported(tool, &text).text;
+        assert!(file.contains(said), "{said}: {file}");
+    }
+}
+
+/// What `stint export` would print of an import.
+fn declared(tool: Tool, text: &str, mail_server: Option<&str>) -> String {
+    let options = Options { mail_server: mail_server.map(str::to_owned), ..Options::default() };
+    let file = import(tool, &[Source { name: None, text: text.to_owned() }], &options).unwrap();
+    stint_declare::write(
+        &stint_declare::read(&[stint_declare::Source::of_text("", &file.text)]).unwrap(),
+    )
+}
+
+#[test]
+fn who_got_mail_is_told_of_failures_once_the_server_is_known() {
+    let crontab = "MAILTO=a@b.org\n@daily /bin/one\nMAILTO=\"\"\n@daily /bin/two\n";
+    let jobs = r#"{"name": "one", "command": "/bin/one", "owner_email": "a@b.org"}"#;
+    for (tool, text) in [(Tool::Crontab, crontab), (Tool::Dkron, jobs)] {
+        assert!(imported(tool, text).text.contains("# [notifiers.a-b-org]\n# mail.to"));
+        assert!(!declared(tool, text, None).contains("notif"));
+        let file = declared(tool, text, Some("mail.b.org:587"));
+        assert!(file.contains("[notifiers.a-b-org]\nmail.to = [\"a@b.org\"]"), "{file}");
+        assert_eq!(file.matches("notify = { failure = [\"a-b-org\"]").count(), 1, "{file}");
+    }
+}
+
+#[test]
+fn locks_become_limits() {
+    let crontab =
+        "@daily flock -n /own /bin/a\n@daily flock -n /db /bin/b\n@daily flock /db /bin/c";
+    let file = declared(Tool::Crontab, crontab, None);
+    assert!(file.contains("shell = \"/bin/a\"\nmax_running = 1\n"), "{file}");
+    assert!(file.contains("[limits.db]\nmax_running = 1\n"), "{file}");
+    let counts = ["uses = [\"db\"]", "overlap = \"skip\""].map(|key| file.matches(key).count());
+    assert_eq!(counts, [2, 2], "{file}");
+}
+
 /// Whether some remark names the line: `line 3`, or `lines 2-5`.
 fn names_line(text: &str, line: usize) -> bool {
     // A remark goes on in the next line.
@@ -106,6 +172,8 @@ const CRONTAB: &[&str] = &[
     "MARK§=mark§x",
     "SHELL=/bin/mark§x",
     "MAILTO=mark§x",
+    "MAILTO=mark§x@example.org",
+    "MAILFROM=mark§x@example.org",
     "HOME=/home/mark§x",
     "@reboot /bin/mark§x",
 ];
@@ -115,6 +183,7 @@ const ENTRIES: &[&str] = &[
     "*/5 * * * * /bin/mark§x --all",
     "0 3 * * MON /bin/same; echo mark§x",
     "@daily flock -n /tmp/a§ timeout 5m /bin/mark§x > /dev/null 2>&1",
+    "@hourly flock /tmp/shared /bin/mark§x",
     "10~40 4 1 * 5 echo 'mark§x' \"it's\" | cat%mark§x",
     "0 0 1,15 */2 * ./mark§x.sh '''a''' {b}",
 ];

@@ -4,6 +4,7 @@ use stint_declare::{Source, read, toml_key, toml_string};
 
 use crate::Imported;
 use crate::plan::{Action, Key, Keys, Part, Plan, Schedule, Value};
+use crate::shared::Shared;
 
 /// In which order keys stand, whatever order the input had: what runs first, then as whom, then its limits.
 const ORDER: &[&str] = &[
@@ -25,6 +26,9 @@ const ORDER: &[&str] = &[
     "deadline",
     "stop_timeout",
     "retries",
+    "max_running",
+    "uses",
+    "notify",
     "time_zone",
     "overlap",
     "missed",
@@ -36,11 +40,12 @@ const ORDER: &[&str] = &[
 /// Characters of a line that people read without turning their heads.
 const WIDTH: usize = 100;
 
-pub(crate) fn imported(plan: &Plan) -> Imported {
-    let mut file = File::default();
+pub(crate) fn imported(plan: &Plan, mail_server: Option<&str>) -> Imported {
+    let mut file = File { sends_mail: mail_server.is_some(), ..File::default() };
     for note in &plan.notes {
         file.sentence(note);
     }
+    file.share(Shared::of(plan), mail_server);
     for part in &plan.parts {
         match part {
             Part::Comment(lines) => {
@@ -58,7 +63,7 @@ pub(crate) fn imported(plan: &Plan) -> Imported {
         file.refused();
     }
     let schedules = plan.actions().map(|action| action.schedules.len()).sum();
-    let File { text, remarks } = file;
+    let File { text, remarks, .. } = file;
     Imported { text, actions: plan.actions().count(), schedules, remarks }
 }
 
@@ -66,9 +71,40 @@ pub(crate) fn imported(plan: &Plan) -> Imported {
 struct File {
     text: String,
     remarks: usize,
+    shared: Shared,
+    /// The mail server is known.
+    sends_mail: bool,
 }
 
 impl File {
+    /// Writes the tables that actions name.
+    fn share(&mut self, shared: Shared, mail_server: Option<&str>) {
+        if !shared.notifiers.is_empty() {
+            self.gap();
+            self.remark(if self.sends_mail {
+                "Mail tells of failures and recoveries, not of every run or of all output: add `success` to \
+                 `notify` for more. A server with a login needs `mail.password`."
+            } else {
+                "Nobody gets mail yet, since the mail server is not known. Import with --mail-server HOST:PORT, \
+                 or name it below and take the # off the notifier and off each `notify`."
+            });
+        }
+        let mark = if self.sends_mail { "" } else { "# " };
+        for (mail, name) in &shared.notifiers {
+            for line in mail.table(name, mail_server.unwrap_or("smtp.example.org:587")) {
+                self.line(&format!("{mark}{line}"));
+            }
+        }
+        for (file, name) in &shared.limits {
+            self.gap();
+            self.sentence(&format!(
+                "What the lock on {file} does on one machine, for all of them."
+            ));
+            self.line(&format!("[limits.{name}]\nmax_running = 1"));
+        }
+        self.shared = shared;
+    }
+
     /// An empty line, unless this is the beginning.
     fn gap(&mut self) {
         if !self.text.is_empty() {
@@ -150,7 +186,7 @@ impl File {
         all.sort_by_key(place);
         for key in all {
             self.comment(&key.above);
-            let lines = lines_of(key);
+            let lines = lines_of(key, &self.shared, self.sends_mail);
             let count = lines.len();
             for (i, line) in lines.into_iter().enumerate() {
                 match &key.beside {
@@ -166,12 +202,18 @@ impl File {
 }
 
 /// A key with its value. Tables that are too long for a line have a line for each of their keys.
-fn lines_of(key: &Key) -> Vec<String> {
+fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
     let name = key.name;
     let value = match &key.value {
         Value::Text(text) => toml_string(text),
         Value::Number(number) => number.to_string(),
         Value::True => "true".to_owned(),
+        Value::Lock(file) => format!("[\"{}\"]", shared.limits.get(file).expect("all have names")),
+        Value::Mail(mail) => {
+            let to = shared.notifiers.get(mail).expect("all have names");
+            let mark = if sends_mail { "" } else { "# " };
+            return vec![format!("{mark}{name} = {{ failure = \"{to}\", recovery = \"{to}\" }}")];
+        }
         Value::Words(words) => return vec![words_text(name, words)],
         Value::Pairs(pairs) => {
             let each = |(name, value): &(String, String)| {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::duration;
+use crate::plan::{Keys, Value};
 use crate::shell::{self, Token};
 
 use super::line;
@@ -13,6 +14,8 @@ use super::variables::Variables;
 pub(super) struct Command {
     pub(super) script: String,
     pub(super) overlap: Option<&'static str>,
+    /// The limits of its action.
+    pub(super) keys: Keys,
     pub(super) deadline: Option<String>,
     pub(super) stop_timeout: Option<String>,
     pub(super) remarks: Vec<String>,
@@ -29,20 +32,30 @@ pub(super) fn of(
     let mut command = Command {
         script: String::new(),
         overlap: None,
+        keys: Keys::default(),
         deadline: None,
         stop_timeout: None,
         remarks: Vec::new(),
     };
     while let Some((prefix, rest)) = prefix::take(&script) {
         match prefix {
-            Prefix::Lock(file) if shared.contains(&file) => {
-                command.remarks.push(format!(
-                    "{place}: other commands lock {file} as well, and only those on the same machine see it: a \
-                     capacity of which there is one keeps them apart everywhere."
-                ));
+            Prefix::Lock { file, gives_up: true } if !shared.contains(&file) => {
+                command.overlap = Some("skip");
+                // Overlap knows neither other schedules nor jobs that somebody submits.
+                command.keys.set("max_running", 1);
+            }
+            Prefix::Lock { file, gives_up } => {
+                if gives_up {
+                    command.overlap = Some("skip");
+                    command.remarks.push(format!(
+                        "{place}: while another command has {file}, this one now waits for its turn; it used to \
+                         give up."
+                    ));
+                }
+                // The lock stays too: what is not imported may take it as well.
+                command.keys.set("uses", Value::Lock(file));
                 break;
             }
-            Prefix::Lock(_) => command.overlap = Some("skip"),
             Prefix::Deadline { .. } if command.deadline.is_some() => break,
             Prefix::Deadline { seconds, until_kill } => {
                 command.deadline = Some(duration::written(seconds));
@@ -53,9 +66,9 @@ pub(super) fn of(
     }
     let waits =
         shell::tokens(&script).first().is_some_and(|token| shell::base_name(token.text) == "flock");
-    if waits && command.remarks.is_empty() {
+    if waits && command.keys.get("uses").is_none() {
         command.remarks.push(format!(
-            "{place}: only processes of the same machine see this lock; `overlap` is for all of them."
+            "{place}: only processes of the same machine see this lock; `max_running` is for all of them."
         ));
     }
     // Cron starts commands at home, and stint in the root directory.

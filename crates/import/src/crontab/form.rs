@@ -124,6 +124,15 @@ enum Word {
     Either,
 }
 
+/// What to say of entries that were taken to begin with users, of which none is a well-known one.
+pub(super) fn doubt(rests: &[&str]) -> Option<String> {
+    let mut users = rests.iter().filter_map(|rest| rest.split_whitespace().next());
+    let first = users.clone().next()?;
+    (!users.any(|user| USERS.contains(&user))).then(|| {
+        format!("{first} was read as a user; if it is the program, import with --user NAME.")
+    })
+}
+
 /// Whether all entries have a user before their command. `rests` are their texts behind the schedule.
 ///
 /// # Errors

@@ -9,8 +9,11 @@ use crate::shell::{self, Token};
 /// A prefix that was taken off.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Prefix {
-    /// The file that is locked. Whoever finds it locked gives up.
-    Lock(String),
+    /// The file that is locked. Whoever finds it locked gives up, or waits for as long as it takes.
+    Lock {
+        file: String,
+        gives_up: bool,
+    },
     Deadline {
         seconds: u64,
         until_kill: Option<u64>,
@@ -42,11 +45,11 @@ pub(super) fn without(command: &str) -> String {
     rest
 }
 
-/// Locks that more than one command takes: those keep it, since no schedule knows of another action's jobs.
+/// Locks that more than one command takes.
 pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for command in commands {
-        if let Some((Prefix::Lock(file), rest)) = take(command) {
+        if let Some((Prefix::Lock { file, .. }, rest)) = take(command) {
             all.entry(file).or_default().insert(rest);
         }
     }
@@ -56,12 +59,15 @@ pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTree
 /// `flock -n FILE COMMAND...` or `flock -n FILE -c 'COMMAND'`.
 fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     let mut words = tokens.iter().skip(1).peekable();
-    let mut gives_up = false;
+    let (mut gives_up, mut has_timeout) = (false, false);
     while let Some(option) = words.next_if(|token| token.text.starts_with('-')) {
         match option.text {
             "--nonblock" | "--nb" => gives_up = true,
             "--exclusive" | "--close" | "--no-fork" | "--verbose" => {}
-            "-w" | "--wait" | "--timeout" => gives_up = words.next()?.text == "0",
+            "-w" | "--wait" | "--timeout" => {
+                has_timeout = true;
+                gives_up = words.next()?.text == "0";
+            }
             "-E" | "--conflict-exit-code" => drop(words.next()?),
             short
                 if !short.starts_with("--")
@@ -86,7 +92,7 @@ fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     } else {
         command.get(first.start..)?.to_owned()
     };
-    gives_up.then_some((Prefix::Lock(file), rest))
+    (gives_up || !has_timeout).then_some((Prefix::Lock { file, gives_up }, rest))
 }
 
 /// `timeout 5m COMMAND...`.
@@ -118,13 +124,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_that_makes_later_runs_give_up_is_taken_off() {
+    fn a_lock_that_makes_later_runs_give_up_or_wait_is_known() {
         for (command, rest) in [
             ("/usr/bin/flock -n /tmp/a.lock /opt/a.sh > /dev/null", Some("/opt/a.sh > /dev/null")),
             ("flock -xn /tmp/a -c 'a; b'", Some("a; b")),
             ("flock -n /tmp/a -c \"a $B\"", Some("sh -c \"a $B\"")),
             ("flock -w 0 /tmp/a a", Some("a")),
-            ("flock /tmp/a a", None),
+            ("flock /tmp/a a", Some("a")),
+            ("flock -w 5 /tmp/a a", None),
             ("flock -n /tmp/a a; b", None),
             ("flock -sn /tmp/a a", None),
         ] {

@@ -2,6 +2,7 @@
 
 use crate::duration;
 use crate::plan::{Keys, USUAL_SHELL, Value, interpreter};
+use crate::shared::Mail;
 
 /// What has been set so far.
 #[derive(Debug, Default)]
@@ -27,17 +28,20 @@ impl Variable {
 }
 
 /// Those that cron itself reads, and commands do not see.
-const OF_CRON: [&str; 4] = ["SHELL", "HOME", "CRON_TZ", "RANDOM_DELAY"];
+const OF_CRON: [&str; 6] = ["MAILTO", "MAILFROM", "SHELL", "HOME", "CRON_TZ", "RANDOM_DELAY"];
 
 impl Variables {
     /// Sets one, and says what there is to know of it.
     pub(super) fn set(&mut self, name: &str, value: &str, place: &str) -> Vec<String> {
         let why = match name {
-            "MAILTO" | "MAILFROM" if !value.is_empty() => {
-                "nobody gets mail of what commands print; it is kept, and `stint job logs` prints it"
+            "MAILTO" if value.is_empty() => "output is kept, and `stint job logs` prints it",
+            "MAILTO" if Mail::new(value, None).is_none() => {
+                "nobody is told of failures, since a cluster knows no users of one machine: write whole mail \
+                 addresses, and import again"
             }
-            "MAILTO" | "MAILFROM" => "output is kept, and `stint job logs` prints it",
-            "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING" => "this was for mail, which is not sent",
+            "MAILFROM" if value.contains('@') => "it is the sender wherever MAILTO has addresses",
+            "MAILFROM" => "a sender has to be a whole mail address",
+            "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING" => "mail is always plain text in UTF-8",
             "TZ" => {
                 "commands see it, and schedules go by the clock of the machine, as in cron; only CRON_TZ is for \
                  them"
@@ -46,7 +50,7 @@ impl Variables {
             _ => "",
         };
         let remark = (!why.is_empty()).then(|| format!("{place}: {name}={value}: {why}."));
-        if remark.is_some() && name != "TZ" {
+        if remark.is_some() && !matches!(name, "TZ" | "MAILTO" | "MAILFROM") {
             return remark.into_iter().collect();
         }
         let former: Vec<_> = self.0.extract_if(.., |other| other.name == name).collect();
@@ -95,6 +99,9 @@ impl Variables {
         }
         if let Some(home) = self.get("HOME") {
             keys.set("working_dir", home);
+        }
+        if let Some(mail) = self.get("MAILTO").and_then(|to| Mail::new(to, self.get("MAILFROM"))) {
+            keys.set("notify", Value::Mail(mail));
         }
         let is_seen = |variable: &&Variable| {
             variable.name == "HOME" || !OF_CRON.contains(&variable.name.as_str())

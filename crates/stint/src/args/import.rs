@@ -15,7 +15,7 @@ pub(crate) enum Command {
     /// Manifests of cron jobs, as `kubectl get cronjobs -o yaml` prints them.
     Kubernetes(Input),
     /// Jobs as `curl DKRON:8080/v1/jobs` prints them.
-    Dkron(Input),
+    Dkron(WithMail),
 }
 
 /// What is read.
@@ -30,11 +30,21 @@ pub(crate) struct Input {
     pub(crate) time_zone: Option<String>,
 }
 
+/// What is read from a tool that sends mail.
+#[derive(Debug, Args)]
+pub(crate) struct WithMail {
+    #[command(flatten)]
+    pub(crate) input: Input,
+    /// The SMTP server by which those who got mail are told of failures; without it their notifiers are comments.
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) mail_server: Option<String>,
+}
+
 /// `stint import crontab`.
 #[derive(Debug, Args)]
 pub(crate) struct Crontab {
     #[command(flatten)]
-    pub(crate) input: Input,
+    pub(crate) input: WithMail,
     /// It has a user before each command, as /etc/crontab has; found out by itself as a rule.
     #[arg(long, conflicts_with = "user")]
     pub(crate) system: bool,
@@ -48,19 +58,25 @@ impl Command {
     pub(crate) fn read(self, here: Option<&str>) -> (Tool, PathBuf, Options) {
         let here = here.map(str::to_owned);
         match self {
-            Self::Crontab(Crontab { input, system, user }) => {
+            Self::Crontab(Crontab { input: WithMail { input, mail_server }, system, user }) => {
                 let user = user.map(|user| Form::User(Some(user)));
                 let form = if system { Some(Form::System) } else { user };
-                (Tool::Crontab, input.file, Options { form, time_zone: input.time_zone.or(here) })
+                (
+                    Tool::Crontab,
+                    input.file,
+                    Options { form, time_zone: input.time_zone.or(here), mail_server },
+                )
             }
-            Self::Systemd(Input { file, time_zone }) => {
-                (Tool::Systemd, file, Options { form: None, time_zone: time_zone.or(here) })
-            }
+            Self::Systemd(Input { file, time_zone }) => (
+                Tool::Systemd,
+                file,
+                Options { time_zone: time_zone.or(here), ..Options::default() },
+            ),
             Self::Kubernetes(Input { file, time_zone }) => {
-                (Tool::Kubernetes, file, Options { form: None, time_zone })
+                (Tool::Kubernetes, file, Options { time_zone, ..Options::default() })
             }
-            Self::Dkron(Input { file, time_zone }) => {
-                (Tool::Dkron, file, Options { form: None, time_zone })
+            Self::Dkron(WithMail { input: Input { file, time_zone }, mail_server }) => {
+                (Tool::Dkron, file, Options { form: None, time_zone, mail_server })
             }
         }
     }

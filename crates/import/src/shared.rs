@@ -1,0 +1,66 @@
+//! What several actions share, and so has a table of its own: who gets mail, and locks.
+
+use std::collections::BTreeMap;
+
+use stint_declare::toml_string;
+
+use crate::names::{Names, slug};
+use crate::plan::{Plan, Value};
+
+/// Who got mail of a job.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Mail {
+    to: Vec<String>,
+    from: String,
+}
+
+impl Mail {
+    /// `None` unless all receivers are whole addresses: a user's name means something on one machine only.
+    pub(crate) fn new(to: &str, from: Option<&str>) -> Option<Self> {
+        let to = to.split([',', ';', ' ', '\t']).filter(|one| !one.is_empty());
+        let to: Vec<_> = to.map(str::to_owned).collect();
+        let (_, domain) = to.first()?.split_once('@')?;
+        let from = from.filter(|from| from.contains('@'));
+        let from = from.map_or_else(|| format!("stint@{domain}"), str::to_owned);
+        to.iter().all(|one| one.contains('@')).then_some(Self { to, from })
+    }
+
+    /// The lines of its notifier.
+    pub(crate) fn table(&self, name: &str, server: &str) -> Vec<String> {
+        let to: Vec<_> = self.to.iter().map(|one| toml_string(one)).collect();
+        let mut lines = vec![
+            format!("[notifiers.{name}]"),
+            format!("mail.to = [{}]", to.join(", ")),
+            format!("mail.from = {}", toml_string(&self.from)),
+            format!("mail.server = {}", toml_string(server)),
+        ];
+        // The machine's own server, to which cron has handed its mail, has no certificate for this name.
+        if matches!(server.split(':').next(), Some("localhost" | "127.0.0.1")) {
+            lines.push("mail.tls = \"none\"".to_owned());
+        }
+        lines.iter().flat_map(|text| text.lines()).map(str::to_owned).collect()
+    }
+}
+
+/// The names of the tables. They follow from addresses and files, so that two imports agree on them.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) notifiers: BTreeMap<Mail, String>,
+    /// By the files that were locked.
+    pub(crate) limits: BTreeMap<String, String>,
+}
+
+impl Shared {
+    pub(crate) fn of(plan: &Plan) -> Self {
+        let (mut shared, mut names) = (Self::default(), Names::default());
+        for key in plan.actions().flat_map(|action| &action.keys.0) {
+            if let Value::Mail(mail) = &key.value {
+                let name = || names.keep(&slug(&mail.to.join("-")));
+                shared.notifiers.entry(mail.clone()).or_insert_with(name);
+            } else if let Value::Lock(file) = &key.value {
+                shared.limits.entry(file.clone()).or_insert_with(|| names.keep(&slug(file)));
+            }
+        }
+        shared
+    }
+}
