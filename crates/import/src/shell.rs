@@ -109,7 +109,7 @@ pub(crate) fn unquoted(word: &str) -> String {
 }
 
 /// A word that the shell reads as this text.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let is_safe = |c: char| c.is_alphanumeric() || "-_./:=@%+,".contains(c);
     if !text.is_empty() && text.chars().all(is_safe) {
         return text.to_owned();
