@@ -42,8 +42,8 @@ const HOUSE: &[Room] = &[
     },
     Room {
         dir: "worker",
-        ours: &["core", "consensus", "declare", "failpoint", "tls"],
-        alone: &["nix", "fork"],
+        ours: &["core", "consensus", "declare", "failpoint", "text", "tls"],
+        alone: &["nix", "fork", "lettre", "mail-builder"],
     },
     Room {
         dir: "gateway",

@@ -1,0 +1,292 @@
+//! From what is written of a sender to what it means. All that is wrong is told at once, and never with a
+//! value that may be a secret.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
+use std::path::PathBuf;
+
+use http::uri::Authority;
+use http::{HeaderName, HeaderValue, Uri};
+use stint_core::limits::RETRIES_MAX;
+use toml::Spanned;
+
+use super::template::{self, Encoding, Template};
+use super::written::{self, Written};
+use super::{
+    BACKOFF, DEADLINE, Destination, Form, Mail, MailTls, Mailbox, RETRIES, Sender, Webhook,
+    page_url,
+};
+use crate::action::read_backoff;
+use crate::limits::{HEADERS_MAX, MAILBOX_BYTES_MAX, RECEIVERS_MAX, URL_BYTES_MAX};
+use crate::text::duration;
+use crate::wrong::Wrong;
+
+/// What was found wrong so far in the table of one notifier.
+struct Reading<'a> {
+    name: &'a str,
+    wrongs: Vec<Wrong>,
+}
+
+impl Reading<'_> {
+    fn wrong<T>(&mut self, value: &Spanned<T>, key: &str, what: &str) {
+        let message = format!("notifiers.{}.{key}: {what}", self.name);
+        self.wrongs.push(Wrong::new(&value.span(), &message));
+    }
+
+    /// What a text means, unless it is wrong or not there.
+    fn read<'t, T>(
+        &mut self,
+        key: &str,
+        text: impl Into<Option<&'t Spanned<String>>>,
+        read: impl FnOnce(&str) -> Result<T, String>,
+    ) -> Option<T> {
+        let text = text.into()?;
+        read(text.get_ref()).map_err(|what| self.wrong(text, key, &what)).ok()
+    }
+}
+
+/// Reads the table of the notifier `name`.
+pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Vec<Wrong>> {
+    let mut reading = Reading { name, wrongs: Vec::new() };
+    let (place, written) = (written.span(), written.into_inner());
+    let (destination, ca) = match (&written.mail, &written.webhook) {
+        (Some(table), None) => (
+            mail(&mut reading, table).map(Destination::Mail),
+            reading.read("mail.ca", &table.ca, ca),
+        ),
+        (None, Some(table)) => (
+            webhook(&mut reading, table).map(Destination::Webhook),
+            reading.read("webhook.ca", &table.ca, ca),
+        ),
+        (Some(_), Some(table)) => {
+            let what = "there is `mail` as well; declare a notifier for each";
+            reading.wrong(&table.url, "webhook", what);
+            (None, None)
+        }
+        (None, None) => {
+            let what = format!(
+                "notifiers.{name}: missing key \"mail\", \"webhook\" or \"action\": one of them \
+                 says where its messages go"
+            );
+            reading.wrongs.push(Wrong::missing(&place, &what));
+            (None, None)
+        }
+    };
+    let page_url = reading.read("page_url", &written.page_url, page_url);
+    if let Some(retries) = written.retries.as_ref().filter(|count| *count.get_ref() > RETRIES_MAX) {
+        let what = format!("{} is out of range: it is 0 to {RETRIES_MAX}", retries.get_ref());
+        reading.wrong(retries, "retries", &what);
+    }
+    if let Some(time) = written.deadline.as_ref().filter(|t| t.get_ref().0.span().as_ms() == 0) {
+        reading.wrong(time, "deadline", "nothing can be sent in no time: write one like \"1m\"");
+    }
+    let backoff = written.backoff.map_or(BACKOFF, |backoff| {
+        read_backoff(*backoff.get_ref(), |what| reading.wrong(&backoff, "backoff", what))
+    });
+    let Some(destination) = destination.filter(|_| reading.wrongs.is_empty()) else {
+        return Err(reading.wrongs);
+    };
+    let usual = || duration(DEADLINE).expect("the default is a duration");
+    Ok(Sender {
+        destination,
+        ca,
+        page_url,
+        output_bytes_max: written.output_bytes_max,
+        retries: written.retries.map_or(RETRIES, Spanned::into_inner),
+        backoff,
+        deadline: written.deadline.map_or_else(usual, |time| time.into_inner().0),
+    })
+}
+
+fn mail(reading: &mut Reading<'_>, written: &written::Mail) -> Option<Mail> {
+    let receivers = &written.to.get_ref().0;
+    if !(1..=RECEIVERS_MAX).contains(&receivers.len()) {
+        let what = format!("it has {} addresses; write 1 to {RECEIVERS_MAX}", receivers.len());
+        reading.wrong(&written.to, "mail.to", &what);
+    }
+    let to: Result<Vec<_>, _> = receivers.iter().map(|text| mailbox(text)).collect();
+    let to = to.map_err(|what| reading.wrong(&written.to, "mail.to", &what)).ok();
+    let from = reading.read("mail.from", &written.from, mailbox);
+    let user = reading.read("mail.user", &written.user, |user| {
+        if written.password.is_none() {
+            return Err("it has no password: add password = \"{secret:NAME}\"".to_owned());
+        }
+        line_with_secrets(user)
+    });
+    let password = reading.read("mail.password", &written.password, secret);
+    let (host, port) = reading.read("mail.server", &written.server, server)?;
+    let tls = written.tls.unwrap_or(MailTls::usual_on(port));
+    if tls == MailTls::None {
+        let is_here = host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        if let Some(password) = written.password.as_ref().filter(|_| !is_here) {
+            let what = "with tls = \"none\" it would cross the network in the clear: leave out one";
+            reading.wrong(password, "mail.password", what);
+        }
+        if let Some(ca) = &written.ca {
+            reading.wrong(ca, "mail.ca", "with tls = \"none\" no certificate is checked");
+        }
+    }
+    let port = port.unwrap_or(tls.usual_port());
+    Some(Mail { to: to?, from: from?, host, port, tls, user, password })
+}
+
+/// `ops@example.org` or `Name <ops@example.org>`. Every server takes these: no quotes, and ASCII alone.
+fn mailbox(text: &str) -> Result<Mailbox, String> {
+    let named = text.strip_suffix('>').and_then(|text| text.split_once('<'));
+    let (name, address) = named.unwrap_or(("", text));
+    let name = name.trim_matches([' ', '"']);
+    if name.len().max(address.len()) > MAILBOX_BYTES_MAX {
+        return Err(format!("an address or its name has more than {MAILBOX_BYTES_MAX} bytes"));
+    }
+    let is_plain = address.chars().all(|c| c.is_ascii_graphic() && !"\"<>[],".contains(c));
+    let is_name = !name.contains(|c: char| c.is_control() || c == '@');
+    if !is_plain || !is_name || !email_address::EmailAddress::is_valid(address) {
+        return Err(format!(
+            "{text:?} is not one mail address: write it in ASCII, like \"ops@example.org\" or \
+             \"Operations <ops@example.org>\""
+        ));
+    }
+    Ok(Mailbox { name: (!name.is_empty()).then(|| name.to_owned()), address: address.to_owned() })
+}
+
+fn server(text: &str) -> Result<(String, Option<u16>), String> {
+    let place = text.parse().ok().and_then(|authority| host_and_port(&authority));
+    place.ok_or_else(|| "write a host and a port, like \"smtp.example.org:587\"".to_owned())
+}
+
+/// Nothing if there is more than these two, or if one of them is wrong.
+fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
+    let port = match authority.as_str().strip_prefix(authority.host())? {
+        "" => None,
+        rest => Some(rest.strip_prefix(':')?.parse().ok().filter(|port| *port > 0)?),
+    };
+    let host = authority.host().trim_matches(['[', ']']).to_ascii_lowercase();
+    let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    (!host.is_empty() && (is_name || host.parse::<Ipv6Addr>().is_ok())).then_some((host, port))
+}
+
+fn webhook(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Webhook> {
+    let url = reading.read("webhook.url", &written.url, |text| {
+        // A digit fits wherever a secret may stand: in the host, the port or the path.
+        let sample = template::with_sample(text, "1")?;
+        let scheme = if template::begins_with_secret(text) { "https://" } else { "" };
+        url(&format!("{scheme}{sample}")).map(|()| text.to_owned())
+    });
+    let form = form(reading, written);
+    let headers = headers(reading, &written.headers);
+    let sign = reading.read("webhook.sign", &written.sign, secret);
+    Some(Webhook { url: url?, form: form?, headers, sign })
+}
+
+fn form(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Form> {
+    let named = written.form.as_ref().map(|form| *form.get_ref());
+    let is_paged = named == Some(written::Form::PagerDuty);
+    if let Some(key) = written.routing_key.as_ref().filter(|_| !is_paged) {
+        reading.wrong(key, "webhook.routing_key", "only form = \"pagerduty\" has one");
+    }
+    if let Some(template) = &written.template {
+        if let Some(form) = &written.form {
+            reading.wrong(form, "webhook.form", "there is a `template` as well; leave out one");
+        }
+        let encoding = match &written.content_type {
+            Some(text) => reading.read("webhook.content_type", text, Encoding::parse)?,
+            None => Encoding::Json,
+        };
+        let parse = |text: &str| Template::parse(text, encoding);
+        return reading.read("webhook.template", template, parse).map(Form::Template);
+    }
+    if let Some(text) = &written.content_type {
+        reading.wrong(
+            text,
+            "webhook.content_type",
+            "it is that of a `template`, and there is none",
+        );
+    }
+    Some(match named {
+        None | Some(written::Form::Json) => Form::Json,
+        Some(written::Form::Slack) => Form::Slack,
+        Some(written::Form::Teams) => Form::Teams,
+        Some(written::Form::Ntfy) => Form::Ntfy,
+        Some(written::Form::PagerDuty) => {
+            if let (Some(form), None) = (&written.form, &written.routing_key) {
+                let what = "PagerDuty needs routing_key = \"{secret:NAME}\", the integration key";
+                reading.wrong(form, "webhook.form", what);
+            }
+            let routing_key = reading.read("webhook.routing_key", &written.routing_key, secret)?;
+            Form::PagerDuty { routing_key }
+        }
+    })
+}
+
+fn headers(
+    reading: &mut Reading<'_>,
+    written: &BTreeMap<Spanned<String>, Spanned<String>>,
+) -> BTreeMap<String, String> {
+    if let Some(name) = written.keys().nth(HEADERS_MAX) {
+        let what = format!("there are {}; there can be {HEADERS_MAX}", written.len());
+        reading.wrong(name, "webhook.headers", &what);
+    }
+    let mut headers: BTreeMap<String, String> = BTreeMap::new();
+    for (name, value) in written.iter().take(HEADERS_MAX) {
+        let name = reading.read("webhook.headers", name, |text| match text.parse::<HeaderName>() {
+            Err(_) => Err(format!("{text:?} is not the name of a header")),
+            Ok(name) if is_reserved_header(name.as_str()) || name == "content-type" => {
+                Err(format!("{text} is set by the worker: leave it out"))
+            }
+            Ok(_) if headers.keys().any(|other| other.eq_ignore_ascii_case(text)) => {
+                Err(format!("{text} is there twice"))
+            }
+            Ok(_) => Ok(text.to_owned()),
+        });
+        let Some(name) = name else { continue };
+        let value = reading.read(&format!("webhook.headers.{name}"), value, line_with_secrets);
+        headers.extend(value.map(|value| (name, value)));
+    }
+    headers
+}
+
+/// Whether the header of this name, in lower case, is the connection's or the worker's to set.
+pub fn is_reserved_header(name: &str) -> bool {
+    const RESERVED: &str = "host content-length transfer-encoding connection upgrade te trailer \
+                            keep-alive proxy-connection expect idempotency-key";
+    name.starts_with("stint-") || RESERVED.split(' ').any(|reserved| name == reserved)
+}
+
+pub(super) fn url(text: &str) -> Result<(), String> {
+    if text.len() > URL_BYTES_MAX {
+        return Err(format!("it has {} bytes; it can have {URL_BYTES_MAX}", text.len()));
+    }
+    if !text.starts_with("https://") && !text.starts_with("http://") {
+        return Err("it has to begin with https:// or http://".to_owned());
+    }
+    let uri: Uri = text.parse().map_err(|error| format!("it is not a URL: {error}"))?;
+    if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
+        return Err("it has a user in it; a webhook logs in by the header Authorization".to_owned());
+    }
+    let place = uri.authority().and_then(host_and_port);
+    place.map(drop).ok_or_else(|| "its host or its port is wrong".to_owned())
+}
+
+fn line_with_secrets(text: &str) -> Result<String, String> {
+    let sample = template::with_sample(text, "x")?;
+    if sample.is_empty() || HeaderValue::from_str(&sample).is_err() {
+        return Err("write one line that is not empty, without control characters".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+fn secret(text: &str) -> Result<String, String> {
+    if template::is_secret(text) {
+        return Ok(text.to_owned());
+    }
+    Err("write \"{secret:NAME}\" and put the value into the file NAME in the workers' \
+         secrets_dir: what is declared stays in the log and in backups"
+        .to_owned())
+}
+
+fn ca(text: &str) -> Result<PathBuf, String> {
+    if text.starts_with('/') && !text.contains(char::is_control) {
+        return Ok(text.into());
+    }
+    Err("write the full path of a PEM file on the workers, like \"/etc/stint/ca.pem\"".to_owned())
+}

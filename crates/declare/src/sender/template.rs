@@ -1,0 +1,215 @@
+//! The body of a webhook as its owner writes it, with placeholders like `{title}`.
+//!
+//! Most bodies are JSON, so a brace is a placeholder only around one word. Values are escaped for the type
+//! of the body: none can end the string in which it stands.
+
+use serde::de::IgnoredAny;
+
+use crate::limits::TEMPLATE_BYTES_MAX;
+
+const SECRET: &str = "{secret:";
+
+/// A body with placeholders that can all be filled.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Template {
+    text: String,
+    parts: Vec<Part>,
+    encoding: Encoding,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Part {
+    Text(String),
+    Field(Field),
+    Secret(String),
+}
+
+/// The type of a body, which says how values are escaped in it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encoding {
+    /// As within a string.
+    Json,
+    /// With percent signs.
+    Form,
+    /// Not at all.
+    Text,
+}
+
+/// What a placeholder stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "docs/notifications.md describes each")]
+pub enum Field {
+    Id,
+    Notifier,
+    Event,
+    Title,
+    Text,
+    Action,
+    Schedule,
+    Check,
+    At,
+    Job,
+    ExitCode,
+    Detail,
+    Output,
+    Link,
+    Retry,
+    Folded,
+    Failing,
+}
+
+const FIELDS: [(&str, Field); 17] = [
+    ("id", Field::Id),
+    ("notifier", Field::Notifier),
+    ("event", Field::Event),
+    ("title", Field::Title),
+    ("text", Field::Text),
+    ("action", Field::Action),
+    ("schedule", Field::Schedule),
+    ("check", Field::Check),
+    ("at", Field::At),
+    ("job", Field::Job),
+    ("exit_code", Field::ExitCode),
+    ("detail", Field::Detail),
+    ("output", Field::Output),
+    ("link", Field::Link),
+    ("retry", Field::Retry),
+    ("folded", Field::Folded),
+    ("failing", Field::Failing),
+];
+
+impl Template {
+    pub(super) fn parse(text: &str, encoding: Encoding) -> Result<Self, String> {
+        if text.len() > TEMPLATE_BYTES_MAX {
+            return Err(format!("it has {} bytes; it can have {TEMPLATE_BYTES_MAX}", text.len()));
+        }
+        let template = Self { text: text.to_owned(), parts: parts(text)?, encoding };
+        if encoding == Encoding::Json {
+            // An "x" is JSON within a string and nowhere else, not even behind a backslash.
+            let filled = template.fill(&|_| "x".to_owned(), &|_| Ok("x".to_owned()))?;
+            serde_json::from_str::<IgnoredAny>(&filled).map_err(|error| {
+                format!(
+                    "it is not JSON once it is filled ({error}): put each placeholder within \
+                     quotes, or set content_type"
+                )
+            })?;
+        }
+        Ok(template)
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The type of the body.
+    pub fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
+    /// The body. What a value has in braces is not looked at.
+    ///
+    /// # Errors
+    /// Why a secret is missing.
+    pub fn fill(
+        &self,
+        field: &dyn Fn(Field) -> String,
+        secret: &dyn Fn(&str) -> Result<String, String>,
+    ) -> Result<String, String> {
+        let filled = self.parts.iter().map(|part| match part {
+            Part::Text(text) => Ok(text.clone()),
+            Part::Field(which) => Ok(self.encoding.escape(&field(*which))),
+            Part::Secret(name) => Ok(self.encoding.escape(&secret(name)?)),
+        });
+        filled.collect()
+    }
+}
+
+impl Encoding {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let all = [Self::Json, Self::Form, Self::Text];
+        all.into_iter().find(|one| one.content_type() == text).ok_or_else(|| {
+            let known = all.map(Self::content_type).join(", ");
+            format!("values cannot be escaped for {text:?}: write one of {known}")
+        })
+    }
+
+    /// Its name in a header.
+    pub fn content_type(self) -> &'static str {
+        match self {
+            Self::Json => "application/json",
+            Self::Form => "application/x-www-form-urlencoded",
+            Self::Text => "text/plain",
+        }
+    }
+
+    fn escape(self, value: &str) -> String {
+        match self {
+            Self::Json => {
+                let quoted = serde_json::Value::from(value).to_string();
+                quoted.get(1..quoted.len() - 1).unwrap_or_default().to_owned()
+            }
+            Self::Form => form_urlencoded::byte_serialize(value.as_bytes()).collect(),
+            Self::Text => value.to_owned(),
+        }
+    }
+}
+
+/// The names of the secrets in a text that has been checked.
+pub(super) fn secrets(text: &str) -> impl Iterator<Item = &str> {
+    text.split(SECRET).skip(1).filter_map(|rest| Some(rest.split_once('}')?.0))
+}
+
+/// A text in which only secrets are filled in, with `sample` in their places.
+pub(super) fn with_sample(text: &str, sample: &str) -> Result<String, String> {
+    let only = || "only {secret:NAME} is filled in here".to_owned();
+    let parts = parts(text).map_err(|_| only())?;
+    let filled = parts.iter().map(|part| match part {
+        Part::Text(text) => Ok(text.as_str()),
+        Part::Secret(_) => Ok(sample),
+        Part::Field(_) => Err(only()),
+    });
+    filled.collect()
+}
+
+/// Whether a text begins with a secret.
+pub(super) fn begins_with_secret(text: &str) -> bool {
+    text.starts_with(SECRET)
+}
+
+/// Whether a text is one secret and nothing else.
+pub(super) fn is_secret(text: &str) -> bool {
+    matches!(parts(text).as_deref(), Ok([Part::Secret(_)]))
+}
+
+fn parts(text: &str) -> Result<Vec<Part>, String> {
+    let is_of_word = |c: char| c.is_alphanumeric() || "_-.:".contains(c);
+    let is_word = |word: &str| !word.is_empty() && word.chars().all(is_of_word);
+    let mut pieces = text.split('{');
+    let mut parts = vec![Part::Text(pieces.next().unwrap_or_default().to_owned())];
+    for piece in pieces {
+        match piece.split_once('}').filter(|(word, _)| is_word(word.trim())) {
+            Some((word, rest)) => parts.extend([placeholder(word)?, Part::Text(rest.to_owned())]),
+            None if piece.starts_with("secret:") => return Err(no_secret()),
+            None => parts.push(Part::Text(format!("{{{piece}"))),
+        }
+    }
+    parts.retain(|part| !matches!(part, Part::Text(text) if text.is_empty()));
+    Ok(parts)
+}
+
+fn placeholder(word: &str) -> Result<Part, String> {
+    if let Some(name) = word.strip_prefix("secret:") {
+        let is_name = !name.is_empty() && !name.starts_with('.') && name == name.trim();
+        return if is_name { Ok(Part::Secret(name.to_owned())) } else { Err(no_secret()) };
+    }
+    let field = FIELDS.iter().find(|(name, _)| *name == word);
+    field.map(|(_, field)| Part::Field(*field)).ok_or_else(|| {
+        let known = FIELDS.map(|(name, _)| format!("{{{name}}}")).join(", ");
+        format!("{{{word}}} cannot be filled: there are {known} and {{secret:NAME}}")
+    })
+}
+
+fn no_secret() -> String {
+    "write a secret like {secret:NAME}, with a name of letters, digits, \".\", \"_\" or \"-\""
+        .to_owned()
+}
