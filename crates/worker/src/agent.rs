@@ -238,7 +238,7 @@ impl Agent {
         self.live(now);
         self.end_drain(now);
         self.report();
-        self.look();
+        self.look(now);
         self.offer();
         self.claim();
         self.leave(now);
@@ -246,9 +246,9 @@ impl Agent {
 
     /// When something is due that nothing else would wake it for.
     fn next_timer(&self) -> Option<Instant> {
-        let drained_at = self.drained_at;
-        [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due(), drained_at]
+        [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
             .into_iter()
+            .chain([self.drained_at, self.declared.look_due()])
             .flatten()
             .min()
     }

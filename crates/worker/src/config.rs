@@ -36,6 +36,10 @@ pub struct Config {
     pub actions: BTreeMap<String, Action>,
     /// Which of the actions it runs that are declared for the whole cluster.
     pub accepts: Accepts,
+    /// Whether it sends mail and calls webhooks for notifiers; `None` is whether it accepts declared actions.
+    pub notifiers: Option<bool>,
+    /// Where people open the web page, without a slash at the end: links in notifications lead there.
+    pub page_url: Option<String>,
     /// What its webhooks may do.
     pub webhooks: Arc<Webhooks>,
     /// A directory of files with secrets, by whose names actions ask for them.
@@ -61,6 +65,8 @@ impl Config {
             capacity: CapacityMap::default(),
             actions: BTreeMap::new(),
             accepts: Accepts::default(),
+            notifiers: None,
+            page_url: None,
             webhooks: Arc::default(),
             secrets_dir: None,
             ttl: limits::TTL_DEFAULT,

@@ -22,6 +22,7 @@ mod inventory;
 mod invocation;
 mod lease;
 mod limits;
+mod notify;
 mod orders;
 mod orphans;
 mod output;

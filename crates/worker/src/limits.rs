@@ -166,3 +166,46 @@ pub(crate) const HUNT_PASSES_MAX: usize = 64;
 pub(crate) const CGROUP_TRIES: usize = 3;
 /// Between these tries.
 pub(crate) const CGROUP_PAUSE: Duration = Duration::from_millis(2);
+
+/// The last lines of a job in a notification.
+pub(crate) const MESSAGE_LINES_MAX: u8 = 50;
+
+/// Bytes of one of them: a long one must not crowd out the others.
+pub(crate) const MESSAGE_LINE_BYTES_MAX: usize = 1_000;
+
+/// Bytes of the text of a notification, which has room for all of these lines.
+pub(crate) const MESSAGE_BYTES_MAX: usize = 64 * 1024;
+
+/// How long a notification waits for these lines: longer than an election takes.
+pub(crate) const MESSAGE_READ_MAX: Duration = Duration::from_secs(15);
+
+/// Bytes of output for Slack, where the text of a block has 3,000 characters.
+pub(crate) const SLACK_OUTPUT_BYTES_MAX: usize = 2_900;
+
+/// Bytes of output for Teams, which takes 28 KB: JSON may double them, and the card is around them.
+pub(crate) const TEAMS_OUTPUT_BYTES_MAX: usize = 6_000;
+
+/// Bytes of a message for ntfy, which makes a file of 4,096 and more.
+pub(crate) const NTFY_BYTES_MAX: usize = 4_000;
+
+/// Bytes that are kept of what a server answers to a notification.
+pub(crate) const REPLY_BYTES_MAX: usize = 1_000;
+
+/// A shorter part of a secret is not taken out of such an answer: it would hit words and status codes.
+pub(crate) const SECRET_WORD_BYTES_MIN: usize = 4;
+
+/// How long a worker that is being stopped goes on with a message.
+pub(crate) const SENDING_GRACE: Duration = Duration::from_secs(5);
+
+/// How often a worker looks whether the secrets and files of notifiers have come or gone.
+pub(crate) const SENDERS_LOOK_PAUSE: Duration = Duration::from_secs(2);
+
+/// How long one address of a mail server may take to accept a connection, before the next is tried.
+pub(crate) const MAIL_CONNECT_MAX: Duration = Duration::from_secs(10);
+
+/// How long a mail server may take to say goodbye, while it is not recorded yet that the message is sent.
+pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_millis(200);
+
+/// From this attempt on a mail goes without the receivers whom the server puts off, such as one whose mailbox
+/// is full: by default the others have waited for a minute then.
+pub(crate) const RECEIVER_ATTEMPTS_MAX: u32 = 6;

@@ -9,7 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use stint_core::{Attempt, Exit, Job};
-use stint_declare::Action;
+use stint_declare::OutputLimits;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -56,7 +56,7 @@ impl Told for Link {
 pub(crate) async fn command(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
-    action: Arc<Action>,
+    limits: OutputLimits,
     runner: Arc<dyn Runner>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
@@ -72,7 +72,7 @@ pub(crate) async fn command(
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("there is no pipe: {error}"))),
     };
-    let lines = match Output::new(pipes, action.output, job.line_count) {
+    let lines = match Output::new(pipes, limits, job.line_count) {
         Ok(lines) => lines,
         Err(error) => return Some(could_not_start(format!("cannot read its output: {error}"))),
     };

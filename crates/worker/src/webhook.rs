@@ -37,7 +37,7 @@ mod target;
 
 pub use target::Allowed;
 
-use request::Delivery;
+pub(crate) use request::{Delivery, Place};
 
 /// What an operator says of webhooks.
 #[derive(Debug, Default)]
@@ -134,26 +134,37 @@ pub(crate) async fn deliver(
     let Some(answered) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
-    let (code, wait, lines) = match answered {
-        Ok(answer) => (i32::from(!answer.is_success), answer.wait, answer.lines),
-        Err(why) => (1, None, vec![Line { stream: Stream::Err, text: why }]),
-    };
-    let cause = wait.map_or(ExitCause::Own, |wait| {
-        ExitCause::AskedToWait(Span::from_ms(u64::try_from(wait.as_millis()).unwrap_or(u64::MAX)))
-    });
     let channel = Channel::of(&context.replica, job.id, &attempt);
-    // The request has been made: nothing but the loss of the lease keeps that from being told.
-    let appending = append_lines(channel, job.line_count, lines);
-    orders::unless_lost(appending, &mut orders).await.ok()?.ok()?;
-    Some(Exit { cause, code, signal: None })
+    answered.unwrap_or_else(Answer::failure).record(channel, job.line_count, &mut orders).await
 }
 
 /// What came back.
-struct Answer {
-    is_success: bool,
+pub(crate) struct Answer {
+    pub(crate) is_success: bool,
     /// How long it asks to wait before the next attempt, if it is no success.
-    wait: Option<Duration>,
-    lines: Vec<Line>,
+    pub(crate) wait: Option<Duration>,
+    pub(crate) lines: Vec<Line>,
+}
+
+impl Answer {
+    /// Nothing came back, for this reason.
+    pub(crate) fn failure(why: String) -> Self {
+        Self { is_success: false, wait: None, lines: vec![Line { stream: Stream::Err, text: why }] }
+    }
+
+    /// Makes it the output of a run from line `first` on, and its end; nothing if the lease was lost.
+    pub(crate) async fn record(
+        self,
+        channel: Channel,
+        first: u64,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let wait_ms = self.wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
+        let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
+        // The request has been made: nothing but the loss of the lease keeps that from being told.
+        orders::unless_lost(append_lines(channel, first, self.lines), orders).await.ok()?.ok()?;
+        Some(Exit { cause, code: i32::from(!self.is_success), signal: None })
+    }
 }
 
 async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, String> {
@@ -163,7 +174,11 @@ async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, Str
     answer.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))
 }
 
-async fn exchange(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, String> {
+/// Makes the request, however long that takes.
+pub(crate) async fn exchange(
+    delivery: Delivery,
+    webhooks: Arc<Webhooks>,
+) -> Result<Answer, String> {
     let stream = connect(&delivery, &webhooks.allow).await?;
     let stream = if delivery.is_encrypted {
         // Reading the authorities of the system takes the disk.
@@ -213,24 +228,33 @@ async fn exchange(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer,
 
 /// Connects to the host at one of the addresses that it may have.
 async fn connect(delivery: &Delivery, allow: &[Allowed]) -> Result<TcpStream, String> {
-    let Delivery { host, port, .. } = delivery;
-    let resolved = tokio::net::lookup_host((host.as_str(), *port)).await;
-    let resolved: Vec<_> = resolved.map_err(|error| format!("{host}: {error}"))?.collect();
-    let may = |address: &SocketAddr| target::may_reach(allow, host, *address);
-    let (reachable, inside): (Vec<_>, Vec<_>) = resolved.into_iter().partition(may);
-    let mut failure = match inside.first() {
-        Some(address) => format!(
-            "{host} is {}, which is inside and not for webhooks, unless `allow` in [webhook] of the \
-             worker's configuration says so",
-            address.ip()
-        ),
-        None => format!("{host} has no address"),
-    };
-    for address in reachable {
+    let mut failure = String::new();
+    for address in reachable(&delivery.host, delivery.port, allow).await? {
         match TcpStream::connect(address).await {
             Ok(stream) => return Ok(stream),
             Err(error) => failure = format!("{address}: {error}"),
         }
     }
     Err(failure)
+}
+
+/// The addresses of a host that may be connected to: at least one.
+pub(crate) async fn reachable(
+    host: &str,
+    port: u16,
+    allow: &[Allowed],
+) -> Result<Vec<SocketAddr>, String> {
+    let resolved = tokio::net::lookup_host((host, port)).await;
+    let resolved = resolved.map_err(|error| format!("{host}: {error}"))?;
+    let may = |address: &SocketAddr| target::may_reach(allow, host, *address);
+    let (reachable, inside): (Vec<_>, Vec<_>) = resolved.partition(may);
+    match inside.first() {
+        _ if !reachable.is_empty() => Ok(reachable),
+        Some(address) => Err(format!(
+            "{host} is {}, which is inside and not for webhooks or mail, unless `allow` in [webhook] \
+             of the worker's configuration says so",
+            address.ip()
+        )),
+        None => Err(format!("{host} has no address")),
+    }
 }

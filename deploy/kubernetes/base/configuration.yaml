@@ -32,6 +32,8 @@ data:
     [worker]
     # As many jobs at once as have room: a quarter of the container's memory is the replica's.
     runs_max = 12
+    # Sends for the notifiers that administrators declare. A server in a private network needs `allow` in [webhook].
+    notifiers = true
 
     [log]
     format = "json"

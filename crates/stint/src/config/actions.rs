@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use stint_core::BUILT_IN_ACTIONS;
-use stint_declare::{WrittenAction, capacity, is_name};
+use stint_declare::{WrittenAction, capacity, is_name, page_url};
 use stint_worker::{Accepts, Action, Config, Rule, Webhooks};
 use toml::Spanned;
 
@@ -41,6 +41,11 @@ pub(super) fn worker(
     }
     config.accepts =
         worker.declared_actions.map_or(Accepts::Nothing, |which| accepts(source, which));
+    config.notifiers = worker.notifiers;
+    if let Some(url) = &worker.page_url {
+        let wrong = |why| source.wrong(&url.span(), &format!("worker.page_url: {why}"));
+        config.page_url = Some(page_url(url.get_ref()).map_err(wrong)?);
+    }
     config.secrets_dir = worker.secrets_dir.map(|dir| beside(source.file, dir.get_ref()));
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|wrong| source.at(&wrong))?;

@@ -37,6 +37,8 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let mut worker = actions::worker(source, &data_dir, worker, webhook, actions)?;
     if let Some(worker) = &mut worker {
         worker.ca.clone_from(&tls.client_ca);
+        let scheme = if tls.clients.is_some() { "https" } else { "http" };
+        worker.page_url.get_or_insert_with(|| format!("{scheme}://{}", member.client_address));
     }
     Ok(Config {
         id,

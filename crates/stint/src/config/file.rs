@@ -128,6 +128,8 @@ pub(super) struct Worker {
     pub(super) drain_limit: Option<Spanned<Length>>,
     pub(super) actions_file: Option<Spanned<PathBuf>>,
     pub(super) declared_actions: Option<DeclaredActions>,
+    pub(super) notifiers: Option<bool>,
+    pub(super) page_url: Option<Spanned<String>>,
     pub(super) secrets_dir: Option<Spanned<PathBuf>>,
 }
 

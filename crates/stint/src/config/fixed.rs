@@ -10,12 +10,14 @@ use super::place::Error;
 
 /// The keys that a replica takes up when it is told to: what its worker does. Actions are no keys of
 /// the table, and are taken up as well.
-const TAKEN_UP: [&str; 9] = [
+const TAKEN_UP: [&str; 11] = [
     "worker.runs_max",
     "worker.capacity",
     "worker.drain_limit",
     "worker.actions_file",
     "worker.declared_actions",
+    "worker.notifiers",
+    "worker.page_url",
     "worker.secrets_dir",
     "webhook.allow",
     "webhook.ca",

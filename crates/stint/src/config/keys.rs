@@ -67,6 +67,8 @@ pub(super) const KEYS: &[Key] = &[
     text("worker.drain_limit"),
     text("worker.actions_file"),
     toml("worker.declared_actions"),
+    toml("worker.notifiers"),
+    text("worker.page_url"),
     text("worker.secrets_dir"),
     toml("webhook.allow"),
     text("webhook.ca"),

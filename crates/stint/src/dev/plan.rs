@@ -45,6 +45,7 @@ pub(super) struct Plan {
     pub(super) places: Vec<Place>,
     /// The file of actions that was given.
     pub(super) actions_file: Option<PathBuf>,
+    secrets_dir: Option<PathBuf>,
     pub(super) capacity: BTreeMap<String, u64>,
     lease_ttl: Duration,
     pub(super) has_default_ports: bool,
@@ -96,6 +97,7 @@ impl Plan {
             temporary,
             places,
             actions_file,
+            secrets_dir: args.secrets_dir.as_deref().map(absolute).transpose()?,
             capacity: args.capacity.iter().cloned().collect(),
             lease_ttl: args.lease_ttl,
             has_default_ports: args.client_port == 7401,
@@ -181,6 +183,9 @@ impl Plan {
         if let Some(file) = &self.actions_file {
             add(format_args!("actions_file = {}\n", quoted(&file.to_string_lossy())));
         }
+        if let Some(dir) = &self.secrets_dir {
+            add(format_args!("secrets_dir = {}\n", quoted(&dir.to_string_lossy())));
+        }
         add(format_args!("\n[worker.capacity]\n"));
         for (name, amount) in &self.capacity {
             add(format_args!("{} = {amount}\n", quoted(name)));
@@ -243,6 +248,7 @@ pub(super) mod tests {
             client_port: 7401,
             peer_port: 7501,
             actions: None,
+            secrets_dir: None,
             capacity: vec![("scan".into(), 1), ("scan.check".into(), 2)],
             lease_ttl: Duration::from_millis(1_500),
         })
@@ -275,6 +281,7 @@ pub(super) mod tests {
                 client_port,
                 peer_port,
                 actions: None,
+                secrets_dir: None,
                 capacity: Vec::new(),
                 lease_ttl: Duration::from_secs(5),
             };

@@ -3,16 +3,22 @@
 //!
 //! The cluster gives this worker a job of such an action only once it has said that it has looked at it. By
 //! then the definition is here, so that no job runs an older one.
+//!
+//! The senders of notifiers are among them. They are judged again and again, since secrets come and go without a
+//! word: a worker that lacks one leaves the messages to those that have it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
-use stint_core::{DeclaredAction, DeclaredOffer, State};
-use stint_declare::Action;
+use stint_core::{DeclaredAction, DeclaredOffer, SENDER_PREFIX, State};
+use stint_declare::{Action, Problem, Sender};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::accepts::Accepts;
+use crate::limits::SENDERS_LOOK_PAUSE;
+use crate::notify::Outbox;
 
 use super::Agent;
 
@@ -31,6 +37,10 @@ pub(super) struct Declared {
     accepted: BTreeMap<String, Arc<Action>>,
     /// Those that it does not, with the reason.
     refused: BTreeMap<String, String>,
+    /// The senders that it can read, refused or not: each message asks for itself whether it may be sent.
+    senders: BTreeMap<String, Arc<Sender>>,
+    /// When these are to be judged again.
+    look_at: Option<Instant>,
     /// They may have changed since it last looked.
     may_be_news: bool,
     /// At most one look: it reads texts and asks the disk.
@@ -42,6 +52,8 @@ pub(super) struct Declared {
 pub(super) struct Looked {
     number: u64,
     judged: Vec<(String, Result<Action, String>)>,
+    /// All senders that can be read, and whether this worker sends for each.
+    senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
 }
 
 impl Declared {
@@ -60,9 +72,24 @@ impl Declared {
         self.accepted.get(name)
     }
 
-    /// Forgets all of it, because the rule is another one. What it ran until now.
+    /// The sender that is the action of this name.
+    pub(super) fn sender(&self, name: &str) -> Option<&Arc<Sender>> {
+        self.senders.get(name)
+    }
+
+    pub(super) fn has_senders(&self) -> bool {
+        !self.senders.is_empty()
+    }
+
+    /// When it looks again though nothing is declared.
+    pub(super) fn look_due(&self) -> Option<Instant> {
+        self.look_at
+    }
+
+    /// Forgets how it has judged, because the rule is another one. What it ran until now.
     pub(super) fn begin_anew(&mut self) -> BTreeMap<String, Arc<Action>> {
-        std::mem::replace(self, Self::unseen()).accepted
+        let senders = std::mem::take(&mut self.senders);
+        std::mem::replace(self, Self { senders, ..Self::unseen() }).accepted
     }
 
     /// The next look that has ended.
@@ -93,7 +120,9 @@ impl Declared {
         Some(DeclaredOffer { number: self.looked, refused: Arc::new(refused) })
     }
 
-    fn take(&mut self, looked: Looked) {
+    /// Returns whether there is something new to tell the cluster.
+    fn take(&mut self, looked: Looked) -> bool {
+        let mut is_news = self.looked != looked.number;
         self.looked = looked.number;
         for (name, judged) in looked.judged {
             match judged {
@@ -112,6 +141,23 @@ impl Declared {
                 }
             }
         }
+        self.senders.clear();
+        for (name, sender, judged) in looked.senders {
+            let reason = judged.err();
+            if self.refused.remove(&name) != reason {
+                is_news = true;
+                let is_sending = reason.is_none();
+                tracing::info!(
+                    action = name,
+                    is_sending,
+                    reason,
+                    "this worker has judged a notifier"
+                );
+            }
+            self.refused.extend(reason.map(|reason| (name.clone(), reason)));
+            self.senders.insert(name, sender);
+        }
+        is_news
     }
 
     /// Lets go of those of which there will be no job any more.
@@ -120,53 +166,97 @@ impl Declared {
         let is_there =
             |name: &String| state.declared_action(name).is_some() || leaving.contains(name);
         self.accepted.retain(|name, _| is_there(name));
+        self.senders.retain(|name, _| is_there(name));
         self.refused.retain(|name, _| is_there(name));
     }
 }
 
 impl Agent {
     /// Looks at what is declared, if that may have changed.
-    pub(super) fn look(&mut self) {
-        if !self.declared.may_be_news || !self.declared.looks.is_empty() {
+    pub(super) fn look(&mut self, now: Instant) {
+        let is_due = self.declared.look_at.is_some_and(|at| at <= now);
+        if !(self.declared.may_be_news || is_due) || !self.declared.looks.is_empty() {
             return;
         }
-        self.declared.may_be_news = false;
+        let may_be_news = std::mem::take(&mut self.declared.may_be_news);
+        let (accepts, outbox) = (self.config.accepts.clone(), Outbox::of(&self.config));
+        let is_wanted = accepts != Accepts::Nothing || outbox.is_open();
+        let (number, news) =
+            if may_be_news { self.news_of_state(is_wanted) } else { (0, Vec::new()) };
+        if number > 0 || is_due {
+            let (number, senders) =
+                (number.max(self.declared.looked), self.declared.senders.clone());
+            let look = move || Looked::at(number, &news, senders, (&accepts, &outbox));
+            self.declared.look_at = None;
+            self.declared.looks.spawn_blocking(look);
+        }
+    }
+
+    /// The actions that it has not looked at, and up to which number; 0 if there is nothing to look at.
+    fn news_of_state(&mut self, is_wanted: bool) -> (u64, Vec<Arc<DeclaredAction>>) {
         let replica = self.context.replica.clone();
         let (own, declared) = (&self.actions, &mut self.declared);
-        let accepts = self.config.accepts.clone();
         let (number, news, hidden) = replica.with_state(|state| {
             declared.forget_removed(state);
             let hidden = own.keys().filter(|name| state.declared_action(name).is_some());
             let hidden: Vec<_> = hidden.cloned().collect();
             let all = state.declared_actions().chain(state.leaving_actions());
             let is_new = |action: &&Arc<DeclaredAction>| action.number > declared.looked;
-            let is_asked = accepts != Accepts::Nothing && state.declared_number() > declared.looked;
+            let is_asked = is_wanted && state.declared_number() > declared.looked;
             let news: Vec<_> = all.filter(|_| is_asked).filter(is_new).map(Arc::clone).collect();
             (if is_asked { state.declared_number() } else { 0 }, news, hidden)
         });
         replica.notice(TOPIC, warning(&hidden).into_iter().collect());
-        if number > 0 {
-            declared.looks.spawn_blocking(move || Looked {
-                number,
-                judged: news.iter().map(|one| (one.name.clone(), judge(&accepts, one))).collect(),
-            });
-        }
+        (number, news)
     }
 
     /// The cluster is to hear what it has seen.
     pub(super) fn hear_look(&mut self, looked: Looked) {
-        self.declared.take(looked);
-        self.news.add();
+        if self.declared.take(looked) {
+            self.news.add();
+        }
+        let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
+        if Outbox::of(&self.config).is_open() && self.declared.senders.values().any(has_files) {
+            self.declared.look_at = Some(Instant::now() + SENDERS_LOOK_PAUSE);
+        }
     }
+}
+
+impl Looked {
+    /// Judges the `news`, and once more the `senders` that are known.
+    fn at(
+        number: u64,
+        news: &[Arc<DeclaredAction>],
+        mut senders: BTreeMap<String, Arc<Sender>>,
+        (accepts, outbox): (&Accepts, &Outbox),
+    ) -> Self {
+        let mut judged = Vec::new();
+        for one in news {
+            let name = one.name.clone();
+            senders.remove(&name);
+            match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, &one.definition)) {
+                None => judged.push((name, judge(accepts, one))),
+                Some(Err(problems)) => judged.push((name, Err(unreadable(&problems)))),
+                Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
+            }
+        }
+        let senders = senders.into_iter().map(|(name, sender)| {
+            let judged = outbox.judge(&sender);
+            (name, sender, judged)
+        });
+        Self { number, judged, senders: senders.collect() }
+    }
+}
+
+/// A later version has declared it, with a key that this one does not know.
+fn unreadable(problems: &[Problem]) -> String {
+    let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
+    format!("this version cannot read it: {}", problems.join("; "))
 }
 
 fn judge(accepts: &Accepts, declared: &DeclaredAction) -> Result<Action, String> {
     let name = &declared.name;
-    let action = Action::parse(name, &declared.definition).map_err(|problems| {
-        // One that a later version has declared, with a key that this one does not know.
-        let problems: Vec<_> = problems.iter().map(ToString::to_string).collect();
-        format!("this version cannot read it: {}", problems.join("; "))
-    })?;
+    let action = Action::parse(name, &declared.definition).map_err(|all| unreadable(&all))?;
     action.check(name)?;
     accepts.judge(&action)?;
     Ok(action)
@@ -206,7 +296,7 @@ mod tests {
             let action = result.map(|()| Action::new(command.clone())).map_err(str::to_owned);
             ((*name).to_owned(), action)
         });
-        Looked { number, judged: judged.collect() }
+        Looked { number, judged: judged.collect(), senders: Vec::new() }
     }
 
     #[test]

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use stint_consensus::Happening;
 use stint_core::limits::CLAIM_MAX;
 use stint_core::{
-    BUILT_IN_ACTIONS, COMPACTION_ACTION, Command, Event, Exit, ExitCause, Job, Status, Worker,
-    WorkerStatus,
+    Attempt, BUILT_IN_ACTIONS, COMPACTION_ACTION, Command, Event, Exit, ExitCause, Job, Status,
+    Worker, WorkerStatus,
 };
+use stint_declare::{Action, OutputLimits};
 use stint_failpoint::failpoint;
 use tokio::sync::watch;
-use tokio::task::{Id, JoinError};
+use tokio::task::{AbortHandle, Id, JoinError};
 
+use crate::notify::{self, Outbox};
 use crate::orders::Orders;
 use crate::proc::Mark;
 use crate::pump::Channel;
@@ -24,7 +26,8 @@ use super::answers::Ask;
 use super::life::Life;
 
 impl Agent {
-    /// Asks for jobs if there are any that it would get and it has room.
+    /// Asks for jobs if there are any that it would get. Without room it still sends notifications: that
+    /// jobs are late is to be told just when all workers are full.
     pub(super) fn claim(&mut self) {
         let Life::Living(epoch) = self.life else { return };
         let is_held_back =
@@ -35,9 +38,13 @@ impl Agent {
         let (room, has_work) = self.replica().with_state(|state| {
             let runs = state.worker(self.me).into_iter().flat_map(|worker| worker.runs.values());
             let room = self.inventory.room(self.config.runs_max, runs.copied());
-            (room, room > 0 && state.has_work_for(self.me))
+            if room > 0 {
+                (room, state.has_work_for(self.me))
+            } else {
+                (0, self.declared.has_senders() && state.has_notifications_for(self.me))
+            }
         });
-        if room == 0 {
+        if room == 0 && !has_work {
             // The end of a run is looked at anew.
             return;
         }
@@ -71,6 +78,7 @@ impl Agent {
                 Event::CancelRequested(job) => self.cancel(job),
                 Event::Due(job) => self.wants_work |= self.can_run(&job.spec.action),
                 Event::ActionsDeclared { .. } => self.declared.note(),
+                Event::LimitFreed | Event::RulesDeclared => self.wants_work = true,
                 Event::QueueResumed(action) => self.wants_work |= self.can_run(action),
                 Event::WorkerLost(job) | Event::Ended(job) => self.let_go(job),
                 Event::WorkerChanged(worker) => self.hear_of_itself(worker),
@@ -159,13 +167,15 @@ impl Agent {
         let action = action.or_else(|| self.former_actions.get(name)).map(Arc::clone);
         let has_process = action.is_some();
         let task = if let Some(action) = action {
-            let context = Context { secrets: self.config.secrets(), ..self.context.clone() };
-            let claimed = (Arc::clone(job), attempt.clone());
-            match context.runner.clone() {
-                Some(runner) => {
-                    self.runs.spawn(simulated::command(context, claimed, action, runner, orders))
-                }
-                None => self.runs.spawn(run::command(context, claimed, action, orders)),
+            self.start_command((Arc::clone(job), attempt.clone()), action, orders)
+        } else if let Some(sender) = self.declared.sender(name) {
+            let (context, claimed) = (self.context.clone(), (Arc::clone(job), attempt.clone()));
+            if let Some(runner) = context.runner.clone() {
+                let limits = OutputLimits::default();
+                self.runs.spawn(simulated::command(context, claimed, limits, runner, orders))
+            } else {
+                let by = (Outbox::of(&self.config), Arc::clone(sender));
+                self.runs.spawn(notify::send(context, claimed, by, orders))
             }
         } else if job.spec.action == "sleep" {
             let job = Arc::clone(job);
@@ -183,6 +193,26 @@ impl Agent {
             return;
         };
         self.inventory.begin(mark, sender, task.id(), has_process);
+    }
+
+    fn start_command(
+        &mut self,
+        claimed: (Arc<Job>, Attempt),
+        action: Arc<Action>,
+        orders: watch::Receiver<Orders>,
+    ) -> AbortHandle {
+        let context = Context { secrets: self.config.secrets(), ..self.context.clone() };
+        let what = self.replica().with_state(|state| state.notification_of(&claimed.0));
+        // A run must not get the output of any job by submitting a child that looks like a notification.
+        let what = what.filter(|_| claimed.0.parent.is_none());
+        if let Some(runner) = context.runner.clone() {
+            self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))
+        } else if let Some(what) = what {
+            let told = (what, self.config.page_url.clone());
+            self.runs.spawn(notify::command(context, claimed, action, told, orders))
+        } else {
+            self.runs.spawn(run::command(context, claimed, action, orders))
+        }
     }
 
     fn cancel(&self, job: &Job) {
@@ -219,6 +249,7 @@ impl Agent {
     fn can_run(&self, action: &str) -> bool {
         self.actions.contains_key(action)
             || self.declared.get(action).is_some()
+            || self.declared.sender(action).is_some()
             || BUILT_IN_ACTIONS.contains(&action)
     }
 }

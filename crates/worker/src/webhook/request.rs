@@ -9,23 +9,24 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use sha2::Sha256;
 use stint_core::{Attempt, Job, Parameters};
+use stint_declare::is_reserved_header;
 
-use super::Webhooks;
+use super::{Secret, Webhooks};
 use crate::limits::{
     WEBHOOK_HEADERS_MAX, WEBHOOK_TIMEOUT_DEFAULT, WEBHOOK_TIMEOUT_MAX, WEBHOOK_URL_BYTES_MAX,
 };
 
 /// Where a request goes, and what it is.
 #[derive(Debug)]
-pub(super) struct Delivery {
+pub(crate) struct Delivery {
     /// In lower case, without the brackets of an address of version 6.
-    pub(super) host: String,
+    pub(crate) host: String,
     pub(super) port: u16,
     pub(super) is_encrypted: bool,
     pub(super) timeout: Duration,
     pub(super) request: Request<Full<Bytes>>,
     /// The URL without what follows the path, which may be a secret.
-    pub(super) shown: String,
+    pub(crate) shown: String,
 }
 
 impl Delivery {
@@ -35,13 +36,9 @@ impl Delivery {
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
         let given = |name: &str| parameters.get(name).filter(|v| !v.is_empty());
         let url = given("url").ok_or("the parameter \"url\" is missing")?;
-        let (uri, host, port, is_encrypted) = place(url)?;
+        let place = Place::of(url).map_err(|why| format!("the parameter \"url\" {why}"))?;
         let payload = given("payload").unwrap_or_default().to_owned();
         let mut headers = custom_headers(given("headers").unwrap_or_default())?;
-        let value = |name: &str, text: &str| {
-            HeaderValue::from_str(text)
-                .map_err(|_| format!("the parameter \"{name}\" cannot be a header"))
-        };
         if let Some(content_type) = given("contentType") {
             headers.insert(CONTENT_TYPE, value("contentType", content_type)?);
         } else if !payload.is_empty() {
@@ -49,6 +46,22 @@ impl Delivery {
             let json = HeaderValue::from_static("application/json");
             headers.entry(CONTENT_TYPE).or_insert(json);
         }
+        let secret = given("secret").map(|name| {
+            webhooks.secrets.get(name).map(Secret::bytes).ok_or_else(|| {
+                format!("the parameter \"secret\": this worker has no secret called \"{name}\"")
+            })
+        });
+        let delivery = Self::new(place, (headers, payload), secret.transpose()?, (job, run))?;
+        Ok(Self { timeout: timeout(given("timeout"))?, ..delivery })
+    }
+
+    /// A request of this run, with the headers that the worker adds to each.
+    pub(crate) fn new(
+        Place { uri, host, port, is_encrypted }: Place,
+        (mut headers, payload): (HeaderMap, String),
+        secret: Option<&[u8]>,
+        (job, run): (&Job, &Attempt),
+    ) -> Result<Self, String> {
         // Many receivers want it of a POST without a body, too, where it would be left out.
         headers.insert(CONTENT_LENGTH, payload.len().into());
         headers.insert("stint-job-id", value("url", &job.id.to_string())?);
@@ -57,14 +70,9 @@ impl Delivery {
         headers.insert("idempotency-key", value("url", &job.first().to_string())?);
         let stint = HeaderValue::from_static(concat!("stint/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(stint);
-        if let Some(name) = given("secret") {
-            let secret = webhooks.secrets.get(name).ok_or_else(|| {
-                format!("the parameter \"secret\": this worker has no secret called \"{name}\"")
-            })?;
-            headers.insert(
-                "stint-signature",
-                value("secret", &signature(secret.bytes(), payload.as_bytes()))?,
-            );
+        if let Some(secret) = secret {
+            let signature = signature(secret, payload.as_bytes());
+            headers.insert("stint-signature", value("secret", &signature)?);
         }
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         headers.insert(HOST, value("url", authority)?);
@@ -76,32 +84,45 @@ impl Delivery {
         *request.headers_mut() = headers;
         let scheme = if is_encrypted { "https" } else { "http" };
         let shown = format!("{scheme}://{authority}{}", uri.path());
-        Ok(Self { host, port, is_encrypted, timeout: timeout(given("timeout"))?, request, shown })
+        Ok(Self { host, port, is_encrypted, timeout: WEBHOOK_TIMEOUT_DEFAULT, request, shown })
     }
 }
 
 /// The parts of a URL that a webhook can go to.
-fn place(url: &str) -> Result<(Uri, String, u16, bool), String> {
-    let wrong = |why: &str| format!("the parameter \"url\" {why}");
-    if url.len() > WEBHOOK_URL_BYTES_MAX {
-        return Err(wrong(&format!("has more than {WEBHOOK_URL_BYTES_MAX} bytes")));
+pub(crate) struct Place {
+    uri: Uri,
+    host: String,
+    port: u16,
+    is_encrypted: bool,
+}
+
+impl Place {
+    /// Reads a URL, or says what is wrong with it without repeating it.
+    pub(crate) fn of(url: &str) -> Result<Self, String> {
+        if url.len() > WEBHOOK_URL_BYTES_MAX {
+            return Err(format!("has more than {WEBHOOK_URL_BYTES_MAX} bytes"));
+        }
+        let uri: Uri = url.parse().map_err(|error| format!("is no URL: {error}"))?;
+        let is_encrypted = match uri.scheme_str() {
+            Some("https") => true,
+            Some("http") => false,
+            Some(_) | None => return Err("does not begin with https:// or http://".to_owned()),
+        };
+        if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
+            return Err("has a user in it, which is not sent".to_owned());
+        }
+        let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
+        let host = host.to_ascii_lowercase();
+        if host.is_empty() {
+            return Err("has no host".to_owned());
+        }
+        let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
+        Ok(Self { uri, host, port, is_encrypted })
     }
-    let uri: Uri = url.parse().map_err(|error| wrong(&format!("is no URL: {error}")))?;
-    let is_encrypted = match uri.scheme_str() {
-        Some("https") => true,
-        Some("http") => false,
-        Some(_) | None => return Err(wrong("does not begin with https:// or http://")),
-    };
-    if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
-        return Err(wrong("has a user in it, which is not sent"));
-    }
-    let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
-    let host = host.to_ascii_lowercase();
-    if host.is_empty() {
-        return Err(wrong("has no host"));
-    }
-    let port = uri.port_u16().unwrap_or(if is_encrypted { 443 } else { 80 });
-    Ok((uri, host, port, is_encrypted))
+}
+
+fn value(name: &str, text: &str) -> Result<HeaderValue, String> {
+    HeaderValue::from_str(text).map_err(|_| format!("the parameter \"{name}\" cannot be a header"))
 }
 
 fn timeout(text: Option<&str>) -> Result<Duration, String> {
@@ -118,10 +139,6 @@ fn timeout(text: Option<&str>) -> Result<Duration, String> {
     Ok(timeout)
 }
 
-/// Headers that are the connection's or the worker's to set.
-const OURS: &str = "host content-length transfer-encoding connection upgrade te trailer \
-                    keep-alive proxy-connection expect idempotency-key";
-
 /// Lines of `Name: value`. What the connection and the worker need for themselves cannot be set.
 fn custom_headers(text: &str) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
@@ -133,9 +150,7 @@ fn custom_headers(text: &str) -> Result<HeaderMap, String> {
         let (name, value) =
             line.split_once(':').ok_or_else(|| wrong("is no line like Name: value"))?;
         let name: HeaderName = name.trim().parse().map_err(|_| wrong("has no name of a header"))?;
-        let is_ours =
-            name.as_str().starts_with("stint-") || OURS.split(' ').any(|ours| name == *ours);
-        if is_ours {
+        if is_reserved_header(name.as_str()) {
             return Err(wrong("is not a job's to set"));
         }
         let value =
@@ -174,9 +189,7 @@ mod tests {
 
     fn delivery(parameters: &[(&str, &str)]) -> Result<Delivery, String> {
         let mut webhooks = Webhooks::default();
-        webhooks
-            .secrets
-            .insert("main".to_owned(), super::super::Secret::new(b"0123456789abcdef".to_vec()));
+        webhooks.secrets.insert("main".to_owned(), Secret::new(b"0123456789abcdef".to_vec()));
         let job = job("webhook", parameters);
         Delivery::of(&job, job.run().unwrap(), &webhooks)
     }

@@ -1,0 +1,192 @@
+//! A message by mail: plain text, over one connection of its own.
+//!
+//! The dialogue is led here and not by lettre's transport: the address that was checked is the one that is
+//! connected to, and one receiver who is refused does not keep the message from the others.
+
+use std::path::{Path, PathBuf};
+
+use lettre::Address;
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
+use lettre::transport::smtp::response::Response;
+use lettre::transport::smtp::{Error, commands};
+use mail_builder::MessageBuilder;
+use mail_builder::headers::address::Address as Named;
+use mail_builder::headers::raw::Raw;
+use stint_core::{Attempt, Job, Line, Occasion, Stream};
+use stint_declare::{Mail, MailTls, Mailbox};
+
+use super::message::Message;
+use super::note;
+use super::outbox::Permit;
+use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX, RECEIVER_ATTEMPTS_MAX};
+use crate::webhook::{Answer, reachable};
+
+pub(super) async fn send(
+    mail: &Mail,
+    permit: &Permit,
+    message: &Message,
+    (job, attempt): (&Job, &Attempt),
+) -> Result<Answer, String> {
+    let of_server = |what: String| format!("mail server {}: {what}", mail.server());
+    let can_wait = job.retries_left > 0 && job.attempt_in_line(attempt) < RECEIVER_ATTEMPTS_MAX;
+    let mut session = Session::open(mail, permit).await.map_err(of_server)?;
+    let sent = session.send(&letter(mail, message), can_wait).await;
+    // The message is taken or not, whatever becomes of the goodbye.
+    tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
+    let (reply, refused) = sent.map_err(of_server)?;
+    // Who tries a notifier wants to hear of each wrong address.
+    let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
+    let mut lines = Vec::new();
+    for why in refused {
+        tracing::warn!(notifier = message.what.notifier, why, "a receiver gets no mail");
+        lines.push(Line { stream: Stream::Err, text: of_server(why) });
+    }
+    lines.push(note(of_server(reply)));
+    Ok(Answer { is_success, wait: None, lines })
+}
+
+/// A connection to a mail server.
+struct Session<'a> {
+    connection: AsyncSmtpConnection,
+    mail: &'a Mail,
+    permit: &'a Permit,
+}
+
+impl<'a> Session<'a> {
+    /// Connects, and encrypts as it is declared.
+    async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, String> {
+        let said = |error: Error| permit.redact(&error.to_string(), &[]);
+        let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
+        let tls = || tls(mail.host.clone(), permit.reach.ca.clone());
+        let implicit = if mail.tls == MailTls::Implicit { Some(tls().await?) } else { None };
+        let hello = ClientId::Domain(domain(mail).to_owned());
+        let patience = Some(MAIL_CONNECT_MAX);
+        let connecting =
+            AsyncSmtpConnection::connect_tokio1(&*addresses, patience, &hello, implicit, None);
+        let mut connection = connecting.await.map_err(said)?;
+        if mail.tls == MailTls::Starttls {
+            if !connection.can_starttls() {
+                return Err("it does not offer STARTTLS; tls = \"none\" sends without".to_owned());
+            }
+            let secured = connection.starttls(tls().await?, &hello).await;
+            secured.map_err(|error| format!("no encrypted connection: {}", said(error)))?;
+        }
+        Ok(Self { connection, mail, permit })
+    }
+
+    /// Hands the letter over. Returns the last reply, and why receivers were refused.
+    async fn send(
+        &mut self,
+        letter: &[u8],
+        can_wait: bool,
+    ) -> Result<(String, Vec<String>), String> {
+        self.log_in().await?;
+        let from = commands::Mail::new(Some(address(&self.mail.from)?), Vec::new());
+        let reply = self.connection.command(from).await;
+        self.expect("the sender", reply, &[250])?;
+        let mut refused = Vec::new();
+        for to in &self.mail.to {
+            let reply =
+                self.connection.command(commands::Rcpt::new(address(to)?, Vec::new())).await;
+            let is_final =
+                |error: &Error| error.is_permanent() || error.is_transient() && !can_wait;
+            let is_left_out = reply.as_ref().is_err_and(is_final);
+            match self.expect(&to.address, reply, &[250, 251, 252]) {
+                Ok(_) => {}
+                Err(why) if is_left_out => refused.push(why),
+                Err(why) => return Err(why),
+            }
+        }
+        if refused.len() == self.mail.to.len() {
+            return Err(refused.swap_remove(0));
+        }
+        let reply = self.connection.command(commands::Data).await;
+        self.expect("the message", reply, &[354])?;
+        let reply = self.connection.message(letter).await;
+        Ok((self.expect("the message", reply, &[250])?, refused))
+    }
+
+    async fn log_in(&mut self) -> Result<(), String> {
+        let Self { connection, mail, permit } = self;
+        let Some(password) = &mail.password else { return Ok(()) };
+        let user = mail.user.as_ref().unwrap_or(&mail.from.address);
+        let credentials = Credentials::new(permit.fill(user)?, permit.fill(password)?);
+        // The words of the reply are left out: they may repeat the password in Base64.
+        let why = match connection.auth(DEFAULT_MECHANISMS, &credentials).await {
+            Ok(_) => return Ok(()),
+            Err(error) => match error.status() {
+                Some(code) => format!("it answers {code}; check `user` and {password}"),
+                None if error.is_client() => "it offers neither AUTH PLAIN nor LOGIN".to_owned(),
+                None => "the connection broke".to_owned(),
+            },
+        };
+        Err(format!("cannot log in as {user}: {why}"))
+    }
+
+    /// The words of a reply that has one of these codes.
+    fn expect(
+        &self,
+        what: &str,
+        reply: Result<Response, Error>,
+        codes: &[u16],
+    ) -> Result<String, String> {
+        let is_good = reply.as_ref().is_ok_and(|reply| codes.contains(&reply.code().into()));
+        let words = match reply {
+            Ok(reply) => format!("{} {}", reply.code(), reply.first_line().unwrap_or_default()),
+            Err(error) => error.to_string(),
+        };
+        let words = self.permit.redact(&words, &[]);
+        if is_good { Ok(words) } else { Err(format!("{what} is not accepted: {words}")) }
+    }
+}
+
+/// The mail with its headers.
+pub(super) fn letter(mail: &Mail, message: &Message) -> Vec<u8> {
+    let named = |one: &Mailbox| Named::new_address(one.name.clone(), one.address.clone());
+    let title = message.title();
+    MessageBuilder::new()
+        .message_id(format!("{}@{}", message.id, domain(mail)))
+        .date(message.at().timestamp())
+        .from(named(&mail.from))
+        .to(Named::new_list(mail.to.iter().map(named).collect()))
+        .subject(format!("[stint] {title}"))
+        // Nobody's absence is reported back (RFC 3834).
+        .header("Auto-Submitted", Raw::new("auto-generated"))
+        .text_body(format!("{title}\n\n{}\n", message.text(MESSAGE_BYTES_MAX)))
+        .write_to_vec()
+        .expect("memory takes whatever is written")
+}
+
+/// The certificates in a file.
+pub(super) fn authorities(file: &Path) -> Result<Certificate, String> {
+    let wrong = |why: String| format!("the file {} of `ca`: {why}", file.display());
+    // Reading a pipe would never end.
+    if !file.is_file() {
+        return Err(wrong("this worker has no such file".to_owned()));
+    }
+    let pem = stint_text::read(file).and_then(|text| stint_text::pem(text.as_bytes()));
+    let pem = pem.map_err(|error| wrong(error.to_string()))?;
+    Certificate::from_pem(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
+}
+
+async fn tls(host: String, ca: Option<PathBuf>) -> Result<TlsParameters, String> {
+    let load = move || {
+        let mut tls = TlsParameters::builder(host);
+        if let Some(file) = ca {
+            tls = tls.add_root_certificate(authorities(&file)?);
+        }
+        tls.build_rustls().map_err(|error| error.to_string())
+    };
+    // Reading the authorities of the system takes the disk.
+    tokio::task::spawn_blocking(load).await.map_err(|error| error.to_string())?
+}
+
+fn domain(mail: &Mail) -> &str {
+    mail.from.address.rsplit('@').next().unwrap_or_default()
+}
+
+fn address(mailbox: &Mailbox) -> Result<Address, String> {
+    mailbox.address.parse().map_err(|error| format!("{}: {error}", mailbox.address))
+}

@@ -1,0 +1,154 @@
+//! What a notification says, whichever way it goes.
+
+use chrono::{DateTime, SecondsFormat, Utc};
+use stint_core::{CronKey, JobId, Notification, Occasion, Parameters, Subject};
+use stint_declare::Field;
+
+use super::plain;
+use crate::limits::{MESSAGE_BYTES_MAX, MESSAGE_LINE_BYTES_MAX, MESSAGE_LINES_MAX};
+
+/// A notification with what the worker adds.
+#[derive(Debug, Clone)]
+pub(super) struct Message {
+    /// The same for all attempts and retries.
+    pub(super) id: JobId,
+    /// Its `output` has the last lines; that and its `detail` are plain text.
+    pub(super) what: Notification,
+    /// Where the page shows it.
+    pub(super) link: Option<String>,
+}
+
+impl Message {
+    pub(super) fn new(id: JobId, what: Notification, output: &str, page_url: Option<&str>) -> Self {
+        let cleaned = |text: &str| plain::cut(&plain::line(text), MESSAGE_LINE_BYTES_MAX);
+        let last = output.trim_end().lines().rev().take(MESSAGE_LINES_MAX.into());
+        let mut lines: Vec<_> = last.map(cleaned).collect();
+        lines.reverse();
+        let job = what.job.or((what.occasion == Occasion::Test).then_some(id));
+        let path = job.map(|job| format!("jobs/{job}")).unwrap_or_default();
+        let link = page_url.map(|page| format!("{page}/{path}"));
+        let (output, detail) = (lines.join("\n"), cleaned(&what.detail));
+        Self { id, what: Notification { detail, output, ..what }, link }
+    }
+
+    /// Leaves out the first lines of the output until it has at most so many bytes.
+    pub(super) fn keep_output(&mut self, bytes_max: usize) {
+        self.what.output = plain::tail(&self.what.output, bytes_max);
+    }
+
+    /// One line. It has nothing that a job has printed or a client has chosen.
+    pub(super) fn title(&self) -> String {
+        let Notification { notifier, occasion, subject, exit_code, folded, .. } = &self.what;
+        let name = match subject {
+            Subject::Action(name)
+            | Subject::Check(name)
+            | Subject::Schedule(CronKey { action: name, name: None }) => name.clone(),
+            Subject::Schedule(CronKey { action, name: Some(name) }) => format!("{action} ({name})"),
+        };
+        let title = match (occasion, exit_code) {
+            (Occasion::Failure, Some(code)) if *code != 0 => {
+                format!("{name} failed with exit code {code}")
+            }
+            (Occasion::Failure, _) => format!("{name} failed"),
+            (Occasion::Recovery, _) => format!("{name} has recovered"),
+            (Occasion::Success, _) => format!("{name} succeeded"),
+            (Occasion::Late, _) => format!("{name} is late"),
+            (Occasion::Slow, _) => format!("{name} is slow"),
+            (Occasion::Missing, _) => format!("{name} has not succeeded in time"),
+            (Occasion::Skipped, _) => format!("{name} was skipped"),
+            (Occasion::WorkerLost, _) => format!("{name} lost its worker"),
+            (Occasion::Test, _) => format!("Test of the notifier {notifier}"),
+        };
+        let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };
+        plain::line(&(title + &count))
+    }
+
+    /// A line like `Action: backup` for each thing that is known.
+    pub(super) fn facts(&self) -> Vec<String> {
+        let Notification { occasion, subject, detail, folded, is_failing, .. } = &self.what;
+        let said_if = |is_said: bool, text: &str| if is_said { text } else { "" }.to_owned();
+        let is_unnamed = matches!(subject, Subject::Schedule(CronKey { name: None, .. }));
+        let exit_code = self.field(Field::ExitCode);
+        let count = format!("{folded} such messages were held back; this is the last of them");
+        let facts = [
+            ("Action", said_if(*occasion != Occasion::Test, &self.field(Field::Action))),
+            ("Schedule", self.field(Field::Schedule) + &said_if(is_unnamed, "(unnamed)")),
+            ("Check", self.field(Field::Check)),
+            ("When", self.at().format("%F %T UTC").to_string()),
+            ("Reason", said_if(*detail != format!("exit code {exit_code}"), detail)),
+            ("Exit code", exit_code),
+            ("Count", said_if(*folded > 1, &count)),
+            ("Since then", said_if(self.is_of_failure() && !is_failing, "it has recovered")),
+            ("Since then", said_if(self.is_of_success() && *is_failing, "it has failed again")),
+            ("Job", self.field(Field::Job)),
+            ("Retry", self.field(Field::Retry)),
+        ];
+        let known = facts.into_iter().filter(|(_, value)| !value.is_empty());
+        known.map(|(name, value)| format!("{name}: {}", plain::line(&value))).collect()
+    }
+
+    /// All but the title in at most so many bytes. The output is marked, so that it cannot pass for a fact.
+    pub(super) fn text(&self, bytes_max: usize) -> String {
+        let mut lines = self.facts();
+        lines.extend(self.link.iter().map(|link| format!("Page: {link}")));
+        let mut text = lines.join("\n");
+        if !self.what.output.is_empty() {
+            text.push_str("\n\nLast lines of output:\n");
+            let marked: Vec<_> = self.what.output.lines().map(|line| format!("| {line}")).collect();
+            text += &plain::tail(&marked.join("\n"), bytes_max.saturating_sub(text.len()));
+        }
+        plain::cut(&text, bytes_max)
+    }
+
+    /// One part of it; empty if it has none.
+    pub(super) fn field(&self, field: Field) -> String {
+        let what = &self.what;
+        let (schedule, check) = match &what.subject {
+            Subject::Action(_) => (None, None),
+            Subject::Schedule(cron) => (cron.name.as_ref(), None),
+            Subject::Check(name) => (None, Some(name)),
+        };
+        let failed = what.job.filter(|_| what.occasion == Occasion::Failure);
+        match field {
+            Field::Id => self.id.to_string(),
+            Field::Notifier => what.notifier.clone(),
+            Field::Event => what.occasion.name().to_owned(),
+            Field::Title => self.title(),
+            Field::Text => self.text(MESSAGE_BYTES_MAX),
+            Field::Action => what.subject.action().unwrap_or_default().to_owned(),
+            Field::Schedule => schedule.cloned().unwrap_or_default(),
+            Field::Check => check.cloned().unwrap_or_default(),
+            Field::At => self.at().to_rfc3339_opts(SecondsFormat::Millis, true),
+            Field::Job => what.job.map(|job| job.to_string()).unwrap_or_default(),
+            Field::ExitCode => what.exit_code.map(|code| code.to_string()).unwrap_or_default(),
+            Field::Detail => what.detail.clone(),
+            Field::Output => what.output.clone(),
+            Field::Link => self.link.clone().unwrap_or_default(),
+            Field::Retry => failed.map(|job| format!("stint job retry {job}")).unwrap_or_default(),
+            Field::Folded => what.folded.to_string(),
+            Field::Failing => what.is_failing.to_string(),
+        }
+    }
+
+    /// Completes the parameters of a job that tells it.
+    pub(super) fn add_to(&self, parameters: &mut Parameters) {
+        let added = [("output", Field::Output), ("link", Field::Link), ("retry", Field::Retry)];
+        for (name, field) in added {
+            parameters.insert(name.to_owned(), self.field(field));
+        }
+    }
+
+    /// Whether it tells of something that a success ends.
+    pub(super) fn is_of_failure(&self) -> bool {
+        matches!(self.what.occasion, Occasion::Failure | Occasion::Missing)
+    }
+
+    pub(super) fn is_of_success(&self) -> bool {
+        matches!(self.what.occasion, Occasion::Recovery | Occasion::Success)
+    }
+
+    pub(super) fn at(&self) -> DateTime<Utc> {
+        let ms = i64::try_from(self.what.at.as_ms()).ok();
+        ms.and_then(DateTime::from_timestamp_millis).unwrap_or_default()
+    }
+}

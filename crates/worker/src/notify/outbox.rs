@@ -1,0 +1,126 @@
+//! Whether this worker sends for a notifier, and with what.
+//!
+//! Administrators of the cluster declare notifiers. Where they may run any command, a notifier gives them nothing
+//! new, and reaches any address: most mail servers are inside. Where the operator restricts them, it reaches what
+//! a webhook does. Where they cannot choose programs, they cannot send the machine's secrets away either, and a
+//! notifier may only if the operator says so.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use stint_declare::{Destination, Sender};
+
+use super::{mail, plain, post};
+use crate::accepts::{Accepts, Rule};
+use crate::config::Config;
+use crate::limits::{REPLY_BYTES_MAX, SECRET_WORD_BYTES_MIN};
+use crate::secrets::{self, Secrets};
+use crate::webhook::{Allowed, Webhooks};
+
+/// What the operator of this worker says of notifiers.
+#[derive(Debug, Clone)]
+pub(crate) struct Outbox {
+    accepts: Accepts,
+    notifiers: Option<bool>,
+    secrets: Secrets,
+    pub(super) page_url: Option<String>,
+}
+
+/// What one message may use.
+pub(super) struct Permit {
+    /// The addresses that it may reach, and the authority that it trusts.
+    pub(super) reach: Arc<Webhooks>,
+    secrets: BTreeMap<String, String>,
+}
+
+impl Outbox {
+    pub(crate) fn of(config: &Config) -> Self {
+        Self {
+            accepts: config.accepts.clone(),
+            notifiers: config.notifiers,
+            secrets: config.secrets(),
+            page_url: config.page_url.clone(),
+        }
+    }
+
+    /// Whether it sends at all.
+    pub(crate) fn is_open(&self) -> bool {
+        self.notifiers.unwrap_or(self.accepts != Accepts::Nothing)
+    }
+
+    /// Whether it sends for this one, or why not. Reads files.
+    pub(crate) fn judge(&self, sender: &Sender) -> Result<(), String> {
+        self.permit(sender).map(drop)
+    }
+
+    /// What it sends with for this one, or why it does not. Reads files.
+    pub(super) fn permit(&self, sender: &Sender) -> Result<Permit, String> {
+        if !self.is_open() {
+            return Err(
+                "this worker sends no notifications: see `notifiers` in [worker]".to_owned()
+            );
+        }
+        let reach = self.reach(sender)?;
+        let named = sender.secrets().into_iter();
+        let secrets = named.map(|name| Ok((name.to_owned(), self.secret(name)?)));
+        let permit = Permit { reach, secrets: secrets.collect::<Result<_, String>>()? };
+        if let Destination::Webhook(webhook) = &sender.destination {
+            post::check(webhook, &permit)?;
+        }
+        Ok(permit)
+    }
+
+    fn reach(&self, sender: &Sender) -> Result<Arc<Webhooks>, String> {
+        let webhooks = &self.secrets.files;
+        if self.accepts != Accepts::Everything {
+            if sender.ca.is_some() && sender.ca != webhooks.ca {
+                return Err("it names a file in `ca`; a worker that restricts declared actions \
+                            reads only the one in `ca` of its [webhook]"
+                    .to_owned());
+            }
+            return Ok(Arc::clone(webhooks));
+        }
+        sender.ca.as_deref().map(mail::authorities).transpose()?;
+        let all = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
+        let all = all.map(|address| Allowed::Network(address, 0));
+        let ca = sender.ca.as_ref().or(webhooks.ca.as_ref());
+        Ok(Arc::new(Webhooks::new(all.into(), BTreeMap::new(), ca.cloned())))
+    }
+
+    fn secret(&self, name: &str) -> Result<String, String> {
+        let has_programs = matches!(self.accepts, Accepts::Only(Rule { directories: Some(_), .. }));
+        if has_programs && self.notifiers.is_none() {
+            return Err(format!(
+                "it needs the secret \"{name}\"; a worker that keeps declared actions to some \
+                 directories gives secrets to notifiers only with `notifiers = true` in [worker]"
+            ));
+        }
+        let value = self.secrets.get(name)?;
+        if value.is_empty() { Err(format!("the secret \"{name}\" is empty")) } else { Ok(value) }
+    }
+}
+
+impl Permit {
+    pub(super) fn secret(&self, name: &str) -> Result<String, String> {
+        self.secrets.get(name).cloned().ok_or_else(|| format!("the secret \"{name}\" is missing"))
+    }
+
+    /// A text with its secrets.
+    pub(super) fn fill(&self, text: &str) -> Result<String, String> {
+        secrets::fill(text, &|name| self.secret(name))
+    }
+
+    /// What a server has said, as one line for the job's output. Servers repeat what they were sent, in parts
+    /// and escaped in their own ways, so each word of a secret, and of what is `private`, is taken out.
+    pub(super) fn redact(&self, reply: &str, private: &[&str]) -> String {
+        let whole = self.secrets.values().map(String::as_str);
+        let words = whole.clone().chain(private.iter().copied());
+        let words = words.flat_map(|text| text.split(|c: char| !c.is_ascii_alphanumeric()));
+        let words = words.filter(|word| word.len() >= SECRET_WORD_BYTES_MIN);
+        let mut hidden: Vec<_> = words.chain(whole).collect();
+        hidden.sort_by_key(|text| std::cmp::Reverse(text.len()));
+        let reply = hidden.iter().fold(reply.to_owned(), |reply, text| reply.replace(text, "***"));
+        plain::cut(&plain::line(&reply), REPLY_BYTES_MAX)
+    }
+}

@@ -1,0 +1,60 @@
+//! What a job has printed, as text that does nothing but be read.
+
+const ESCAPE: char = '\u{1b}';
+
+/// Stands for what is left out.
+const MORE: &str = "…";
+
+/// One line, without colours, control characters, and marks that turn the direction of writing.
+pub(super) fn line(text: &str) -> String {
+    let mut plain = String::with_capacity(text.len());
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            ESCAPE if chars.next_if_eq(&'[').is_some() => {
+                while chars.next_if(|c| (' '..='?').contains(c)).is_some() {}
+                chars.next_if(|c| ('@'..='~').contains(c));
+            }
+            '\t' => plain.push(c),
+            '\n' | '\r' | '\u{2028}' | '\u{2029}' => plain.push(' '),
+            '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {}
+            c if c.is_control() => {}
+            c => plain.push(c),
+        }
+    }
+    plain
+}
+
+/// At most so many bytes of a text. The middle goes: the cause of an error often stands at its end.
+pub(super) fn cut(text: &str, bytes_max: usize) -> String {
+    if text.len() <= bytes_max {
+        return text.to_owned();
+    }
+    let Some(room) = bytes_max.checked_sub(MORE.len()) else { return String::new() };
+    let (start, _) = text.split_at(text.floor_char_boundary(room / 2));
+    let (_, end) = text.split_at(text.ceil_char_boundary(text.len() - room / 2));
+    [start, MORE, end].concat()
+}
+
+/// The last lines of a text that fit into so many bytes; a part of the last if none does.
+pub(super) fn tail(text: &str, bytes_max: usize) -> String {
+    let mut rest = text;
+    while let Some((_, later)) = rest.split_once('\n').filter(|_| rest.len() > bytes_max) {
+        rest = later;
+    }
+    cut(rest, bytes_max)
+}
+
+/// A text for a chat whose markup is not known. A space without width breaks up what begins a mention, a tag
+/// or the target of a link. One backtick would end a piece of code, so it becomes an apostrophe.
+pub(super) fn inert(text: &str) -> String {
+    let mut inert = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '`' => inert.push('\''),
+            '@' | '<' | ']' => inert.extend([c, '\u{200b}']),
+            c => inert.push(c),
+        }
+    }
+    inert
+}

@@ -1,0 +1,73 @@
+//! A message to a webhook. Whoever knows the URL of a chat can write there, so the output never has it.
+
+use std::sync::Arc;
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+use stint_core::{Attempt, Job, Line, Stream};
+use stint_declare::Webhook;
+
+use super::form::Body;
+use super::message::Message;
+use super::outbox::Permit;
+use crate::webhook::{Answer, Delivery, Place, exchange};
+
+/// Whether its secrets are fit for the places where they stand.
+pub(super) fn check(webhook: &Webhook, permit: &Permit) -> Result<(), String> {
+    place(webhook, permit)?;
+    headers(webhook, permit).map(drop)
+}
+
+pub(super) async fn send(
+    webhook: &Webhook,
+    permit: &Permit,
+    message: &Message,
+    run: (&Job, &Attempt),
+) -> Result<Answer, String> {
+    let body = Body::of(&webhook.form, message, &|name| permit.secret(name))?;
+    let mut headers = headers(webhook, permit)?;
+    for (name, text) in &body.headers {
+        headers.entry(*name).or_insert(value(name, text)?);
+    }
+    let key = webhook.sign.as_deref().map(|name| permit.fill(name)).transpose()?;
+    let key = key.as_ref().map(String::as_bytes);
+    let mut delivery = Delivery::new(place(webhook, permit)?, (headers, body.text), key, run)?;
+    let (shown, path) = origin_and_path(&webhook.url);
+    shown.clone_into(&mut delivery.shown);
+    let host = delivery.host.clone();
+    let mut answer = exchange(delivery, Arc::clone(&permit.reach)).await.map_err(|why| {
+        let why = if shown.contains('{') { why.replace(&host, "***") } else { why };
+        format!("POST {shown}: {why}")
+    })?;
+    let reply = answer.lines.extract_if(.., |line| line.stream == Stream::Out);
+    let reply: Vec<_> = reply.map(|line| line.text).collect();
+    if !answer.is_success && !reply.is_empty() {
+        let private: Vec<_> = webhook.headers.values().map(String::as_str).chain([path]).collect();
+        let text = permit.redact(&reply.join("\n"), &private);
+        answer.lines.push(Line { stream: Stream::Err, text });
+    }
+    Ok(answer)
+}
+
+/// The two parts of a URL as it is declared, with the names of its secrets.
+fn origin_and_path(url: &str) -> (&str, &str) {
+    let slashes = if url.starts_with("http") { 2 } else { 0 };
+    url.split_at(url.match_indices(['/', '?', '#']).nth(slashes).map_or(url.len(), |(at, _)| at))
+}
+
+fn place(webhook: &Webhook, permit: &Permit) -> Result<Place, String> {
+    let (shown, _) = origin_and_path(&webhook.url);
+    Place::of(permit.fill(&webhook.url)?.trim()).map_err(|why| format!("the URL {shown} {why}"))
+}
+
+fn headers(webhook: &Webhook, permit: &Permit) -> Result<HeaderMap, String> {
+    let header = |(name, text): (&String, &String)| {
+        let parsed: HeaderName = name.parse().map_err(|error| format!("{name}: {error}"))?;
+        Ok((parsed, value(name, &permit.fill(text)?)?))
+    };
+    webhook.headers.iter().map(header).collect()
+}
+
+fn value(name: &str, text: &str) -> Result<HeaderValue, String> {
+    HeaderValue::from_str(text)
+        .map_err(|_| format!("the value of the header {name} is not one line"))
+}

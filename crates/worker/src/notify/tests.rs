@@ -1,0 +1,143 @@
+//! What messages look like, and who may send them. Nothing here opens a socket.
+
+use serde_json::Value;
+use stint_core::{CronKey, Occasion, Subject, Timestamp};
+
+use super::form::Body;
+use super::*;
+use crate::{Accepts, Config, Rule};
+
+const HOSTILE: &str = "\u{1b}[31m<!channel> @all [a](b) ```\rBcc: x\u{0}\u{202e}";
+const HARMLESS: &str = "<!channel> @all [a](b) ``` Bcc: x";
+
+fn message(occasion: Occasion, is_failing: bool, output: &str) -> Message {
+    let cron = CronKey { action: "backup".to_owned(), name: Some("nightly".to_owned()) };
+    let what = Notification {
+        job: Some(JobId::from_bytes([0x11; 16])),
+        exit_code: Some(3),
+        detail: "exit code 3".to_owned(),
+        is_failing,
+        ..Notification::new(occasion, Subject::Schedule(cron), Timestamp::from_ms(86_400_000))
+    };
+    Message::new(JobId::from_bytes([0x22; 16]), what, output, Some("https://s"))
+}
+
+fn sender(keys: &str) -> Sender {
+    Sender::parse("ops", &format!("webhook = {{ url = '{{secret:url}}', {keys} }}")).unwrap()
+}
+
+fn body(keys: &str, message: &Message) -> String {
+    let Destination::Webhook(webhook) = sender(keys).destination else { panic!("{keys}") };
+    Body::of(&webhook.form, message, &|_| Ok("key".to_owned())).unwrap().text
+}
+
+fn json(keys: &str, message: &Message) -> Value {
+    serde_json::from_str(&body(keys, message)).unwrap()
+}
+
+const PAGERDUTY: &str = "form = 'pagerduty', routing_key = '{secret:key}'";
+
+#[test]
+fn a_mail_has_what_one_needs_at_night() {
+    let mut message = message(Occasion::Failure, true, HOSTILE);
+    message.what.folded = 7;
+    let sender = Sender::parse("ops", "mail = { to = 'a@b.org', from = 'c@d.org', server = 'mx' }");
+    let Destination::Mail(mail) = sender.unwrap().destination else { panic!("no mail") };
+    let letter = String::from_utf8(mail::letter(&mail, &message)).unwrap().replace("\r\n", "\n");
+    let (head, text) = letter.split_once("\n\n").unwrap();
+    assert!(head.contains(&format!("Message-ID: <{}@d.org>", message.id)), "{head}");
+    assert!(head.contains("text/plain") && !head.contains("Bcc"), "{head}");
+    let job = message.what.job.unwrap();
+    let expected = format!(
+        "backup (nightly) failed with exit code 3 (the last of 7)\n\n\
+         Action: backup\nSchedule: nightly\nWhen: 1970-01-02 00:00:00 UTC\nExit code: 3\n\
+         Count: 7 such messages were held back; this is the last of them\n\
+         Job: {job}\nRetry: stint job retry {job}\nPage: https://s/jobs/{job}\n\n\
+         Last lines of output:\n| {HARMLESS}\n"
+    );
+    assert_eq!(text, expected);
+}
+
+#[test]
+fn what_a_job_has_printed_stands_only_where_no_markup_is_read() {
+    let message = message(Occasion::Failure, true, HOSTILE);
+    for (keys, place, kind) in [
+        ("form = 'slack'", "/blocks/0/elements/1/elements/0", "text"),
+        ("form = 'teams'", "/attachments/0/content/body/7/inlines/0", "TextRun"),
+    ] {
+        let mut sent = json(keys, &message);
+        let element = sent.pointer_mut(place).unwrap().take();
+        assert_eq!((&element["type"], &element["text"]), (&kind.into(), &HARMLESS.into()));
+        assert!(!sent.to_string().contains("channel"), "{sent}");
+    }
+    let own = json(r#"template = '["{text}", "{output}"]'"#, &message).to_string();
+    assert_eq!(own.matches("channel").count(), 2);
+    for markup in ["<!", "@all", "](", "`"] {
+        assert!(!own.contains(markup), "{markup}: {own}");
+    }
+}
+
+#[test]
+fn a_message_fits_its_service_and_keeps_the_end_of_the_output() {
+    for line in ["\"".repeat(20_000), "\"".repeat(150), "€".repeat(7_000)] {
+        let output = format!("{line}\n").repeat(60) + &line + "the end";
+        let mut message = message(Occasion::Failure, true, &output);
+        message.what.detail = plain::cut(&line, crate::limits::MESSAGE_LINE_BYTES_MAX);
+        assert_eq!(message.what.output.lines().count(), 50);
+        for (keys, most) in [
+            ("form = 'ntfy'", 4_095),
+            ("form = 'slack'", 10_000),
+            ("form = 'teams'", 26_000),
+            (PAGERDUTY, 512_000),
+        ] {
+            let sent = body(keys, &message);
+            assert!(sent.len() <= most, "{keys}: {}", sent.len());
+            assert!(sent.contains("the end") && sent.contains("stint job retry"), "{keys}");
+        }
+        message.keep_output(0);
+        assert_eq!(message.what.output, "");
+    }
+}
+
+#[test]
+fn an_incident_is_open_while_its_subject_is_failing() {
+    for (occasion, is_failing, action, key) in [
+        (Occasion::Failure, true, "trigger", "failure"),
+        (Occasion::Missing, true, "trigger", "failure"),
+        (Occasion::Recovery, false, "resolve", "failure"),
+        (Occasion::Recovery, true, "trigger", "failure"),
+        (Occasion::Failure, false, "resolve", "failure"),
+        (Occasion::Late, false, "trigger", "late"),
+    ] {
+        let sent = json(PAGERDUTY, &message(occasion, is_failing, ""));
+        assert_eq!(sent["event_action"], action, "{occasion:?}");
+        assert_eq!(sent["dedup_key"], format!("stint {key} schedule backup nightly"));
+    }
+}
+
+#[test]
+fn a_notifier_gives_administrators_nothing_that_the_operator_keeps_from_them() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("url"), "https://chat.example/T0K3N/abcd\n").unwrap();
+    let some = || Accepts::Only(Rule { directories: Some(Vec::new()), users: None });
+    for (accepts, notifiers, keys, expected) in [
+        (Accepts::Everything, None, "", "anywhere"),
+        (Accepts::Everything, Some(false), "", "sends no notifications"),
+        (Accepts::Everything, None, "sign = '{secret:key}'", "\"key\" cannot be read"),
+        (Accepts::Everything, None, "ca = '/no/ca.pem'", "no such file"),
+        (Accepts::Nothing, None, "", "sends no notifications"),
+        (Accepts::Nothing, Some(true), "", "guarded"),
+        (some(), None, "", "only with `notifiers = true`"),
+        (some(), Some(true), "", "guarded"),
+        (some(), Some(true), "ca = '/no/ca.pem'", "reads only the one"),
+    ] {
+        let secrets_dir = Some(dir.path().to_owned());
+        let config = Config { accepts, notifiers, secrets_dir, ..Config::new("/".into()) };
+        let judged = Outbox::of(&config).permit(&sender(keys)).map(|permit| {
+            assert_eq!(permit.redact("no\n%2FT0K3N\\/abcd", &[]), "no %2F***\\/***");
+            if permit.reach.allow.is_empty() { "guarded" } else { "anywhere" }.to_owned()
+        });
+        let (Ok(judged) | Err(judged)) = judged;
+        assert!(judged.contains(expected), "{expected}: {judged}");
+    }
+}
