@@ -1,0 +1,72 @@
+//! Failures reach people: real workers send to a real receiver of webhooks and a real mail server.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::actions::wait_for_newest_level;
+use crate::harness::cluster::path;
+use crate::harness::program::{Run, stint};
+use crate::harness::records::lines;
+use crate::harness::{Cluster, Options, wait_for};
+
+mod killed;
+mod limits;
+mod mail;
+mod servers;
+mod webhook;
+
+/// A cluster with a replica for each of these `[worker]` tables. They share their secrets.
+fn cluster(workers: &[&str]) -> Cluster {
+    let worker = "secrets_dir = \".\"";
+    let options = Options { replicas: workers.len(), worker, ..Options::default() };
+    let mut cluster = Cluster::prepare(&options);
+    for (i, more) in workers.iter().enumerate() {
+        let config = &cluster.replicas[i].config;
+        let text = fs::read_to_string(config).expect("a configuration");
+        fs::write(config, text + more).expect("it is written");
+        cluster.spawn(i);
+    }
+    cluster.wait_until_whole();
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+/// Gives the workers a secret, whole or not at all.
+fn give_secret(cluster: &Cluster, name: &str, value: &str) {
+    let new = cluster.dir().join("new");
+    fs::write(&new, format!("{value}\n")).expect("a file");
+    fs::rename(new, cluster.dir().join(name)).expect("a file");
+}
+
+fn run(cluster: &Cluster, args: &[&str]) -> Run {
+    stint(&[&["--address", &cluster.addresses()], args].concat())
+}
+
+fn apply(cluster: &Cluster, text: &str) {
+    let file = cluster.dir().join("jobs.toml");
+    fs::write(&file, text).expect("a file");
+    let applied = run(cluster, &["apply", "--yes", path(&file)]);
+    assert_eq!(applied.code, Some(0), "{applied:?}");
+}
+
+fn submit(cluster: &Cluster, action: &str) -> String {
+    cluster.submit(0, &json!({"action": action}).to_string())
+}
+
+/// Waits for so many jobs of a notifier that have this status.
+fn sent_by(cluster: &Cluster, notifier: &str, status: &str, count: usize) -> Vec<Value> {
+    wait_for(&format!("{count} jobs of {notifier} that are {status}"), || {
+        let all = cluster.list(0, &format!("action=notify%20{notifier}"))?;
+        let jobs: Vec<_> = all.iter().filter(|job| job["status"] == status).cloned().collect();
+        if jobs.len() >= count { Ok(jobs) } else { Err(format!("{:?}", all.first())) }
+    })
+}
+
+fn output(cluster: &Cluster, job: &Value) -> String {
+    lines(cluster, 0, text(&job["id"])).join("\n")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+}

@@ -1,0 +1,112 @@
+//! Two hundred failures under limits, while the leader is killed ten times.
+//!
+//! A worker that dies between sending and recording it sends again, which nobody can prevent. So one replica sends
+//! and is spared: when it leads, it hands over to the one that is killed then. With `STINT_SENDERS=all` every
+//! replica sends and none is spared.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use super::servers::{MailServer, PASSWORD, Receiver};
+use super::{apply, cluster, give_secret, limits, run, sent_by, text};
+use crate::harness::cluster::path;
+use crate::harness::{Cluster, wait_for};
+
+const KILLS: usize = 10;
+const FAILURES_PER_KILL: usize = 20;
+
+#[test]
+#[ignore = "needs python3-aiosmtpd, and a minute"]
+#[expect(clippy::print_stdout, reason = "docs/notifications.md quotes what it has counted")]
+fn each_failure_is_told_once_and_limits_hold_while_the_leader_is_killed() {
+    let do_all_send = std::env::var("STINT_SENDERS").is_ok_and(|which| which == "all");
+    let other = format!("declared_actions = true\nnotifiers = {do_all_send}");
+    let mut cluster = cluster(&["declared_actions = true", &other, &other]);
+    let (server, receiver) =
+        (MailServer::new(&cluster, 2587, "starttls").start(), Receiver::start(0));
+    let beats = cluster.dir().join("beats");
+    give_secret(&cluster, "smtp", PASSWORD);
+    apply(&cluster, &(notifiers(&server, &receiver) + &limits::declarations(&beats)));
+
+    let mut ids = Vec::new();
+    for round in 0..KILLS {
+        victim(&cluster, do_all_send);
+        let before = ids.len();
+        for (i, (action, _)) in limits::ACTIONS.iter().cycle().take(FAILURES_PER_KILL).enumerate() {
+            let job = json!({"action": action, "parameters": {"key": (i % 2).to_string()}});
+            ids.push(cluster.submit(i % 3, &job.to_string()));
+        }
+        // Jobs wait, run and are told of when it dies, each time at another point.
+        receiver.requests(before + 1 + round);
+        let leader = victim(&cluster, do_all_send);
+        cluster.kill(leader);
+        cluster.leader();
+        cluster.spawn(leader);
+        cluster.wait_until_whole();
+    }
+
+    let jobs: Vec<_> = ids.iter().map(|id| cluster.wait_for_status(0, id, "error")).collect();
+    let [by_mail, by_hook] = ["mail", "hook"].map(|name| {
+        sent_by(&cluster, name, "done", ids.len());
+        wait_for("all its jobs", || cluster.list(0, &format!("action=notify%20{name}")))
+    });
+    let (mails, requests) = (server.mails(), receiver.requests(0));
+    let mails = mails.iter().map(|mail| (&text(&mail["message-id"])[1..37], text(&mail["text"])));
+    let hooks =
+        requests.iter().map(|one| (&*one.headers["idempotency-key"], text(&one.body["output"])));
+    let repeated = [repetitions(&ids, &by_mail, mails), repetitions(&ids, &by_hook, hooks)];
+    let lost = [&jobs, &by_mail, &by_hook].map(|jobs| jobs.iter().map(lost).sum::<usize>());
+    let at_once = limits::have_held(&jobs, &beats);
+    println!(
+        "repeated mails, requests: {repeated:?}; lost runs of jobs, mails, requests: {lost:?}"
+    );
+    println!("at once by records, by processes: {at_once:?}");
+}
+
+fn notifiers(server: &MailServer, receiver: &Receiver) -> String {
+    let (ca, url) = (path(&server.ca), &receiver.url);
+    let keys = format!("to = 'ops@example.org', password = '{{secret:smtp}}', ca = '{ca}'");
+    let (mail, storm) = (server.notifier("mail", &keys), "storm = { max = 1000, within = '1h' }");
+    format!(
+        "defaults.notify.failure = ['mail', 'hook']\n{mail}{storm}\n\
+         [notifiers.hook]\nwebhook.url = '{url}'\n{storm}\n"
+    )
+}
+
+/// The leader, once it is one that may be killed.
+fn victim(cluster: &Cluster, do_all_send: bool) -> usize {
+    wait_for("a leader that does not send", || match cluster.leader() {
+        0 if !do_all_send => {
+            Err(run(cluster, &["cluster", "transfer-leader", &cluster.replicas[1].id]))
+        }
+        leader => Ok(leader),
+    })
+}
+
+/// Asserts that each failure has one job that tells it and one message, as an id and a text, and more only
+/// under the same id and for an attempt that lost its worker. Returns how many more there are.
+fn repetitions<'a>(
+    failed: &[String],
+    telling: &[Value],
+    messages: impl Iterator<Item = (&'a str, &'a str)>,
+) -> usize {
+    let mut by_id: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (id, said) in messages {
+        by_id.entry(id).or_default().push(said);
+    }
+    assert_eq!((telling.len(), by_id.len()), (failed.len(), failed.len()));
+    let more = failed.iter().map(|id| {
+        let job = telling.iter().find(|job| job["parameters"]["job"] == **id).expect("it is told");
+        let got = &by_id[text(&job["id"])];
+        assert!(got.iter().all(|said| said.contains(&format!("I am {id}"))), "{id}: {got:?}");
+        assert!(got.len() <= 1 + lost(job), "{} messages of {job}", got.len());
+        got.len() - 1
+    });
+    more.sum()
+}
+
+fn lost(job: &Value) -> usize {
+    let attempts = job["attempts"].as_array().expect("attempts");
+    attempts.iter().filter(|attempt| attempt["end"] == "worker_dead").count()
+}

@@ -1,0 +1,103 @@
+//! Actions that fail under each kind of limit, and two witnesses of whether the limits held: the records of
+//! their jobs, and a file to which their processes append for as long as they live.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use super::text;
+use crate::harness::records::ms_of;
+
+pub(super) const ACTIONS: [(&str, &str); 5] = [
+    ("alone", "max_running = 1"),
+    ("keyed", "concurrency_key = '{param:key}'"),
+    ("reads", "uses = ['database']"),
+    ("writes", "uses = ['database']"),
+    ("paced", "rate = '2/s'\nburst = 2"),
+];
+const POOL: usize = 3;
+const BURST: u64 = 2;
+const PACE_MS: u64 = 500;
+
+/// One attempt, by one of the witnesses.
+#[derive(Debug)]
+struct Run<'a> {
+    job: &'a Value,
+    /// When it began and ended, in whatever the witness counts.
+    from: u64,
+    to: u64,
+    /// It was given its turn between these two instants.
+    turn_ms: (u64, u64),
+}
+
+/// The actions, whose processes write to `file`.
+pub(super) fn declarations(file: &Path) -> String {
+    let script = format!(
+        "at=$(date +%s%3N); beat() {{ echo $STINT_LEASE $at >> {}; }}; \
+         beat; sleep 0.1; beat; sleep 0.1; beat; echo I am $STINT_JOB_ID; exit 3",
+        file.display()
+    );
+    let actions =
+        ACTIONS.map(|(name, limit)| format!("[actions.{name}]\nshell = '{script}'\n{limit}\n"));
+    format!("[limits.database]\nmax_running = {POOL}\n{}", actions.concat())
+}
+
+/// Asserts that no limit was exceeded, and returns how many ran at once under each, by either witness.
+pub(super) fn have_held(jobs: &[Value], file: &Path) -> [BTreeMap<String, usize>; 2] {
+    let mut recorded = BTreeMap::new();
+    for job in jobs {
+        for attempt in job["attempts"].as_array().expect("attempts") {
+            let [from, to] = ["startedAt", "endedAt"].map(|key| ms_of(text(&attempt[key])));
+            let run = Run { job, from, to, turn_ms: (from, from) };
+            recorded.insert(attempt["lease"].to_string(), run);
+        }
+    }
+    let mut written = BTreeMap::new();
+    for (from, line) in (0..).zip(fs::read_to_string(file).expect("a file").lines()) {
+        let (lease, at) = line.split_once(' ').expect("a lease and a time");
+        let record = recorded.get(lease).expect("each process has a record");
+        // A busy machine starts processes late and in bunches, but none before its job is due.
+        let (job, due) = (record.job, ms_of(text(&record.job["scheduledAt"])).min(record.from));
+        let turn_ms = (due, at.parse().unwrap_or(u64::MAX));
+        written.entry(lease.to_owned()).or_insert(Run { job, from, to: from, turn_ms }).to =
+            from + 1;
+    }
+    assert!(written.len() >= jobs.len(), "only {} processes have written", written.len());
+    [recorded, written].map(|runs| {
+        let runs = runs.into_values();
+        let (paced, others): (Vec<_>, Vec<_>) = runs.partition(|run| run.job["action"] == "paced");
+        keep_the_pace(&paced);
+        at_once(&others)
+    })
+}
+
+fn at_once(runs: &[Run<'_>]) -> BTreeMap<String, usize> {
+    let limit = |run: &Run<'_>| match text(&run.job["action"]) {
+        "reads" | "writes" => ("database".to_owned(), POOL),
+        "keyed" => (format!("key {}", text(&run.job["parameters"]["key"])), 1),
+        action => (action.to_owned(), 1),
+    };
+    let mut most = BTreeMap::new();
+    for run in runs {
+        let (name, max_running) = limit(run);
+        let beside = runs.iter().filter(|other| (other.from..other.to).contains(&run.from));
+        let beside: Vec<_> = beside.filter(|other| limit(other).0 == name).collect();
+        assert!(beside.len() <= max_running, "{name}: {beside:?}");
+        let most = most.entry(name).or_default();
+        *most = beside.len().max(*most);
+    }
+    most
+}
+
+fn keep_the_pace(runs: &[Run<'_>]) {
+    for from in runs.iter().map(|run| run.turn_ms.0) {
+        let later = runs.iter().filter(|run| run.turn_ms.0 >= from);
+        let mut turns: Vec<_> = later.map(|run| run.turn_ms.1.saturating_sub(from)).collect();
+        turns.sort_unstable();
+        for (count, ms) in (1..).zip(turns) {
+            assert!(count <= BURST + ms / PACE_MS, "{count} started within {ms} ms after {from}");
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Those who get the messages. Both keep all that arrives, repetitions too.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex};
+
+use serde_json::Value;
+
+use crate::harness::certificates::Authority;
+use crate::harness::cluster::path;
+use crate::harness::{Cluster, wait_for};
+
+pub(super) const PASSWORD: &str = "correct horse";
+
+/// A receiver of webhooks.
+pub(super) struct Receiver {
+    pub(super) url: String,
+    requests: Arc<Mutex<Vec<Request>>>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Request {
+    pub(super) headers: BTreeMap<String, String>,
+    pub(super) body: Value,
+}
+
+impl Receiver {
+    /// One that refuses so many requests first, and repeats their heads as a careless server does.
+    pub(super) fn start(refusals: usize) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let url = format!("http://{}", listener.local_addr().expect("an address"));
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let kept = Arc::clone(&requests);
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten() {
+                let Some((head, request)) = read(&stream) else { continue };
+                let mut kept = kept.lock().expect("nobody has panicked");
+                let status = if kept.len() < refusals { "503 Busy" } else { "200 OK" };
+                kept.push(request);
+                let length = head.len();
+                let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{head}");
+                stream.write_all(answer.as_bytes()).ok();
+            }
+        });
+        Self { url, requests }
+    }
+
+    /// All requests, once there are so many.
+    pub(super) fn requests(&self, count: usize) -> Vec<Request> {
+        wait_for(&format!("{count} requests"), || {
+            let all = self.requests.lock().expect("nobody has panicked");
+            if all.len() >= count { Ok(all.clone()) } else { Err(all.len()) }
+        })
+    }
+}
+
+/// A request and its head; nothing if its sender died on the way.
+fn read(stream: &TcpStream) -> Option<(String, Request)> {
+    let (mut stream, mut head) = (BufReader::new(stream), String::new());
+    while !head.ends_with("\r\n\r\n") {
+        stream.read_line(&mut head).ok().filter(|bytes| *bytes > 0)?;
+    }
+    let headers = head.lines().filter_map(|line| line.split_once(": "));
+    let headers: BTreeMap<_, _> =
+        headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
+    let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
+    stream.read_exact(&mut body).ok()?;
+    Some((head, Request { headers, body: serde_json::from_slice(&body).expect("JSON") }))
+}
+
+/// Debian's aiosmtpd, at an address of the cluster: nobody else takes its port while it is down.
+pub(super) struct MailServer {
+    host: String,
+    port: u16,
+    tls: &'static str,
+    stem: PathBuf,
+    pub(super) ca: PathBuf,
+    child: Option<Child>,
+}
+
+impl MailServer {
+    /// One that is down. With `starttls` it takes no mail without that and a password.
+    pub(super) fn new(cluster: &Cluster, port: u16, tls: &'static str) -> Self {
+        let (host, _) = cluster.replicas[0].address.split_once(':').expect("a port");
+        let (authority, stem) = (Authority::new(cluster.dir()), cluster.dir().join(tls));
+        authority.sign(host, &stem);
+        Self { host: host.to_owned(), port, tls, stem, ca: authority.certificate, child: None }
+    }
+
+    pub(super) fn start(mut self) -> Self {
+        let child = Command::new("/usr/bin/python3")
+            .args(["-c", include_str!("smtp.py"), &self.host, &self.port.to_string()])
+            .args([self.tls, path(&self.stem), PASSWORD])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn();
+        let out = self.child.insert(child.expect("Python")).stdout.take().expect("a pipe");
+        let is_ready = BufReader::new(out).lines().next().is_some();
+        assert!(is_ready, "the mail server has not started: it needs python3-aiosmtpd");
+        self
+    }
+
+    /// The table of a notifier that sends here, with more keys in `mail`.
+    pub(super) fn notifier(&self, name: &str, more: &str) -> String {
+        let Self { host, port, .. } = self;
+        let from = "Zoë at stint <stint@example.org>";
+        format!(
+            "[notifiers.{name}]\nmail = {{ from = '{from}', server = '{host}:{port}', {more} }}\n"
+        )
+    }
+
+    pub(super) fn mails(&self) -> Vec<Value> {
+        let text = fs::read_to_string(self.stem.with_extension("mails")).unwrap_or_default();
+        text.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+    }
+}
+
+impl Drop for MailServer {
+    fn drop(&mut self) {
+        if let Some(mut child) = self.child.take() {
+            child.kill().ok();
+            child.wait().ok();
+        }
+    }
+}
