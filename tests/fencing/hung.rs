@@ -33,7 +33,7 @@ fn allow(cluster: &Cluster, replica: usize, count: u64) {
 fn cluster(disk: &Disk, stall: &Stall, dir: &Path, actions: &'static str) -> Cluster {
     let data_dirs = vec![disk.mount.join("data")];
     let mut cluster =
-        Cluster::prepare(&Options { actions, data_dirs, lease_ttl: "2s", ..Options::default() });
+        Cluster::prepare(&Options { actions, data_dirs, lease_ttl: "6s", ..Options::default() });
     let program = dir.join("stalled");
     stall.wrap(&install(disk), &program);
     cluster.replicas[0].program = program;

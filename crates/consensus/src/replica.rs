@@ -1,6 +1,7 @@
 //! The handle on one replica: start, propose, follow, stop. What is read of its jobs stands in `requests`.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -197,6 +198,11 @@ impl Replica {
     /// what is wrong with this process, and not with its disk or Raft. It is as ready as it was.
     pub fn notice(&self, topic: &'static str, notices: Vec<String>) {
         self.0.inner.health.notices.lock().insert(topic, notices);
+    }
+
+    /// For how long its disk has not taken what was written, if that is so long that it seems to hang.
+    pub fn disk_hangs_for(&self) -> Option<Duration> {
+        Some(self.0.inner.log.waits_for()).filter(|waits| *waits >= limits::DISK_SLOW)
     }
 
     /// What it has counted since its start, and what its log and its disk are like now.

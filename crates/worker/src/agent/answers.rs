@@ -35,13 +35,25 @@ impl Agent {
     /// Proposes `command`, unless a test wants that this fails at the place where it is asked for.
     pub(super) fn propose(&mut self, place: Result<(), Injected>, ask: Ask, command: Command) {
         let (replica, epoch) = (self.replica().clone(), self.life.epoch());
+        let is_unfit = self.is_unfit_for(&ask);
         self.proposals.spawn(async move {
             let result = match place {
+                Ok(()) if is_unfit => Err(Error::Unavailable("its disk hangs".to_owned())),
                 Ok(()) => replica.propose(command).await,
                 Err(why) => Err(Error::Unavailable(why.to_string())),
             };
             Answer { epoch, ask, result }
         });
+    }
+
+    /// A replica whose disk hangs can still follow the log from memory, but no run starts or ends without the
+    /// disk. So the worker takes no more jobs, and after the length of a lease leaves its own to others.
+    fn is_unfit_for(&self, ask: &Ask) -> bool {
+        self.replica().disk_hangs_for().is_some_and(|hangs| match ask {
+            Ask::Register | Ask::Claim => true,
+            Ask::Renew { .. } => hangs >= self.config.ttl,
+            Ask::Confirm | Ask::Finish(_) | Ask::Offer | Ask::Leave => false,
+        })
     }
 
     pub(super) fn hear_answer(&mut self, answer: Answer) {
