@@ -15,10 +15,12 @@ mod declared;
 mod fuzz;
 #[cfg(test)]
 mod golden;
+mod health;
 mod job;
 mod members;
 mod offer;
 mod reply;
+mod rule;
 #[cfg(test)]
 pub(crate) mod samples;
 mod state;

@@ -101,6 +101,9 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::PutActionConfig(config) => ("PutActionConfig", named(&config.action)),
         Command::DeleteActionConfig { action } => ("DeleteActionConfig", named(action)),
         Command::Declare(new) => ("Declare", summary(new)),
+        Command::Report { check, .. } => ("ReportCheck", named(check)),
+        Command::SetCheckSecret { check, .. } => ("SetCheckSecret", named(check)),
+        Command::TestNotifier { notifier, .. } => ("TestNotifier", named(notifier)),
         Command::PutSettings(_) => ("PutSettings", String::new()),
         Command::Compact(step) => ("Compact", step.job.to_string()),
         Command::Close { hash } => ("Close", TokenId::of(*hash).to_string()),
@@ -133,6 +136,8 @@ fn summary(new: &Declare) -> String {
             DeclaredChange::DeleteActionConfig { .. } => (2, "-", "action config"),
             DeclaredChange::PutCalendar { .. } => (3, "+", "calendar"),
             DeclaredChange::RemoveCalendar { .. } => (3, "-", "calendar"),
+            DeclaredChange::PutRule(_) => (4, "+", "rule"),
+            DeclaredChange::RemoveRule(_) => (4, "-", "rule"),
         };
         *counts.entry(kind).or_insert(0_usize) += 1;
     }

@@ -20,7 +20,7 @@ use super::job::{former, former_of, line, line_of, policy, policy_of, spec, spec
 use super::offer::{offers, offers_of};
 use super::token::{hash_of, new_token, new_token_of, token_id, token_ref};
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, job_bytes, job_id,
+    Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, health, job_bytes, job_id,
     job_id_if_any, lease, members, missing, wire_level, worker_id, worker_ref,
 };
 use crate::codec::audited::Origin;
@@ -153,6 +153,9 @@ fn to_wire(command: &Command) -> Wire {
         Command::PutActionConfig(config) => Wire::PutActionConfig(action_config(config)),
         Command::DeleteActionConfig { action } => Wire::DeleteActionConfig(action_ref(action)),
         Command::Declare(new) => Wire::Declare(declare(new)),
+        Command::Report { check, report } => health::report(check, report),
+        Command::SetCheckSecret { check, hash } => health::secret(check, *hash),
+        Command::TestNotifier { notifier, job, drawn } => health::test(notifier, *job, *drawn),
         Command::PutSettings(settings) => Wire::PutSettings(change(settings)),
         Command::ResetAdmin { hash } => Wire::ResetAdmin(pb::ResetAdmin { hash: hash.0.to_vec() }),
         Command::Refound => Wire::Refound(pb::Refound {}),
@@ -244,6 +247,9 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::PutActionConfig(config) => Command::PutActionConfig(action_config_of(config)?),
         Wire::DeleteActionConfig(of) => Command::DeleteActionConfig { action: of.action },
         Wire::Declare(new) => Command::Declare(Box::new(declare_of(new)?)),
+        Wire::Report(report) => health::report_of(report)?,
+        Wire::SetCheckSecret(secret) => health::secret_of(secret)?,
+        Wire::TestNotifier(test) => health::test_of(test)?,
         Wire::PutSettings(settings) => Command::PutSettings(change_of(settings)?),
         Wire::ResetAdmin(reset) => Command::ResetAdmin { hash: hash_of(&reset.hash)? },
         Wire::Refound(_) => Command::Refound,

@@ -9,8 +9,7 @@ use stint_proto::log::v1::declared_change::Change as Wire;
 
 use super::configuration::{action_config, action_config_of};
 use super::cron::{delete_cron, delete_cron_of, new_cron, new_cron_of};
-use super::offer;
-use super::{Decoded, Garbled, missing};
+use super::{Decoded, Garbled, missing, offer, rule};
 
 pub(super) fn declare(new: &Declare) -> pb::Declare {
     let changes = new.changes.iter().map(|one| pb::DeclaredChange { change: Some(change(one)) });
@@ -42,6 +41,8 @@ fn change(change: &DeclaredChange) -> Wire {
             Wire::PutCalendar(calendar_of_days(name, days))
         }
         DeclaredChange::RemoveCalendar { name } => Wire::RemoveCalendar(name.clone()),
+        DeclaredChange::PutRule(new) => Wire::PutRule(rule::rule("", new)),
+        DeclaredChange::RemoveRule(key) => Wire::RemoveRule(rule::key(key)),
     }
 }
 
@@ -64,6 +65,8 @@ fn change_of(change: Wire) -> Decoded<DeclaredChange> {
             DeclaredChange::PutCalendar { days: days_of(&calendar.days)?, name: calendar.name }
         }
         Wire::RemoveCalendar(name) => DeclaredChange::RemoveCalendar { name },
+        Wire::PutRule(new) => DeclaredChange::PutRule(Box::new(rule::rule_of(new)?.rule)),
+        Wire::RemoveRule(key) => DeclaredChange::RemoveRule(rule::key_of(Some(key))?),
     })
 }
 

@@ -9,10 +9,11 @@ use stint_proto::log::v1 as pb;
 use super::samples;
 use super::{
     Garbled, decode_answer, decode_header, decode_job, decode_lines, decode_proposal,
-    encode_answer, encode_command, encode_header, encode_job, level_of, stamp,
+    encode_answer, encode_chunks, encode_command, encode_header, encode_job, level_of, stamp,
 };
 
 const COMMANDS: &str = include_str!("../../tests/golden/commands.hex");
+const RULES: &str = include_str!("../../tests/golden/rules.hex");
 const JOB: &str = include_str!("../../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../../tests/golden/checkpoint.hex");
 
@@ -126,6 +127,25 @@ fn what_came_with_the_third_level_is_in_fields_of_its_own() {
         let at = Timestamp::from_ms(5);
         assert_eq!(decode_proposal(&stamp(at, &encode_command(&newer))), Ok((at, newer)));
     }
+}
+
+#[test]
+fn what_came_with_the_fourth_level_is_encoded_as_the_golden_file_says() {
+    let (at, mut encoded) = (Timestamp::from_ms(5), Vec::new());
+    for (name, command) in samples::rules::commands() {
+        let bytes = stamp(at, &encode_command(&command));
+        assert_eq!(level_of(&bytes), Ok(Level::FOURTH), "{name}");
+        assert_eq!(decode_proposal(&bytes), Ok((at, command)));
+        encoded.push((name, bytes.to_vec()));
+    }
+    let parts = samples::rules::parts();
+    let header = encode_header(&parts, None, pb::StoredMembership::default());
+    let (mut restored, ..) = decode_header(&header).expect("a header");
+    let chunk = encode_chunks(parts.clone()).next().expect("a chunk");
+    restored.add(&chunk).expect("a chunk");
+    assert_eq!(restored.parts(), parts);
+    encoded.push(("chunk", chunk));
+    assert_golden(RULES, &encoded);
 }
 
 /// What a later version could have sent: a proposal that needs a level which is not known here.

@@ -2,8 +2,9 @@
 
 use prost::Message as _;
 use stint_core::{
-    AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, Ending, Epoch, Former, Job,
-    JobSpec, LeftOut, Line, More, Names, Policy, Priority, Status, Stream, Timeout, Timestamp,
+    Alarm, AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, Ending, Epoch, Former, Job,
+    JobSpec, LeftOut, Line, More, Names, Policy, Priority, Span, Status, Stream, Timeout,
+    Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -71,6 +72,8 @@ pub(super) fn to_wire(job: &Job) -> pb::Job {
         is_expired: job.is_expired,
         retried_by: job.retried_by.map(job_bytes).unwrap_or_default(),
         former: job.former.map(former),
+        alarm: alarm(job.alarm),
+        slow_ms: job.slow.map(Span::as_ms),
     }
 }
 
@@ -91,6 +94,8 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         token: some(&job.token).map(hash_of).transpose()?,
         cron: job.cron.as_ref().map(cron_link_of).transpose()?,
         former: job.former.as_ref().map(former_of).transpose()?,
+        alarm: alarm_of(job.alarm),
+        slow: job.slow_ms.map(Span::from_ms),
     };
     Ok(Job {
         id: job_id(&job.id)?,
@@ -108,6 +113,19 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         left_out: all_left_out(&job.left_out)?,
         more: more.into(),
     })
+}
+
+pub(super) fn alarm(alarm: Alarm) -> Option<pb::Alarm> {
+    let at_ms = alarm.due().or(alarm.raised())?.as_ms();
+    Some(pb::Alarm { at_ms, is_raised: alarm.raised().is_some() })
+}
+
+pub(super) fn alarm_of(alarm: Option<pb::Alarm>) -> Alarm {
+    match alarm {
+        None => Alarm::Off,
+        Some(pb::Alarm { at_ms, is_raised: false }) => Alarm::Set(at(at_ms)),
+        Some(pb::Alarm { at_ms, is_raised: true }) => Alarm::Raised(at(at_ms)),
+    }
 }
 
 pub(super) fn former(former: Former) -> pb::Former {
@@ -238,7 +256,7 @@ fn all_left_out(numbers: &[u32]) -> Decoded<AllLeftOut> {
     }
 }
 
-fn status(status: Status) -> u32 {
+pub(super) fn status(status: Status) -> u32 {
     match status {
         Status::Waiting => 0,
         Status::Running => 1,
@@ -253,7 +271,7 @@ fn status(status: Status) -> u32 {
     }
 }
 
-fn status_of(number: u32) -> Decoded<Status> {
+pub(super) fn status_of(number: u32) -> Decoded<Status> {
     Status::ALL
         .into_iter()
         .find(|known| status(*known) == number)

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use stint_core::{CronKey, Epoch, JobId, Refusal, Reply, Timestamp, TokenId};
+use stint_core::{CronKey, Epoch, JobId, Refusal, Reply, TokenId};
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::answer::Answer as Wire;
 
 use super::job::{from_wire, to_wire};
 use super::token::token_id;
-use super::{Decoded, Garbled, decode, job_bytes, job_id, lease, members, missing, worker_id};
+use super::{
+    Decoded, Garbled, at, decode, job_bytes, job_id, lease, members, missing, rule, worker_id,
+};
 
 pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
     let answer = match answer {
@@ -106,14 +108,14 @@ fn one_of_many(of: &str, why: &Refusal) -> pb::Refusal {
 fn refusal(no: &Refusal) -> pb::Refusal {
     let empty = pb::Refusal::default();
     match no {
-        Refusal::NoSuchJob(id) => pb::Refusal { kind: 1, job: job_bytes(*id), ..empty },
+        Refusal::NoSuchJob(id) => about_job(1, *id),
         Refusal::NoSuchWorker(id) => pb::Refusal { kind: 2, worker: id.get(), ..empty },
         Refusal::NoSuchAction(name) => pb::Refusal { kind: 3, text: name.clone(), ..empty },
         Refusal::BadParameter { action, parameter, problem } => {
             pb::Refusal { texts: vec![parameter.clone(), problem.clone()], ..about(60, action) }
         }
-        Refusal::IdTaken(id) => pb::Refusal { kind: 4, job: job_bytes(*id), ..empty },
-        Refusal::SubmitTooLate(id) => pb::Refusal { kind: 5, job: job_bytes(*id), ..empty },
+        Refusal::IdTaken(id) => about_job(4, *id),
+        Refusal::SubmitTooLate(id) => about_job(5, *id),
         Refusal::QueueFull { limit } => pb::Refusal { kind: 6, a: number(*limit), ..empty },
         Refusal::TooManyShapes { action, limit } => {
             pb::Refusal { kind: 7, text: action.clone(), a: number(*limit), ..empty }
@@ -136,7 +138,7 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::LineGap { job, expected, got } => {
             pb::Refusal { kind: 15, job: job_bytes(*job), a: *expected, b: *got, ..empty }
         }
-        Refusal::TooManyLines { job } => pb::Refusal { kind: 16, job: job_bytes(*job), ..empty },
+        Refusal::TooManyLines { job } => about_job(16, *job),
         Refusal::NoSuchCron(cron) => about_cron(17, cron),
         Refusal::NoSuchActionConfig(action) => about(18, action),
         Refusal::TooManyCrons { limit } => pb::Refusal { kind: 19, a: number(*limit), ..empty },
@@ -144,7 +146,7 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::NextRunTooEarly { next_run, anchor } => {
             numbers(21, next_run.as_ms(), anchor.as_ms())
         }
-        Refusal::NoMoreChildren(id) => pb::Refusal { kind: 50, job: job_bytes(*id), ..empty },
+        Refusal::NoMoreChildren(id) => about_job(50, *id),
         Refusal::TooManyChildren { root, limit } => {
             pb::Refusal { kind: 51, job: job_bytes(*root), a: number(*limit), ..empty }
         }
@@ -167,10 +169,10 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::NoSuchCalendar { calendar, cron } => about_calendar(330, calendar, cron),
         Refusal::CalendarInUse { calendar, cron } => about_calendar(331, calendar, cron),
         Refusal::ExpiresTooEarly { job, expires_at, due_at } => {
-            let (a, b) = (expires_at.as_ms(), due_at.as_ms());
-            pb::Refusal { kind: 80, job: job_bytes(*job), a, b, ..empty }
+            pb::Refusal { a: expires_at.as_ms(), b: due_at.as_ms(), ..about_job(80, *job) }
         }
-        Refusal::NotOver(id) => pb::Refusal { kind: 81, job: job_bytes(*id), ..empty },
+        Refusal::Undeclared(key) => pb::Refusal { kind: 400, rule: Some(rule::key(key)), ..empty },
+        Refusal::NotOver(id) => about_job(81, *id),
         Refusal::TooManyPausedQueues { limit } => limited(82, *limit),
         Refusal::Members(no) => members::refusal(no),
     }
@@ -198,6 +200,10 @@ fn calendar_of(mut no: pb::Refusal) -> Decoded<(String, CronKey)> {
 
 fn cron_of(no: pb::Refusal) -> CronKey {
     CronKey { action: no.text, name: no.texts.into_iter().next() }
+}
+
+fn about_job(kind: u32, job: JobId) -> pb::Refusal {
+    pb::Refusal { kind, job: job_bytes(job), ..pb::Refusal::default() }
 }
 
 fn token_bytes(id: TokenId) -> Vec<u8> {
@@ -230,18 +236,12 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
         18 => Refusal::NoSuchActionConfig(no.text),
         19 => Refusal::TooManyCrons { limit: size(no.a) },
         20 => Refusal::TooManyActionConfigs { limit: size(no.a) },
-        21 => Refusal::NextRunTooEarly {
-            next_run: Timestamp::from_ms(no.a),
-            anchor: Timestamp::from_ms(no.b),
-        },
+        21 => Refusal::NextRunTooEarly { next_run: at(no.a), anchor: at(no.b) },
         30 => Refusal::NoSuchToken(token()?),
         31 => Refusal::TokenTaken(token()?),
         32 => Refusal::TooManyTokens { limit: size(no.a) },
         33 => Refusal::LastAdmin(token()?),
-        34 => Refusal::TokenExpiresTooEarly {
-            expires_at: Timestamp::from_ms(no.a),
-            now: Timestamp::from_ms(no.b),
-        },
+        34 => Refusal::TokenExpiresTooEarly { expires_at: at(no.a), now: at(no.b) },
         35 => Refusal::BadUser(no.text),
         36 => Refusal::ClusterIsOpen,
         50 => Refusal::NoMoreChildren(job()?),
@@ -253,11 +253,7 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
             Refusal::BadParameter { action: no.text, parameter, problem }
         }
         90 => Refusal::OtherRetention,
-        80 => Refusal::ExpiresTooEarly {
-            job: job()?,
-            expires_at: Timestamp::from_ms(no.a),
-            due_at: Timestamp::from_ms(no.b),
-        },
+        80 => Refusal::ExpiresTooEarly { job: job()?, expires_at: at(no.a), due_at: at(no.b) },
         81 => Refusal::NotOver(job()?),
         82 => Refusal::TooManyPausedQueues { limit: size(no.a) },
         250 => Refusal::OtherTicks(cron_of(no)),
@@ -272,6 +268,7 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
             calendar_of(no).map(|(calendar, cron)| Refusal::NoSuchCalendar { calendar, cron })?
         }
         331 => calendar_of(no).map(|(calendar, cron)| Refusal::CalendarInUse { calendar, cron })?,
+        400 => Refusal::Undeclared(rule::key_of(no.rule)?),
         140..=149 | 225..=229 => members::refusal_of(&no)?.into(),
         other => return Err(Garbled::new("refusal", other)),
     })

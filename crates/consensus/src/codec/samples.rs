@@ -6,6 +6,7 @@ mod declared;
 mod members;
 mod refusals;
 mod replies;
+pub(crate) mod rules;
 
 use std::sync::Arc;
 
@@ -134,6 +135,9 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::PutActionConfig(_) => "put_action_config",
         Command::DeleteActionConfig { .. } => "delete_action_config",
         Command::Declare(_) => "declare",
+        Command::Report { .. } => "report",
+        Command::SetCheckSecret { .. } => "set_check_secret",
+        Command::TestNotifier { .. } => "test_notifier",
         Command::PutSettings(_) => "put_settings",
         Command::Close { .. } => "close",
         Command::ResetAdmin { .. } => "reset_admin",
@@ -358,7 +362,7 @@ pub(crate) fn job() -> Job {
             token: Some(TokenHash([8; 32])),
             is_expired: true,
             retried_by: Some(JobId::from_bytes([8; 16])),
-            former: None,
+            ..More::default()
         }
         .into(),
     }

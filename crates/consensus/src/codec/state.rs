@@ -10,9 +10,11 @@ use stint_proto::log::v1 as pb;
 use super::configuration::{action_config, action_config_of, settings, settings_of};
 use super::cron::{cron, cron_of};
 use super::declared::{action, action_of, calendar, calendar_of, looked_by, looked_of};
+use super::health::{health, health_of, storm, storm_of};
 use super::job::{from_wire, to_wire};
 use super::members::{invitation, invitation_of};
 use super::offer::{offers, offers_of};
+use super::rule::{bucket, bucket_of, rule, rule_of};
 use super::token::{token, token_of};
 use super::{
     Decoded, Garbled, at, capacity, capacity_of, decode_whole, job_bytes, job_id, lease, missing,
@@ -156,6 +158,18 @@ impl Restored {
         for calendar in chunk.calendars {
             self.parts.calendars.push(std::sync::Arc::new(calendar_of(calendar)?));
         }
+        for rule in chunk.rules {
+            self.parts.rules.push(std::sync::Arc::new(rule_of(rule)?));
+        }
+        for bucket in chunk.buckets {
+            self.parts.buckets.push(bucket_of(bucket)?);
+        }
+        for health in chunk.healths {
+            self.parts.healths.push(std::sync::Arc::new(health_of(health)?));
+        }
+        for storm in chunk.storms {
+            self.parts.storms.push(storm_of(storm)?);
+        }
         for declared in chunk.declared_offers {
             let id = worker_id(declared.worker)?;
             let worker = self.parts.workers.iter_mut().find(|worker| worker.id == id);
@@ -197,6 +211,10 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let mut declared = declared.chain(leaving);
     let mut calendars = parts.calendars.into_iter().map(|record| calendar(&record));
     let mut looked = parts.workers.into_iter().filter_map(|worker| looked_by(&worker));
+    let mut rules = parts.rules.into_iter().map(|record| rule(&record.set, &record.rule));
+    let mut buckets = parts.buckets.into_iter().map(|record| bucket(&record));
+    let mut healths = parts.healths.into_iter().map(|record| health(&record));
+    let mut storms = parts.storms.into_iter().map(|record| storm(&record));
     std::iter::from_fn(move || {
         let mut chunk = pb::CheckpointChunk::default();
         let mut room = Room::default();
@@ -209,6 +227,10 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
         room.fill(&mut chunk.declared, &mut declared);
         room.fill(&mut chunk.declared_offers, &mut looked);
         room.fill(&mut chunk.calendars, &mut calendars);
+        room.fill(&mut chunk.rules, &mut rules);
+        room.fill(&mut chunk.buckets, &mut buckets);
+        room.fill(&mut chunk.healths, &mut healths);
+        room.fill(&mut chunk.storms, &mut storms);
         (room.bytes > 0).then(|| chunk.encode_to_vec())
     })
 }

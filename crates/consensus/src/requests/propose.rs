@@ -56,6 +56,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::DeleteActionConfig { .. }
         | Command::CreateToken(_)
         | Command::RevokeToken { .. }
+        | Command::Report { .. }
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)
@@ -83,6 +84,8 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::RunCron { .. }
         | Command::PutActionConfig(_)
         | Command::Declare(_)
+        | Command::SetCheckSecret { .. }
+        | Command::TestNotifier { .. }
         | Command::PutSettings(_)
         | Command::Members(_)
         | Command::Close { .. }

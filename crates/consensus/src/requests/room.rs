@@ -2,7 +2,7 @@
 //! on with, as long as the reserve lasts. What frees space is part of that.
 
 use bytes::Bytes;
-use stint_core::{Bulk, COMPACTION_ACTION, Command, State};
+use stint_core::{Bulk, COMPACTION_ACTION, Command, SENDER_PREFIX, State};
 use stint_storage::Error as StorageError;
 use tonic::Status;
 
@@ -36,15 +36,19 @@ impl Need {
                 let is_upkeep = firings.iter().all(|one| is_compaction(&one.cron.action));
                 unless(Source::Schedules, is_upkeep)
             }
-            // The others' output waits in their pipes. The compaction says what it does.
+            // The others' output waits in their pipes. The compaction says what it does, and people are
+            // still told.
             Command::AppendLines { job, .. } => {
-                when(state.job(*job).is_some_and(|job| is_compaction(&job.spec.action)))
+                let action = state.job(*job).map_or("", |job| &job.spec.action);
+                when(is_compaction(action) || action.starts_with(SENDER_PREFIX))
             }
             Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::PutCron(_) | Command::PutActionConfig(_) | Command::Declare(_) => {
                 Self::Memory(Source::Clients)
             }
-            Command::GiveToken { .. } | Command::CreateToken(_) => Self::Work,
+            Command::GiveToken { .. } | Command::TestNotifier { .. } | Command::CreateToken(_) => {
+                Self::Work
+            }
             Command::Tick
             | Command::Cancel { .. }
             | Command::PauseQueue { .. }
@@ -66,6 +70,8 @@ impl Need {
             | Command::ResumeCron { .. }
             | Command::DeleteActionConfig { .. }
             | Command::PutSettings(_)
+            | Command::Report { .. }
+            | Command::SetCheckSecret { .. }
             | Command::Compact(_)
             | Command::Close { .. }
             | Command::ResetAdmin { .. }

@@ -1,6 +1,6 @@
 //! Each refusal once.
 
-use stint_core::{CronKey, Epoch, LeaseId, Refusal, Timestamp, TokenId};
+use stint_core::{CronKey, Epoch, LeaseId, Refusal, RuleKey, Timestamp, TokenId};
 
 use super::{JOB, members, worker_id};
 
@@ -50,11 +50,12 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::BadCronName(_) => 40,
         Refusal::NoSuchCalendar { .. } => 41,
         Refusal::CalendarInUse { .. } => 42,
-        Refusal::Members(no) => 43 + members::refusal_number(no),
+        Refusal::Undeclared(_) => 43,
+        Refusal::Members(no) => 44 + members::refusal_number(no),
     }
 }
 
-pub(crate) const REFUSALS: usize = 52;
+pub(crate) const REFUSALS: usize = 53;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -122,6 +123,7 @@ pub(crate) fn refusals() -> Vec<Refusal> {
             calendar: "feasts".to_owned(),
             cron: CronKey { action: "encode".to_owned(), name: Some("weekly".to_owned()) },
         },
+        Refusal::Undeclared(RuleKey::Pool("database".to_owned())),
     ];
     all.extend(members::refusals());
     all

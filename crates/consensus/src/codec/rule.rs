@@ -1,0 +1,161 @@
+//! Rules, and what is used up of their rates.
+
+use std::num::NonZeroU32;
+
+use stint_core::{
+    ActionLimits, Alerts, Bucket, DeclaredRule, KeyPart, Limit, Notifier, Notify, Occasion, PerKey,
+    Rate, Rule, RuleKey, Span, Subject, Timestamp,
+};
+use stint_proto::log::v1 as pb;
+
+use super::{Decoded, Garbled, at, cron, missing, strings};
+
+pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
+    let (kind, name, schedule) = match key {
+        RuleKey::Notifier(name) => (0, name, None),
+        RuleKey::Pool(name) => (1, name, None),
+        RuleKey::Default(set) => (2, set, None),
+        RuleKey::Limits(action) => (3, action, None),
+        RuleKey::Alerts(Subject::Action(action)) => (4, action, None),
+        RuleKey::Alerts(Subject::Schedule(cron)) => (5, &cron.action, cron.name.clone()),
+        RuleKey::Alerts(Subject::Check(name)) => (6, name, None),
+    };
+    pb::RuleKey { kind, name: name.clone(), schedule: schedule.unwrap_or_default() }
+}
+
+pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
+    let pb::RuleKey { kind, name, schedule } = key.ok_or_else(|| missing("key of a rule"))?;
+    Ok(match kind {
+        0 => RuleKey::Notifier(name),
+        1 => RuleKey::Pool(name),
+        2 => RuleKey::Default(name),
+        3 => RuleKey::Limits(name),
+        4 => RuleKey::Alerts(Subject::Action(name)),
+        5 => RuleKey::Alerts(Subject::Schedule(cron::key_of(name, schedule))),
+        6 => RuleKey::Alerts(Subject::Check(name)),
+        other => return Err(Garbled::new("kind of a rule", other)),
+    })
+}
+
+/// In a change the set is empty: it is that of all changes.
+pub(super) fn rule(set: &str, rule: &Rule) -> pb::Rule {
+    let rest = pb::Rule { key: Some(key(&rule.key())), set: set.to_owned(), ..pb::Rule::default() };
+    match rule {
+        Rule::Notifier(_, one) => pb::Rule { notifier: Some(notifier(one)), ..rest },
+        Rule::Pool(_, own) => pb::Rule { limit: Some(limit(*own)), ..rest },
+        Rule::Default(_, all) => pb::Rule { notify: notify(all), ..rest },
+        Rule::Limits(_, limits) => pb::Rule {
+            limit: Some(limit(limits.own)),
+            per_key: limits.per_key.as_ref().map(per_key),
+            uses: limits.uses.iter().cloned().collect(),
+            ..rest
+        },
+        Rule::Alerts(_, alerts) => pb::Rule {
+            notify: notify(&alerts.notify),
+            late_ms: alerts.late.map(Span::as_ms),
+            slow_ms: alerts.slow.map(Span::as_ms),
+            expect_every_ms: alerts.expect_every.map(Span::as_ms),
+            ..rest
+        },
+    }
+}
+
+pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
+    let own = limit_of(wire.limit.unwrap_or_default());
+    let notify = notify_of(wire.notify)?;
+    let rule = match key_of(wire.key)? {
+        RuleKey::Notifier(name) => {
+            Rule::Notifier(name, notifier_of(wire.notifier.unwrap_or_default())?)
+        }
+        RuleKey::Pool(name) => Rule::Pool(name, own),
+        RuleKey::Default(set) => Rule::Default(set, notify),
+        RuleKey::Limits(action) => {
+            let per_key = wire.per_key.map(per_key_of).transpose()?;
+            let uses = wire.uses.into_iter().collect();
+            Rule::Limits(action, ActionLimits { own, per_key, uses })
+        }
+        RuleKey::Alerts(subject) => {
+            let spans = [wire.late_ms, wire.slow_ms, wire.expect_every_ms];
+            let [late, slow, expect_every] = spans.map(|ms| ms.map(Span::from_ms));
+            Rule::Alerts(subject, Alerts { notify, late, slow, expect_every })
+        }
+    };
+    Ok(DeclaredRule { set: wire.set, rule })
+}
+
+fn notifier(notifier: &Notifier) -> pb::Notifier {
+    pb::Notifier {
+        action: notifier.action.clone(),
+        parameters: Some(strings(&notifier.parameters)),
+        storm_max: notifier.storm_max.get(),
+        storm_within_ms: notifier.storm_within.as_ms(),
+    }
+}
+
+fn notifier_of(notifier: pb::Notifier) -> Decoded<Notifier> {
+    Ok(Notifier {
+        action: notifier.action,
+        parameters: notifier.parameters.unwrap_or_default().entries.into(),
+        storm_max: NonZeroU32::new(notifier.storm_max).ok_or_else(|| missing("limit of storms"))?,
+        storm_within: Span::from_ms(notifier.storm_within_ms),
+    })
+}
+
+fn limit(Limit { max_running, rate }: Limit) -> pb::Limit {
+    pb::Limit {
+        max_running: max_running.map_or(0, NonZeroU32::get),
+        rate_count: rate.map_or(0, |rate| rate.count.get()),
+        rate_per_ms: rate.map_or(0, |rate| rate.per.as_ms()),
+        burst: rate.and_then(|rate| rate.burst).map_or(0, NonZeroU32::get),
+    }
+}
+
+fn limit_of(limit: pb::Limit) -> Limit {
+    let (per, burst) = (Span::from_ms(limit.rate_per_ms), NonZeroU32::new(limit.burst));
+    let rate = NonZeroU32::new(limit.rate_count).map(|count| Rate { count, per, burst });
+    Limit { max_running: NonZeroU32::new(limit.max_running), rate }
+}
+
+fn per_key(per_key: &PerKey) -> pb::PerKey {
+    let key = per_key.key.iter().cloned().map(|part| match part {
+        KeyPart::Text(text) => pb::KeyPart { text, is_parameter: false },
+        KeyPart::Parameter(text) => pb::KeyPart { text, is_parameter: true },
+    });
+    pb::PerKey { key: key.collect(), max_running: per_key.max_running.get() }
+}
+
+fn per_key_of(per_key: pb::PerKey) -> Decoded<PerKey> {
+    let key = per_key.key.into_iter().map(|pb::KeyPart { text, is_parameter }| {
+        if is_parameter { KeyPart::Parameter(text) } else { KeyPart::Text(text) }
+    });
+    let max_running =
+        NonZeroU32::new(per_key.max_running).ok_or_else(|| missing("limit of a key"))?;
+    Ok(PerKey { key: key.collect(), max_running })
+}
+
+fn notify(notify: &Notify) -> Vec<pb::Notify> {
+    let all = notify.iter().map(|(occasion, names)| pb::Notify {
+        occasion: occasion.name().to_owned(),
+        notifiers: names.iter().cloned().collect(),
+    });
+    all.collect()
+}
+
+fn notify_of(all: Vec<pb::Notify>) -> Decoded<Notify> {
+    let all = all.into_iter().map(|pb::Notify { occasion, notifiers }| {
+        let known =
+            Occasion::named(&occasion).ok_or_else(|| Garbled::new("occasion", &occasion))?;
+        Ok((known, notifiers.into_iter().collect()))
+    });
+    all.collect()
+}
+
+pub(super) fn bucket(bucket: &Bucket) -> pb::Bucket {
+    let opens_at_ms = bucket.opens_at.map(Timestamp::as_ms);
+    pb::Bucket { of: Some(key(&bucket.of)), full_at_us: bucket.full_at_us, opens_at_ms }
+}
+
+pub(super) fn bucket_of(bucket: pb::Bucket) -> Decoded<Bucket> {
+    let opens_at = bucket.opens_at_ms.map(at);
+    Ok(Bucket { of: key_of(bucket.of)?, full_at_us: bucket.full_at_us, opens_at })
+}
