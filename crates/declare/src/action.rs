@@ -18,7 +18,10 @@ mod definition;
 mod read;
 mod written;
 
+pub(crate) use definition::backoff as write_backoff;
 pub use read::action;
+pub(crate) use read::backoff as read_backoff;
+pub(crate) use written::Backoff as WrittenBackoff;
 pub use written::Written;
 
 /// What the jobs of one action run, and how.

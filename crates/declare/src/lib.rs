@@ -25,7 +25,8 @@ pub use action::{Action, OutputLimits, Written as WrittenAction, action};
 pub use command_line::{BadCommand, CommandLine};
 pub use confinement::Confinement;
 pub use file::{
-    Calendar, Difference, File, OCCASIONS_OF_A_CHECK, Schedule, Subject, differences, misplaced, read, write,
+    Calendar, Difference, File, OCCASIONS_OF_A_CHECK, Schedule, Subject, differences, misplaced,
+    read, write,
 };
 pub use foreign::{Foreign, foreign};
 pub use names::{capacity, is_name};

@@ -68,7 +68,7 @@ impl Action {
     }
 }
 
-fn backoff(backoff: Backoff) -> String {
+pub(crate) fn backoff(backoff: Backoff) -> String {
     let Backoff { first, factor_percent, max, jitter_percent } = backoff;
     if backoff == Backoff::constant(first) {
         return span(first);

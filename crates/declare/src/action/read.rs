@@ -61,7 +61,9 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
     let command = command(&mut reading, &written);
     let written = written.into_inner();
     let confinement = confinement(&mut reading, &written);
-    let backoff = written.backoff.map(|written| backoff(&mut reading, &written));
+    let backoff = written.backoff.map(|written| {
+        backoff(*written.get_ref(), |what| reading.wrong(&written, "backoff", what))
+    });
     let environment = environment(&mut reading, written.environment);
     let retries =
         reading.in_range("retries", written.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
@@ -197,9 +199,8 @@ const PIDS_MAX: u64 = 4_194_304;
 /// Input, output and errors take three, what a program is loaded from takes more.
 const FILES: RangeInclusive<u64> = 8..=1_048_576;
 
-fn backoff(reading: &mut Reading<'_>, written: &Spanned<written::Backoff>) -> Backoff {
-    let mut wrong = |what: &str| reading.wrong(written, "backoff", what);
-    let written::Backoff { first, factor_percent, max, jitter_percent } = *written.get_ref();
+pub(crate) fn backoff(written: written::Backoff, mut wrong: impl FnMut(&str)) -> Backoff {
+    let written::Backoff { first, factor_percent, max, jitter_percent } = written;
     let factor_percent = factor_percent.unwrap_or(100);
     let jitter_percent = jitter_percent.unwrap_or(0);
     let longest = Duration::from_millis(limits::BACKOFF_MAX.as_ms());

@@ -101,7 +101,7 @@ pub(super) struct Parameter {
 
 /// How long retries wait: one length for all of them, or how they grow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     pub(super) first: Duration,
     pub(super) factor_percent: Option<u32>,
     pub(super) max: Option<Duration>,
