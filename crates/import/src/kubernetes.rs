@@ -197,7 +197,7 @@ impl Reader<'_> {
             }
         }
         if let Some((suspend, line)) = spec.take_text("suspend") {
-            if suspend == "true" {
+            if ["true", "yes", "on", "y"].contains(&suspend.to_ascii_lowercase().as_str()) {
                 keys.set("paused", Value::True);
             }
             self.comments.move_to(keys, "paused", line);

@@ -1,5 +1,7 @@
 //! Timers of systemd, each with the service that it starts.
 
+use std::collections::BTreeMap;
+
 use crate::duration;
 use crate::names::{self, Names};
 use crate::options::{Options, Source};
@@ -24,6 +26,8 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         units.extend(unit::units(source, &mut problems));
     }
     let (timers, mut services): (Vec<_>, Vec<_>) = units.into_iter().partition(Unit::is_timer);
+    // The names of actions by those of their services.
+    let mut actions = BTreeMap::new();
     for mut timer in timers {
         let wanted = timer.last("Timer", "Unit").map(|entry| entry.value);
         let Some(mut service) = service_of(&timer, wanted.as_deref(), &mut services) else {
@@ -35,12 +39,20 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
             )));
             continue;
         };
+        let known = service.name.as_ref().and_then(|name| actions.get(name));
+        if let Some(action) = plan.actions_mut().find(|action| Some(&action.name) == known) {
+            add_timer(timer, action, options);
+            continue;
+        }
         match action(&mut timer, &mut service, options, &mut names) {
-            Ok(action) => plan.parts.push(Part::Action(Box::new(action))),
+            Ok(action) => {
+                actions.extend(service.name.map(|name| (name, action.name.clone())));
+                plan.parts.push(Part::Action(Box::new(action)));
+            }
             Err(what) => problems.push(what),
         }
     }
-    for service in services {
+    for service in services.iter().filter(|service| !service.is_started) {
         let name = service.name.as_deref().unwrap_or("a service");
         let what = format!(
             "{name} ({}): no timer here starts it, so it is left to systemd.",
@@ -57,27 +69,36 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
-/// Takes out the service that a timer starts: the one it names, or else that of its own name. Where no unit has
+/// The service that a timer starts: the one it names, or else that of its own name. Where no unit has
 /// a name, it is the first that is left.
-fn service_of(timer: &Unit, wanted: Option<&str>, services: &mut Vec<Unit>) -> Option<Unit> {
+fn service_of(timer: &Unit, wanted: Option<&str>, services: &mut [Unit]) -> Option<Unit> {
     let own = timer.name.as_deref().and_then(|name| name.strip_suffix(".timer"));
     let wanted = wanted.map(str::to_owned).or_else(|| own.map(|own| format!("{own}.service")));
-    let is_wanted = |service: &Unit| wanted.is_some() && service.name == wanted;
-    if let Some(at) = services.iter().position(is_wanted) {
-        return Some(services.remove(at));
-    }
     // `backup@home.timer` starts `backup@.service`, which others start as well.
     let template = wanted.as_deref().and_then(|name| name.split_once('@'));
-    if let Some((stem, instance)) = template {
-        let name = format!("{stem}@.service");
-        let mut service =
-            services.iter().find(|service| service.name.as_ref() == Some(&name))?.clone();
+    let named = |name: &str| services.iter().position(|one| one.name.as_deref() == Some(name));
+    let is_left = |one: &Unit| !one.is_started && (one.name.is_none() || wanted.is_none());
+    let at = wanted.as_deref().and_then(named).or_else(|| match template {
+        Some((stem, _)) => named(&format!("{stem}@.service")),
+        None => services.iter().position(is_left),
+    })?;
+    let found = services.get_mut(at)?;
+    found.is_started = true;
+    let mut service = found.clone();
+    if let Some((_, instance)) = template.filter(|_| service.name != wanted) {
         service.fill(instance.trim_end_matches(".service"));
-        return Some(service);
     }
-    let is_unnamed = |service: &Unit| service.name.is_none() || wanted.is_none();
-    let at = services.iter().position(is_unnamed)?;
-    Some(services.remove(at))
+    Some(service)
+}
+
+/// One more timer of a service that has its action already.
+fn add_timer(mut timer: Unit, action: &mut Action, options: &Options) {
+    let mut left = LeftOut::default();
+    action.above.append(&mut timer.comments);
+    action.keys.set("max_running", 1);
+    schedules(&mut timer, action, &mut left, options);
+    leave_rest(&timer, &mut left);
+    action.remarks.extend(left.into_remarks());
 }
 
 fn action(
@@ -105,23 +126,28 @@ fn action(
     }
     limits(service, &mut action, &mut left);
     schedules(timer, &mut action, &mut left, options);
-    for unit in [timer, service] {
-        for entry in unit.entries.drain(..) {
-            if entry.is_understood() {
-                continue;
-            }
-            left.add(entry.shown(), reason(&entry));
-        }
-    }
+    leave_rest(timer, &mut left);
+    leave_rest(service, &mut left);
     action.remarks.extend(left.into_remarks());
     Ok(action)
+}
+
+/// Tells of all that nobody has taken out of a unit.
+fn leave_rest(unit: &Unit, left: &mut LeftOut) {
+    for entry in unit.entries.iter().filter(|entry| !entry.is_understood()) {
+        left.add(entry.shown(), reason(entry));
+    }
 }
 
 fn reason(entry: &Entry) -> &'static str {
     match (entry.section.as_str(), entry.key.as_str()) {
         ("Install", _) => "a schedule runs as soon as it is there",
         ("Timer", "AccuracySec") => "a schedule is exact",
-        ("Unit", _) => "the order of units is for systemd alone",
+        ("Unit", key) if key.starts_with("Condition") || key.starts_with("Assert") => {
+            "the job runs without this condition; a `shell` can test it"
+        }
+        ("Unit", "OnFailure") => "`notify` says who is told of a failure",
+        ("Unit", _) => "this is for systemd alone",
         (_, "EnvironmentFile") => "a `shell` can read it: `set -a; . FILE`",
         (_, "StandardOutput" | "StandardError" | "SyslogIdentifier") => {
             "output is kept, and `stint job logs` prints it"
@@ -159,7 +185,11 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
         }
     }
     // The start of a service that runs once is all of its run.
-    let is_once = service.last("Service", "Type").is_some_and(|entry| entry.value == "oneshot");
+    let kind = service.last("Service", "Type");
+    let is_once = kind.as_ref().is_some_and(|entry| entry.value == "oneshot");
+    if let Some(entry) = kind.filter(|entry| !is_once && entry.value != "simple") {
+        left.add(entry.shown(), "a job ends with its first process, and so do all its others");
+    }
     let mut spans = vec![("RuntimeMaxSec", "deadline"), ("TimeoutStopSec", "stop_timeout")];
     if is_once {
         spans.extend([("TimeoutSec", "deadline"), ("TimeoutStartSec", "deadline")]);
@@ -181,8 +211,14 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
 fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options: &Options) {
     let is_persistent = timer.last("Timer", "Persistent").is_some_and(|entry| entry.is_true());
     let delay = timer.last("Timer", "RandomizedDelaySec");
-    let jitter =
-        delay.and_then(|entry| duration::of_systemd(&entry.value)).filter(|seconds| *seconds > 0);
+    let jitter = delay
+        .as_ref()
+        .and_then(|entry| duration::of_systemd(&entry.value))
+        .filter(|seconds| *seconds > 0);
+    let jitter_max = stint_core::limits::JITTER_MAX.as_ms() / 1_000;
+    if let Some(entry) = delay.filter(|_| jitter > Some(jitter_max)) {
+        left.add(entry.shown(), "`jitter` is at most a day");
+    }
     let mut add = |text: String, zone: Option<String>| {
         let mut schedule = Schedule::default();
         let count = action.schedules.len();
@@ -198,7 +234,7 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
             schedule.keys.set("missed", "skip");
         }
         if let Some(seconds) = jitter {
-            schedule.keys.set("jitter", duration::written(seconds.min(24 * 60 * 60)));
+            schedule.keys.set("jitter", duration::written(seconds.min(jitter_max)));
         }
         action.schedules.push(schedule);
     };

@@ -41,6 +41,7 @@ pub(super) fn run(
         }
     }
     if let Some(entry) = service.last("Service", "WorkingDirectory") {
+        note_specifiers(&entry, left);
         // A missing directory is no failure with a `-`.
         match entry.value.trim_start_matches('-') {
             "~" => left.add(entry.shown(), "begin the command with `cd` for the home of its user"),
@@ -48,6 +49,9 @@ pub(super) fn run(
         }
     }
     let settings = service.all("Service", "Environment");
+    for entry in &settings {
+        note_specifiers(entry, left);
+    }
     let words = settings.iter().flat_map(|entry| words(&entry.value));
     let pairs: Vec<_> = words
         .filter_map(|word| {
@@ -84,19 +88,19 @@ fn command(entry: &Entry, left: &mut LeftOut) -> Command {
     if !marks.contains(':') && !has_variables || is_script(&words) {
         words = words.iter().map(|word| word.replace("$$", "$")).collect();
     }
-    if words.iter().any(|word| has_specifier(word)) {
+    note_specifiers(entry, left);
+    let words = words.iter().map(|word| word.replace("%%", "%")).collect();
+    Command { words, has_variables, may_fail: marks.contains('-') }
+}
+
+fn note_specifiers(entry: &Entry, left: &mut LeftOut) {
+    let rest = entry.value.replace("%%", "");
+    if rest.split('%').skip(1).any(|after| after.starts_with(|c: char| c.is_ascii_alphabetic())) {
         left.add(
             entry.shown(),
             "a letter behind % stood for something of systemd: write what it was",
         );
     }
-    let words = words.iter().map(|word| word.replace("%%", "%")).collect();
-    Command { words, has_variables, may_fail: marks.contains('-') }
-}
-
-fn has_specifier(word: &str) -> bool {
-    let rest = word.replace("%%", "");
-    rest.split('%').skip(1).any(|after| after.starts_with(|c: char| c.is_ascii_alphabetic()))
 }
 
 impl Command {

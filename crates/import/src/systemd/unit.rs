@@ -11,6 +11,8 @@ pub(super) struct Unit {
     pub(super) comments: Vec<String>,
     /// Where it stands, for messages.
     pub(super) place: String,
+    /// Of a service: whether a timer starts it.
+    pub(super) is_started: bool,
 }
 
 /// One thing that is set.
@@ -33,8 +35,7 @@ impl Entry {
 
     /// Whether it says what is so anyway.
     pub(super) fn is_understood(&self) -> bool {
-        self.value.is_empty()
-            || self.key == "WantedBy" && self.value == "timers.target"
+        self.key == "WantedBy" && self.value == "timers.target"
             || self.section == "Unit" && self.key == "Description"
     }
 }
@@ -158,5 +159,6 @@ fn file_name(line: &str) -> Option<String> {
     let path = line.trim_matches(['#', '=', '>', '<', '-', ':', ' ']);
     let is_path = is_unit(path) || path.starts_with('/') && suffix(path) == Some("conf");
     let name = path.rsplit('/').next()?;
-    (is_mark && is_path).then(|| name.to_owned())
+    // `#OnFailure=mail@%n.service` is a setting that is switched off.
+    (is_mark && is_path && !path.contains('=')).then(|| name.to_owned())
 }
