@@ -47,7 +47,7 @@ SABOTAGES = [
      "if !worker.is_confirmed {",
      "if !worker.is_confirmed && max == 0 {",
      HISTORY),
-    ("a worker that is drained gets jobs", "crates/core/src/state/queue.rs",
+    ("a worker that is drained gets jobs", "crates/core/src/state/queue/pick.rs",
      "if worker.draining.is_some() {",
      "if worker.draining.is_some() && max == 0 {",
      HISTORY),

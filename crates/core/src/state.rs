@@ -218,7 +218,7 @@ impl State {
         if had_run != job.run().is_some() {
             self.gates.count_run(&job.spec.action, !had_run);
             if had_run {
-                self.queue.count_run(&job);
+                self.queue.end_run(&job);
             }
         }
         match (was_claimable, job.is_claimable()) {

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::Arc;
 
 use crate::record::{
     BUILT_IN_ACTIONS, CapacityMap, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
@@ -66,8 +65,8 @@ impl Queue {
         let open = lines.get_mut(&need).and_then(|line| line.open.remove(&job.place()));
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
-            (Some(keyed), Some((_, key))) => keyed.remove_open(lines, job, key),
-            (Some(keyed), None) => was_in = keyed.remove_parked(lines, job),
+            (Some(keyed), Some((_, key))) if job.run().is_some() => keyed.start(lines, job, key),
+            (Some(keyed), _) => was_in = keyed.remove(lines, job),
             (None, _) => {}
         }
         if lines.get(&need).is_some_and(|line| line.len() == 0) {
@@ -79,11 +78,10 @@ impl Queue {
         was_in
     }
 
-    /// Counts for its key a job that runs, or one that does no longer.
-    pub(crate) fn count_run(&mut self, job: &Job) {
+    /// The run of a job is over, which makes room for the next of its key.
+    pub(crate) fn end_run(&mut self, job: &Job) {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
-            keyed
-                .count_run(self.shapes.get_mut(&job.spec.action).unwrap_or(&mut Lines::new()), job);
+            keyed.end(self.shapes.get_mut(&job.spec.action).unwrap_or(&mut Lines::new()), job);
         }
     }
 
@@ -92,18 +90,13 @@ impl Queue {
         &mut self,
         action: &str,
         limit: Option<PerKey>,
-        jobs: impl Iterator<Item = &'a Arc<Job>>,
+        jobs: impl Iterator<Item = &'a Job> + Clone,
     ) {
         self.shapes.remove(action);
         self.keyed.remove(action);
-        self.keyed.extend(limit.map(|limit| (action.to_owned(), Keyed::new(limit))));
-        for job in jobs {
-            if job.is_claimable() {
-                self.insert(job);
-            } else if job.run().is_some() {
-                self.count_run(job);
-            }
-        }
+        let running = jobs.clone().filter(|job| job.run().is_some());
+        self.keyed.extend(limit.map(|limit| (action.to_owned(), Keyed::new(limit, running))));
+        jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
     }
 
     pub(crate) fn per_key(&self, action: &str) -> Option<&PerKey> {

@@ -3,164 +3,141 @@
 //! Of each key only as many jobs stand in the line as the key has room for. The others are parked here, so that
 //! a claim never walks over them, and move up when a run of their key ends.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Line, Lines, Order};
 use crate::record::{CapacityMap, Job, JobId, PerKey};
 
+/// [`PerKey::number`], and a shape: a job that fits nowhere does not hold back those of other shapes.
+type Kind = (u64, CapacityMap);
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Keyed {
     pub(super) limit: PerKey,
-    /// By [`PerKey::number`]: the keys that have jobs which run or are due.
-    lanes: BTreeMap<u64, Lane>,
+    lanes: BTreeMap<Kind, Lane>,
+    /// Apart from the lanes, which are too many for a processor's cache: a claim changes only this.
+    running: BTreeMap<Kind, usize>,
 }
 
-/// The jobs of one key.
+/// The jobs of one kind that run or are due.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Lane {
-    running: usize,
-    /// In the order of their shapes; nearly always there is one.
-    waiting: Vec<Waiting>,
-}
-
-/// Those of one key and shape. One that fits nowhere does not hold back those of other shapes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Waiting {
-    need: CapacityMap,
-    /// The first of them, which stand in the line.
-    open: VecDeque<Order>,
+    /// Those that run or stand in the line, in their order.
+    admitted: VecDeque<Order>,
     parked: BTreeMap<Order, JobId>,
 }
 
 impl Keyed {
-    pub(super) fn new(limit: PerKey) -> Self {
-        Self { limit, lanes: BTreeMap::new() }
+    /// With these jobs that run, and none that waits.
+    pub(super) fn new<'a>(limit: PerKey, running: impl Iterator<Item = &'a Job>) -> Self {
+        let mut keyed = Self { limit, lanes: BTreeMap::new(), running: BTreeMap::new() };
+        for job in running {
+            let kind = keyed.kind_of(job);
+            keyed.lanes.entry(kind.clone()).or_default().admit(job.place());
+            *keyed.running.entry(kind).or_default() += 1;
+        }
+        keyed
     }
 
-    fn key_of(&self, job: &Job) -> u64 {
-        self.limit.number(job.spec.parameters.as_ref())
-    }
-
-    fn max_running(&self) -> usize {
-        usize::try_from(self.limit.max_running.get()).unwrap_or(usize::MAX)
+    fn kind_of(&self, job: &Job) -> Kind {
+        (self.limit.number(job.spec.parameters.as_ref()), job.need())
     }
 
     /// How many more jobs of this key may run.
     pub(super) fn room(&self, key: u64) -> usize {
-        self.max_running().saturating_sub(self.lanes.get(&key).map_or(0, |lane| lane.running))
+        let from = self.running.range((key, CapacityMap::default())..);
+        let running = from.take_while(|(kind, _)| kind.0 == key).map(|(_, count)| count).sum();
+        usize::try_from(self.limit.max_running.get()).unwrap_or(usize::MAX).saturating_sub(running)
     }
 
     pub(super) fn is_parked(&self, job: &Job) -> bool {
-        let mut all = self.lanes.get(&self.key_of(job)).into_iter().flat_map(|lane| &lane.waiting);
-        all.any(|waiting| waiting.parked.contains_key(&job.place()))
+        self.lanes
+            .get(&self.kind_of(job))
+            .is_some_and(|lane| lane.parked.contains_key(&job.place()))
     }
 
     pub(super) fn insert(&mut self, lines: &mut Lines, job: &Job) {
-        let key = self.key_of(job);
-        self.change(lines, key, |lane, lines| {
-            let (waiting, place) = (lane.waiting(job.need()), job.place());
-            let line = lines.entry(job.need()).or_default();
-            if waiting.open.back().is_some_and(|last| place < *last) {
-                waiting.open.insert(waiting.open.partition_point(|other| *other < place), place);
-                line.open.insert(place, (job.id, key));
-            } else {
-                waiting.parked.insert(place, job.id);
-                line.parked += 1;
-            }
-        });
-    }
-
-    /// Takes out a job that has left the line, where it had this key. It may have begun to run.
-    pub(super) fn remove_open(&mut self, lines: &mut Lines, job: &Job, key: u64) {
-        self.change(lines, key, |lane, _| {
-            lane.running += usize::from(job.run().is_some());
-            let open = &mut lane.waiting(job.need()).open;
-            // The only one need not be read, which would be from memory that no cache has.
-            let at = if open.len() == 1 { Ok(0) } else { open.binary_search(&job.place()) };
-            open.remove(at.expect("what stands in the line is known to its key"));
-        });
-    }
-
-    /// Takes out a job that is not in the line, and says whether it was parked.
-    pub(super) fn remove_parked(&mut self, lines: &mut Lines, job: &Job) -> bool {
-        self.change(lines, self.key_of(job), |lane, lines| {
-            let was_in = lane.waiting(job.need()).parked.remove(&job.place()).is_some();
-            lines.entry(job.need()).and_modify(|line| line.parked -= usize::from(was_in));
-            was_in
-        })
-    }
-
-    /// Counts a job that runs, or one that does no longer.
-    pub(super) fn count_run(&mut self, lines: &mut Lines, job: &Job) {
-        self.change(lines, self.key_of(job), |lane, _| match job.run() {
-            Some(_) => lane.running += 1,
-            None => lane.running -= 1,
-        });
-    }
-
-    /// Changes the lane of a key, and then has as many stand in the lines as there is room for.
-    fn change<T>(
-        &mut self,
-        lines: &mut Lines,
-        key: u64,
-        f: impl FnOnce(&mut Lane, &mut Lines) -> T,
-    ) -> T {
-        let max_running = self.max_running();
-        let mut entry = match self.lanes.entry(key) {
-            Entry::Occupied(entry) => entry,
-            Entry::Vacant(entry) => entry.insert_entry(Lane::default()),
-        };
-        let lane = entry.get_mut();
-        let result = f(lane, lines);
-        let room = max_running.saturating_sub(lane.running);
-        lane.waiting.retain_mut(|waiting| {
-            if waiting.open.len() != room
-                && let Some(line) = lines.get_mut(&waiting.need)
-            {
-                waiting.open_up_to(room, key, line);
-            }
-            !waiting.open.is_empty() || !waiting.parked.is_empty()
-        });
-        if lane.running == 0 && lane.waiting.is_empty() {
-            entry.remove();
+        let ((key, need), place) = (self.kind_of(job), job.place());
+        let line = lines.entry(need.clone()).or_default();
+        let lane = self.lanes.entry((key, need)).or_default();
+        if lane.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
+            lane.parked.insert(place, job.id);
+            line.parked += 1;
+        } else {
+            lane.admit(place);
+            line.open.insert(place, (job.id, key));
+            self.balance(lines, key);
         }
-        result
+    }
+
+    /// A job of this key has left the line, and runs. That takes room only from other shapes.
+    pub(super) fn start(&mut self, lines: &mut Lines, job: &Job, key: u64) {
+        *self.running.entry((key, job.need())).or_default() += 1;
+        if lines.len() > 1 {
+            self.balance(lines, key);
+        }
+    }
+
+    /// The run of a job is over.
+    pub(super) fn end(&mut self, lines: &mut Lines, job: &Job) {
+        let kind = self.kind_of(job);
+        let running = self.running.get_mut(&kind).expect("a run that ends has begun");
+        *running -= 1;
+        if *running == 0 {
+            self.running.remove(&kind);
+        }
+        self.remove(lines, job);
+    }
+
+    /// Forgets a job that neither runs nor stands in the line, and says whether it was known.
+    pub(super) fn remove(&mut self, lines: &mut Lines, job: &Job) -> bool {
+        let (kind, place) = (self.kind_of(job), job.place());
+        let Some(lane) = self.lanes.get_mut(&kind) else { return false };
+        if let Ok(at) = lane.admitted.binary_search(&place) {
+            lane.admitted.remove(at);
+        } else if lane.parked.remove(&place).is_some() {
+            lines.entry(job.need()).and_modify(|line| line.parked -= 1);
+        } else {
+            return false;
+        }
+        if lane.admitted.is_empty() && lane.parked.is_empty() {
+            self.lanes.remove(&kind);
+        }
+        self.balance(lines, kind.0);
+        true
+    }
+
+    /// Has as many jobs of a key stand in each line as there is room for.
+    fn balance(&mut self, lines: &mut Lines, key: u64) {
+        let room = self.room(key);
+        let from = self.lanes.range_mut((key, CapacityMap::default())..);
+        for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
+            if let Some(line) = lines.get_mut(&kind.1) {
+                lane.admit_up_to(room + self.running.get(kind).unwrap_or(&0), key, line);
+            }
+        }
     }
 }
 
 impl Lane {
-    fn waiting(&mut self, need: CapacityMap) -> &mut Waiting {
-        let at =
-            self.waiting.binary_search_by(|other| other.need.cmp(&need)).unwrap_or_else(|at| {
-                // There may be a key for each job, and a vector would grow to four at once.
-                self.waiting.reserve_exact(1);
-                self.waiting
-                    .insert(at, Waiting { need, open: VecDeque::new(), parked: BTreeMap::new() });
-                at
-            });
-        self.waiting.get_mut(at).expect("it was found, or put there")
+    fn admit(&mut self, place: Order) {
+        self.admitted.insert(self.admitted.partition_point(|other| *other < place), place);
     }
-}
 
-impl Waiting {
-    fn open_up_to(&mut self, room: usize, key: u64, line: &mut Line) {
-        while self.open.len() > room
-            && let Some(place) = self.open.pop_back()
+    fn admit_up_to(&mut self, count: usize, key: u64, line: &mut Line) {
+        while self.admitted.len() > count
+            && let Some(at) = self.admitted.iter().rposition(|place| line.open.contains_key(place))
+            && let Some(place) = self.admitted.remove(at)
         {
             self.parked.extend(line.open.remove(&place).map(|(id, _)| (place, id)));
             line.parked += 1;
         }
-        while self.open.len() < room
+        while self.admitted.len() < count
             && let Some((place, id)) = self.parked.pop_first()
         {
-            self.open.push_back(place);
+            self.admit(place);
             line.open.insert(place, (id, key));
             line.parked -= 1;
-        }
-        if self.parked.is_empty() {
-            // An empty tree keeps its node.
-            self.parked.clear();
         }
     }
 }
