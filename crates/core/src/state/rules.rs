@@ -50,7 +50,8 @@ impl State {
         let notification = Notification::from_parameters(parameters)?;
         let is_one = action.starts_with(SENDER_PREFIX)
             || self.notifier(&notification.notifier).is_some_and(|one| one.action == *action);
-        is_one.then_some(notification)
+        // A run must not get the output of any job by submitting a child that looks like one.
+        (is_one && job.parent.is_none()).then_some(notification)
     }
 
     /// A length that the subject names, or else its action.
@@ -80,16 +81,17 @@ impl State {
         names.cloned().unwrap_or_default()
     }
 
-    /// The set that has declared the subject, or anything about it.
+    /// The set that has declared the subject, or else anything about it.
     fn set_of(&self, subject: &Subject) -> Option<&str> {
         let of_rule = |key: RuleKey| self.rule(&key).map(|rule| rule.set.as_str());
-        of_rule(RuleKey::Alerts(subject.clone())).or_else(|| match subject {
-            Subject::Schedule(cron) => self.crons.get(cron)?.set.as_deref(),
-            Subject::Action(name) => {
-                let declared = self.declared.of_jobs(name).map(|action| action.set.as_str());
-                declared.or_else(|| of_rule(RuleKey::Limits(name.clone())))
-            }
+        let own = match subject {
+            Subject::Schedule(cron) => self.crons.get(cron).and_then(|cron| cron.set.as_deref()),
+            Subject::Action(name) => self.declared.of_jobs(name).map(|action| action.set.as_str()),
             Subject::Check(_) => None,
+        };
+        own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
+            let Subject::Action(name) = subject else { return None };
+            of_rule(RuleKey::Limits(name.clone()))
         })
     }
 
@@ -117,7 +119,7 @@ impl State {
             if per_key != self.queue.per_key(&action) {
                 let keys = self.index.keys(Some(&action), None).into_iter().flatten();
                 let jobs = keys.filter(|key| !self.later.contains(key));
-                let jobs = jobs.filter_map(|key| self.jobs.get(&key.id));
+                let jobs = jobs.filter_map(|key| self.jobs.get(&key.id)).map(Arc::as_ref);
                 self.queue.set_per_key(&action, per_key.cloned(), jobs);
             }
         }

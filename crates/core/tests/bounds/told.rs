@@ -97,6 +97,8 @@ fn a_schedule_goes_before_its_action_that_before_its_set_and_that_before_the_clu
     let mut cluster = watched(10);
     cluster.ok(cluster.ruling("shop", [DeclaredChange::PutCron(Box::new(new_cron()))]));
     assert_eq!(cluster.cron_exits(1), ["ops failure exit code 1"]);
+    // What another set says of it leaves it in its own.
+    cluster.rule([telling(schedule(), by("ops", &[Skipped]))]);
     for (name, rule) in [
         ("set", put(Rule::Default("shop".into(), by("set", &[Failure])))),
         ("action", telling(action(), by("action", &[Failure]))),

@@ -54,13 +54,14 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
 /// The set whose defaults hold for it, as `core/state/rules.rs` decides.
 fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
     let of_rule = |key: RuleKey| there.rule(&key).map(|rule| rule.set.as_str());
-    of_rule(RuleKey::Alerts(subject.clone())).or_else(|| match subject {
-        Subject::Schedule(cron) => there.cron(cron)?.set.as_deref(),
-        Subject::Action(name) => {
-            let declared = there.action(name).map(|action| action.set.as_str());
-            declared.or_else(|| of_rule(RuleKey::Limits(name.clone())))
-        }
+    let own = match subject {
+        Subject::Schedule(cron) => there.cron(cron).and_then(|cron| cron.set.as_deref()),
+        Subject::Action(name) => there.action(name).map(|action| action.set.as_str()),
         Subject::Check(_) => None,
+    };
+    own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
+        let Subject::Action(name) = subject else { return None };
+        of_rule(RuleKey::Limits(name.clone()))
     })
 }
 
