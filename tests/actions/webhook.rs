@@ -173,11 +173,11 @@ fn what_is_inside_is_not_reached_unless_it_is_allowed() {
     let cluster = cluster("");
     let (address, requests) = server(OK);
     let port = address.rsplit_once(':').expect("a port").1;
+    // This machine alone, should the guard ever fail. Its unit tests have the other networks.
     for (host, problem) in [
         ("127.0.0.2", "127.0.0.2, which is inside"),
-        ("169.254.169.254", "169.254.169.254, which is inside"),
         ("[::1]", "::1, which is inside"),
-        ("[::ffff:10.0.0.1]", "which is inside"),
+        ("[::ffff:127.0.0.2]", "which is inside"),
         ("0.0.0.0", "0.0.0.0, which is inside"),
         ("0x7f000002", "is inside"),
     ] {
