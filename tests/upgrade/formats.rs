@@ -39,5 +39,5 @@ fn a_directory_of_a_later_format_is_refused() {
 #[test]
 fn a_directory_of_a_later_feature_level_is_refused() {
     let level = "format = 1\nlevel = 99";
-    is_refused("format = 1", level, &["feature level 99 is needed", "knows levels up to 3", "run"]);
+    is_refused("format = 1", level, &["feature level 99 is needed", "knows levels up to 4", "run"]);
 }
