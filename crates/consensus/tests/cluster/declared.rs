@@ -1,6 +1,6 @@
 //! Texts of declarations are the largest entries that there are: they reach each replica and its checkpoints.
 
-use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Reply};
+use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Refusal, Reply};
 
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::propose;
@@ -30,7 +30,10 @@ async fn the_largest_declaration_reaches_all_replicas_and_outlives_their_restart
     let (away, asked) = ((cluster.leader().await + 2) % 3, cluster.follower().await);
     cluster.stop(away).await;
     let command = large(cluster.replica(asked).with_state(stint_core::State::revision));
-    assert_eq!(cluster.replica(asked).propose(command).await.expect("an answer"), Ok(Reply::Ok));
+    let answer = cluster.replica(asked).propose(command).await.expect("an answer");
+    // After an election it is sent again, and then finds itself done.
+    let is_done = matches!(answer, Ok(Reply::Ok) | Err(Refusal::OtherDeclarations { revision: 1 }));
+    assert!(is_done, "{answer:?}");
     assert_eq!(has(&cluster, asked), 60, "whoever was asked knows it");
     cluster.start_one(away).await;
     for number in 0..3 {
