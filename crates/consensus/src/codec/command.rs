@@ -69,15 +69,20 @@ pub(crate) fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
         if size > most { Err(too_large()) } else { Ok(()) }
     };
     is_within(DECLARATIONS_BYTES_MAX)?;
-    let (brought, command, _) = decode_audited(bytes)?;
+    let (_, command, _) = decode_audited(bytes)?;
     is_within(bytes_max(&command))?;
     // A time that is spelled out as zero would win over the one that stands before it.
-    let leaders = Timestamp::from_ms(u64::MAX);
-    let (kept, _, _) = decode_audited(&stamp(leaders, &Bytes::copy_from_slice(bytes)))?;
-    if brought == Timestamp::from_ms(0) && kept == leaders {
+    if decode::<TimeAlone>("proposal", bytes)?.at_ms.is_none() {
         return Ok(command);
     }
     Err(Garbled::new("proposal", "it brings a time of its own"))
+}
+
+/// [`pb::Proposal`], of which it is only asked whether it has a time.
+#[derive(Clone, PartialEq, prost::Message)]
+struct TimeAlone {
+    #[prost(uint64, optional, tag = "1")]
+    at_ms: Option<u64>,
 }
 
 /// When, what, and who asked for it.
