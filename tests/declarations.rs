@@ -209,3 +209,16 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
     assert_eq!(refused.code, Some(1), "{refused:?}");
     assert!(refused.err.contains("there is no [calendars.open]"), "{refused:?}");
 }
+
+#[test]
+fn a_large_file_is_applied_and_its_mistakes_are_told_like_those_of_a_small_one() {
+    let cluster = cluster();
+    let padding = format!("# {}\n", "x".repeat(1 << 20));
+    let wrong = format!("{GREET}retries = -1\n");
+    let [small, large] = ["", &padding].map(|end| apply(&cluster, &format!("{wrong}{end}"), &[]));
+    assert!(small.err.contains("jobs.toml:8"), "{small:?}");
+    assert_eq!((large.code, large.err), (Some(1), small.err));
+    let run = apply(&cluster, &format!("{GREET}{padding}"), &[]);
+    assert_eq!(run.code, Some(0), "{run:?}");
+    greeted(&cluster, "hello you");
+}

@@ -45,3 +45,6 @@ pub(crate) const NOTIFIER_PATIENCE: Duration = Duration::from_secs(3);
 
 /// How long the report of a check waits for the last output of a command that has ended.
 pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
+
+/// Bytes of a file that `apply` checks before it sends it. Beyond this that takes a fifth of the whole time.
+pub(crate) const APPLY_READ_FIRST_BYTES_MAX: usize = 1024 * 1024;

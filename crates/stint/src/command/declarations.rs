@@ -10,6 +10,7 @@ use super::{Caller, is_agreed, is_somebody_there};
 use crate::args::Output;
 use crate::args::declarations::{Apply, Export};
 use crate::exit::Exit;
+use crate::limits::APPLY_READ_FIRST_BYTES_MAX;
 use crate::print::{self, counted};
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
@@ -100,6 +101,9 @@ impl Texts {
     /// A file alone is sent as it is, unless it names files of calendars, which are on this machine.
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
         let sources = Source::load(path)?;
+        if let Some(sent) = sent_unread(&sources).cloned() {
+            return Ok(Self { sent, sources });
+        }
         let file = stint_declare::read(&sources)?;
         let sent = match sources.as_slice() {
             [only] if is_whole(&file, only) => only.clone(),
@@ -110,6 +114,11 @@ impl Texts {
 
     /// Tells what the cluster finds wrong in the text by the files and lines where it was written.
     fn explain(&self, error: Error) -> anyhow::Error {
+        if sent_unread(&self.sources).is_some()
+            && let Err(problems) = stint_declare::read(&self.sources)
+        {
+            return refused(&problems);
+        }
         let Error::Refused { message, .. } = &error else { return error.into() };
         if !message.starts_with("text:") {
             return error.into();
@@ -129,6 +138,13 @@ impl Texts {
         }
         anyhow!("the cluster refused it; nothing was changed")
     }
+}
+
+/// A large file that needs no other. The cluster reads it anyway, so here it is read only if that fails.
+fn sent_unread(sources: &[Source]) -> Option<&Source> {
+    let [only] = sources else { return None };
+    (only.text.len() > APPLY_READ_FIRST_BYTES_MAX && !only.text.contains("calendars"))
+        .then_some(only)
 }
 
 /// A line of the cluster's answer, such as `text:3:11: actions.backup.uses: ...`.
@@ -162,13 +178,11 @@ fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     }
     let more = (planned.left_out > 0).then(|| format!("and {} more", planned.left_out));
     let lines = planned.differences.iter().flat_map(|difference| difference.text.lines());
-    for line in lines.chain(more.as_deref()) {
-        let line = line.replace('\t', "    ");
-        match caller.printer.0 {
-            Output::Table => print::line(&print::plain(&line))?,
-            // Whoever is asked has to see it, and standard output is for JSON alone.
-            Output::Json => print::note(&print::plain(&line)),
-        }
+    let lines = lines.chain(more.as_deref()).map(|line| print::plain(&line.replace('\t', "    ")));
+    match caller.printer.0 {
+        Output::Table => print::line(&lines.collect::<Vec<_>>().join("\n"))?,
+        // Whoever is asked has to see it, and standard output is for JSON alone.
+        Output::Json => lines.for_each(|line| print::note(&line)),
     }
     if planned.dry_run {
         print::note(&summary(planned));

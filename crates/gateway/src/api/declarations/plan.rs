@@ -8,7 +8,7 @@ use stint_core::{
     SENDER_PREFIX, Timestamp,
 };
 use stint_declare::{File, Schedule, Source, Subject, differences};
-use stint_schedule::day_of;
+use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
 
 use super::there::There;
@@ -64,11 +64,18 @@ impl Plan {
         let (mut told, mut left_out, mut bytes) = (Vec::new(), 0, 0);
         let mut changes = Vec::with_capacity(found.len());
         let anchor = now.max(there.now);
+        let mut first_runs = FirstRuns::new();
         let mut digest = Sha256::new_with_prefix(&wanted.set);
         for difference in found.values() {
             add_to(&mut digest, difference);
             if !difference.is_of_rules_alone {
-                changes.extend(change(there, wanted, &difference.subject, anchor)?);
+                changes.extend(change(
+                    there,
+                    wanted,
+                    &difference.subject,
+                    anchor,
+                    &mut first_runs,
+                )?);
             }
             if bytes >= limits::DIFFERENCES_BYTES_MAX {
                 left_out += 1;
@@ -195,6 +202,7 @@ fn change(
     wanted: &File,
     subject: &Subject,
     anchor: Timestamp,
+    first_runs: &mut FirstRuns,
 ) -> Result<Option<DeclaredChange>, ApiError> {
     Ok(Some(match subject {
         Subject::Defaults(_) | Subject::Limit(_) | Subject::Check(_) => return Ok(None),
@@ -241,7 +249,7 @@ fn change(
                     DeclaredChange::DeleteCron { cron: key, undecided }
                 }
                 Some(schedule) => {
-                    let new = new_cron(schedule, former.map(|cron| &**cron), anchor);
+                    let new = new_cron(schedule, former.map(|cron| &**cron), anchor, first_runs);
                     DeclaredChange::PutCron(Box::new(new?))
                 }
             }
@@ -249,15 +257,21 @@ fn change(
     }))
 }
 
+/// By schedule and time zone. Of many thousands most run at the same times.
+type FirstRuns = BTreeMap<(String, Option<String>), Result<Timestamp, ScheduleError>>;
+
 fn new_cron(
     wanted: &Schedule,
     former: Option<&Cron>,
     anchor: Timestamp,
+    first_runs: &mut FirstRuns,
 ) -> Result<NewCron, ApiError> {
     let zone = wanted.time_zone.as_deref();
-    let first = stint_schedule::Schedule::parse(&wanted.schedule, zone)
-        .and_then(|schedule| schedule.first_run(anchor));
-    let next_run = first.map_err(|error| {
+    let first =
+        first_runs.entry((wanted.schedule.clone(), wanted.time_zone.clone())).or_insert_with(
+            || stint_schedule::Schedule::parse(&wanted.schedule, zone)?.first_run(anchor),
+        );
+    let next_run = *first.as_ref().map_err(|error| {
         ApiError::InvalidParameters(format!("actions.{}.schedules: {error}", wanted.action))
     })?;
     let is_other =
