@@ -59,12 +59,12 @@ impl Keyed {
     pub(super) fn insert(&mut self, lines: &mut Lines, job: &Job) {
         let ((key, need), place) = (self.kind_of(job), job.place());
         let line = lines.entry(need.clone()).or_default();
-        let lane = self.lanes.entry((key, need)).or_default();
-        if lane.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
-            lane.parked.insert(place, job.id);
+        let of_key = self.lanes.entry((key, need)).or_default();
+        if of_key.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
+            of_key.parked.insert(place, job.id);
             line.parked += 1;
         } else {
-            lane.admit(place);
+            of_key.admit(place);
             line.open.insert(place, (job.id, key));
             self.balance(lines, key);
         }
