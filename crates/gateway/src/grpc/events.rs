@@ -4,14 +4,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use stint_consensus::Error;
 use stint_proto::v0;
 use stint_proto::v0::events_server::Events;
 use tonic::{Request, Response, Status};
 
 use super::deadline::Deadline;
 use super::{caller, service};
-use crate::api::{Api, ApiError, Message, Topics, WatchQuery, WatchReader};
+use crate::api::{Api, Message, Topics, WatchQuery, WatchReader};
 use crate::shape;
 
 #[derive(Clone)]
@@ -53,7 +52,5 @@ async fn next(
             Err(_) => return Err(Deadline::exceeded()),
         },
     };
-    // A watch has no end: OK would say that nothing more happens.
-    let batch = batch?.ok_or_else(|| ApiError::from(Error::ShuttingDown))?;
-    Ok(Some((batch, reader)))
+    Ok(batch?.map(|batch| (batch, reader)))
 }

@@ -9,7 +9,6 @@ use stint_proto::v0::jobs_server::Jobs;
 use tonic::{Request, Response, Status};
 
 use super::deadline::Deadline;
-use super::status::of_keyed;
 use super::{caller, form, page, service};
 use crate::api::{Api, JobsQuery, LogQuery, LogReader};
 use crate::parse;
@@ -65,13 +64,8 @@ impl Service {
         request: Request<v0::SubmitJobRequest>,
     ) -> Result<Response<v0::Job>, Status> {
         let caller = caller(&request)?;
-        let has_key = !request.get_ref().idempotency_key.is_empty();
         let submission = form::submission(request.into_inner())?;
-        let job = self
-            .0
-            .submit_job(&caller, submission)
-            .await
-            .map_err(|error| of_keyed(has_key, &error))?;
+        let job = self.0.submit_job(&caller, submission).await?;
         Ok(Response::new(shape::job(&job)))
     }
 
@@ -129,9 +123,7 @@ impl Service {
         let caller = caller(&request)?;
         let request = request.into_inner();
         let key = form::key(&request.idempotency_key)?;
-        let has_key = key.is_some();
-        let job = self.0.retry_job(&caller, parse::job_id(&request.id)?, key).await;
-        let job = job.map_err(|error| of_keyed(has_key, &error))?;
+        let job = self.0.retry_job(&caller, parse::job_id(&request.id)?, key).await?;
         Ok(Response::new(shape::job(&job)))
     }
 
@@ -140,10 +132,8 @@ impl Service {
         request: Request<v0::BulkJobsRequest>,
     ) -> Result<Response<v0::BulkJobsResponse>, Status> {
         let caller = caller(&request)?;
-        let has_key = !request.get_ref().idempotency_key.is_empty();
         let form = form::bulk_form(request.into_inner())?;
-        let view =
-            self.0.bulk_jobs(&caller, form).await.map_err(|error| of_keyed(has_key, &error))?;
+        let view = self.0.bulk_jobs(&caller, form).await?;
         Ok(Response::new(shape::bulk(view)))
     }
 

@@ -60,7 +60,7 @@ fn may_be_packed(headers: &HeaderMap) -> bool {
     headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity")
 }
 
-/// All of the body, unless it is too long.
+/// All of the body, or enough of it to see that it is too long: whoever decodes it says so.
 async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
     let mut first = Bytes::new();
     let mut joined = BytesMut::new();
@@ -75,7 +75,7 @@ async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
             joined.extend_from_slice(&data);
         }
         if is_too_long(if joined.is_empty() { &first } else { &joined }, max) {
-            return Err(ApiError::TooLarge { what: "the message", limit: max });
+            break;
         }
     }
     Ok(if joined.is_empty() { first } else { joined.freeze() })

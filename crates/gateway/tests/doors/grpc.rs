@@ -212,7 +212,7 @@ async fn messages_may_be_compressed_and_are_bounded() {
     assert!(jobs.submit_job(noop(64 << 20)).await.is_err());
     let mut plain = JobsClient::new(channel(&house).await);
     let status = plain.submit_job(noop(5 << 20)).await.expect_err("a refusal");
-    assert_eq!(status.code(), Code::ResourceExhausted, "{status:?}");
+    assert_eq!(status.code(), Code::OutOfRange, "{status:?}");
     house.stop().await;
 }
 

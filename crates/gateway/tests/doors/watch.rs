@@ -210,18 +210,9 @@ async fn those_who_watch_are_few_and_are_let_go_at_the_end() {
         read_some(&mut stream, &mut head).await && head.starts_with(b"HTTP/1.1 200")
     })
     .await;
-    let mut events = EventsClient::new(channel(&house).await);
-    let mut watch = events.watch(v0::WatchRequest::default()).await.expect("a watch").into_inner();
     let mut rest = Vec::new();
     tokio::join!(house.shut_doors(), async {
         soon("the end", async { while read_some(&mut stream, &mut rest).await {} }).await;
-        let end = loop {
-            match watch.message().await {
-                Ok(Some(_)) => {}
-                other => break other.expect_err("by gRPC it never ends with OK"),
-            }
-        };
-        assert_eq!(end.code(), Code::Unavailable, "{end:?}");
     });
     assert!(rest.ends_with(b"0\r\n\r\n"), "{}", String::from_utf8_lossy(&rest));
     house.replica.shutdown().await.expect("a clean end");
