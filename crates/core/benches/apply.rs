@@ -49,6 +49,7 @@ impl Bench {
             capacity: [("cpu".to_owned(), 1 << 32)].into_iter().collect(),
             actions: [("noop".to_owned(), ActionOffer::default())].into(),
             ttl: Span::from_ms(10_000),
+            profile: None,
         }));
         bench.apply(Command::Confirm { worker, epoch: EPOCH });
         for _ in 0..queued {
@@ -64,6 +65,11 @@ impl Bench {
     }
 
     fn submit(&mut self) -> Outcome {
+        let new = self.draw();
+        self.apply(Command::Submit(new))
+    }
+
+    fn draw(&mut self) -> NewJob {
         self.next += 1;
         let id = JobId::from_bytes((u128::from(self.next) << 64).to_be_bytes());
         let need = (self.shapes > 1).then(|| ("cpu".to_owned(), 1 + self.next % self.shapes));
@@ -71,7 +77,7 @@ impl Bench {
         let customer = self.next.checked_rem(self.customers);
         let parameters = customer.map(|n| [("customer".to_owned(), format!("c-{n}"))].into());
         let spec = JobSpec { parameters, capacity_map, ..JobSpec::of("noop") };
-        self.apply(Command::Submit(NewJob::new(id, self.state.sequence(), spec)))
+        NewJob::new(id, self.state.sequence(), spec)
     }
 
     fn claim(&mut self, max: u32) -> Vec<Finished> {
@@ -79,7 +85,7 @@ impl Bench {
         let finished = |event: &Event| {
             let Event::Claimed(job) = event else { return None };
             let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-            Some(Finished { job: job.id, lease: job.lease().expect("it runs"), exit })
+            Some(Finished { job: job.id, lease: job.lease().expect("it runs"), exit, result: None })
         };
         self.apply(command).events.iter().filter_map(finished).collect()
     }
@@ -119,6 +125,21 @@ fn apply(criterion: &mut Criterion) {
                 bench.claim(BATCH)
             },
             |runs| bench.borrow_mut().finish(runs),
+            BatchSize::PerIteration,
+        );
+    });
+}
+
+fn batch(criterion: &mut Criterion) {
+    let drawn = || {
+        let mut bench = Bench { customers: 100, ..Bench::new(QUEUED, 1) };
+        let jobs: Vec<_> = (0..10_000).map(|_| bench.draw()).collect();
+        (bench, jobs)
+    };
+    criterion.bench_function("a batch of 10,000 jobs", |b| {
+        b.iter_batched_ref(
+            drawn,
+            |(bench, jobs)| bench.apply(Command::SubmitAll(std::mem::take(jobs))),
             BatchSize::PerIteration,
         );
     });
@@ -179,5 +200,5 @@ fn keys(_: &mut Criterion) {
     }
 }
 
-criterion_group!(benches, keys, apply, queues);
+criterion_group!(benches, keys, apply, batch, queues);
 criterion_main!(benches);

@@ -1,11 +1,12 @@
 //! What each command does to the state: one module for each kind of change.
 
-use crate::record::{Command, Events, Outcome, Reply, Timestamp};
+use crate::record::{Answer, Command, Events, Outcome, Reply, Timestamp};
 use crate::state::State;
 
 mod action_config;
 mod advance;
 mod alarm;
+mod batch;
 mod bulk;
 mod calendar;
 mod cancel;
@@ -20,6 +21,7 @@ mod health;
 mod lease;
 mod level;
 mod lines;
+mod machines;
 mod members;
 mod notify;
 mod offer;
@@ -37,12 +39,22 @@ impl State {
     /// a refusal; a refusal has changed nothing but the time.
     pub fn apply(&mut self, at: Timestamp, command: Command) -> Outcome {
         let mut events = Events::new();
+        let before = self.now;
         self.sequence += 1;
         advance::advance(self, at, &mut events);
-        let t = &mut events;
-        let reply = match command {
+        let reply = self.carry_out(command, &mut events);
+        self.follow_declarations(&events);
+        health::forget_gone(self, &events);
+        rule::announce_room(self, &mut events);
+        self.follow_patience(before, &mut events);
+        Outcome { reply, events }
+    }
+
+    fn carry_out(&mut self, command: Command, t: &mut Events) -> Answer {
+        match command {
             Command::Tick => Ok(Reply::Ok),
             Command::Submit(job) => submit::submit(self, t, job),
+            Command::SubmitAll(jobs) => batch::submit_all(self, t, jobs),
             Command::Cancel { job } => cancel::cancel(self, t, job),
             Command::Delete { job } => Ok(cancel::delete(self, t, job)),
             Command::Bulk(bulk) => bulk::apply(self, t, *bulk),
@@ -59,6 +71,7 @@ impl State {
             Command::Offer(new) => offer::offer(self, t, *new),
             Command::Confirm { worker, epoch } => lease::confirm(self, t, worker, epoch),
             Command::Heartbeat { worker, epoch } => lease::heartbeat(self, worker, epoch),
+            Command::Renew(workers) => lease::renew(self, workers),
             Command::Claim { worker, epoch, max } => claim::claim(self, t, worker, epoch, max),
             Command::AppendLines { worker, epoch, job, lease, first, lines } => {
                 lines::append(self, t, (worker, epoch), (job, lease), first, lines)
@@ -94,14 +107,11 @@ impl State {
             Command::Refound => Ok(refound::refound(self, t)),
             Command::CreateToken(new) => token::create(self, t, *new),
             Command::RevokeToken { id } => token::revoke(self, t, id),
-            Command::Members(change) => members::apply(self, *change),
+            Command::Members(change) => members::apply(self, t, *change),
+            Command::Machines(change) => machines::apply(self, t, *change),
             Command::RaiseLevel { to } => level::raise(self, to),
             #[cfg(feature = "next-level")]
             Command::Notch => Ok(level::notch(self)),
-        };
-        self.follow_declarations(&events);
-        health::forget_gone(self, &events);
-        rule::announce_room(self, &mut events);
-        Outcome { reply, events }
+        }
     }
 }

@@ -34,6 +34,7 @@
 //! 8. No attempt of a job begins at or after its `expires_at`.
 //! 9. No claim exceeds a [`Limit`] that is declared at its entry.
 //! 10. A job that fails for good is told once by each of its notifiers, alone or counted in a [`Storm`].
+//! 11. A job is claimed only by a worker that its [`Placement`] and that of its action allow.
 //!
 //! [`invariant::check`] states them as code.
 //!

@@ -18,12 +18,16 @@ mod gates;
 mod healths;
 mod index;
 pub mod invariant;
+mod machines;
 mod members;
 mod parts;
+mod preference;
 mod query;
 mod queue;
 mod recent;
+mod roster;
 mod rules;
+mod shape;
 mod shared;
 mod storms;
 mod wait;
@@ -36,9 +40,13 @@ use family::Family;
 use gates::Gates;
 use healths::Healths;
 use index::Index;
+use machines::Machines;
 pub(crate) use members::Members;
+use preference::Preferences;
 use queue::Queue;
 use recent::Recent;
+use roster::Roster;
+pub(crate) use shape::Shape;
 use storms::Storms;
 
 pub use parts::Parts;
@@ -70,6 +78,9 @@ pub struct State {
     /// Claimable jobs up to this key are in the queue.
     pub(crate) due_mark: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
+    pub(crate) roster: Roster,
+    pub(crate) machines: Machines,
+    pub(crate) preferences: Preferences,
     pub(crate) recent: Recent,
     pub(crate) family: Family,
     pub(crate) crons: Crons,
@@ -106,7 +117,8 @@ impl State {
         let missing = self.healths.first_due().map(|(at, _)| *at);
         let all =
             [due, expires, overdue, missing, self.storms.first_end(), self.gates.next_opening()];
-        all.into_iter().flatten().min()
+        let of_workers = [self.next_patience_look(), self.next_forgotten().map(|(at, _)| at)];
+        all.into_iter().chain(of_workers).flatten().min()
     }
 
     /// When the first cron is due; the leader proposes [`Command::Fire`](crate::Command::Fire) then.
@@ -128,6 +140,7 @@ impl State {
         let is_due = key <= self.due_mark;
         if is_due {
             self.queue.insert(job);
+            self.begin_patience(job);
         } else {
             self.later.insert(key);
         }
@@ -162,8 +175,14 @@ impl State {
         if holds { Ok(job) } else { Err(Refusal::StaleLease { job: id, lease }) }
     }
 
-    /// The worker, if it lives in this epoch.
+    /// The worker, if it lives in this epoch and may speak.
     pub(crate) fn live_worker(&self, id: WorkerId, epoch: Epoch) -> Result<&Worker, Refusal> {
+        self.check_not_former(id)?;
+        self.worker_in(id, epoch)
+    }
+
+    /// The same, also if it is revoked.
+    pub(crate) fn worker_in(&self, id: WorkerId, epoch: Epoch) -> Result<&Worker, Refusal> {
         let worker = self.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?;
         if worker.is_alive_in(epoch) {
             Ok(worker)
@@ -172,14 +191,16 @@ impl State {
         }
     }
 
-    /// Changes a worker that exists.
+    /// Changes a worker that exists, in nothing that the roster knows: see [`Self::relist_worker`].
     pub(crate) fn change_worker<T>(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker) -> T) -> T {
         let worker = self.workers.get_mut(&id).expect("the worker was found before");
         f(Arc::make_mut(worker))
     }
 
-    /// Adds a new job to the state.
-    pub(crate) fn insert(&mut self, events: &mut Events, job: Job) -> Arc<Job> {
+    /// Adds a new job to the state, as the last in the order of creation.
+    pub(crate) fn insert(&mut self, events: &mut Events, mut job: Job) -> Arc<Job> {
+        self.last_job += 1;
+        job.sequence = self.last_job;
         let job = Arc::new(job);
         assert!(job.status == Status::Waiting, "job {}: begins as {}", job.id, job.status);
         self.index.insert(&job);

@@ -6,16 +6,22 @@ mod rng;
 
 mod bounds {
     mod abuse;
+    mod batches;
     mod calendars;
     mod checkpoint;
     mod cluster;
     mod configuration;
     mod declared;
     mod deployed;
+    mod everywhere;
     mod family;
+    mod fleet;
     mod limits;
+    mod machines;
     mod names;
+    mod placed;
     mod policies;
+    mod results;
     mod room;
     mod rules;
     mod throttled;

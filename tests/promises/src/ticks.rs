@@ -1,7 +1,7 @@
 //! Each tick of a cron is exactly one job, or one recorded reason: the records of a cron follow its
 //! schedule without gap, each job of a cron belongs to one, and none comes before its time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{Cron, CronKey, Event, Fate, Generation, JobId, TickRecord, Timestamp};
 
@@ -60,7 +60,17 @@ pub fn check_jobs(events: &[Event], say: Say<'_>) {
 
 impl Courses {
     fn see(&mut self, entry: &Entry, say: Say<'_>) {
+        // A tick of `everywhere` has one record for each worker, all in one entry.
+        let mut workers: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for event in entry.events.iter() {
+            if let Event::CronTicked(ticked) = event
+                && let Some(worker) = ticked.record.worker
+            {
+                let of_tick = workers.entry((ticked.generation, ticked.record.first)).or_default();
+                if of_tick.insert(worker) && of_tick.len() > 1 {
+                    continue;
+                }
+            }
             match event {
                 Event::CronChanged(cron) => self.change(cron, say),
                 Event::CronTicked(ticked) => match self.0.get_mut(&ticked.generation) {

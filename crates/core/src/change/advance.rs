@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{alarm, family, notify};
+use crate::change::{alarm, family, machines, notify};
 use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
 use crate::state::{ListKey, State};
 
@@ -10,6 +10,7 @@ use crate::state::{ListKey, State};
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_some(state, events);
+    machines::forget_some(state, events);
     promote_some(state, events);
     notify::end_storms(state, events);
     alarm::raise_due(state, events);
@@ -27,6 +28,7 @@ fn promote_some(state: &mut State, events: &mut Events) {
                 state.due_mark = key;
                 let job = Arc::clone(state.expect_job(key.id));
                 state.queue.insert(&job);
+                state.begin_patience(&job);
                 events.push(Event::Due(job));
             }
             Some(_) | None => {

@@ -12,6 +12,7 @@ use crate::record::{
 use crate::state::State;
 
 mod control;
+mod everywhere;
 mod fire;
 mod undecided;
 

@@ -41,6 +41,7 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
     if job.status != Status::Running {
         return Err(Refusal::NoMoreChildren(id));
     }
+    job.worker.map_or(Ok(()), |worker| state.check_not_former(worker))?;
     let generations = u64::try_from(state.ancestors(id).count()).unwrap_or(u64::MAX) + 1;
     let limit = u64::try_from(limits::GENERATIONS_MAX).unwrap_or(u64::MAX);
     at_most("line of ancestors", generations, limit)?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::change::{family, lease, submit};
+use crate::record::bounds::{count, result_within_limits};
 use crate::record::{
     Answer, AttemptEnd, Backoff, Ending, Epoch, Events, Exit, ExitCause, Finished, Job, JobId,
     Reply, Span, Status, WorkerId, limits,
@@ -22,6 +23,12 @@ pub(crate) fn finish(
         .into_iter()
         .map(|run| {
             state.job_under_lease(worker, epoch, run.job, run.lease)?;
+            // A run that its worker's stop has cut short is run again, and that run has the result.
+            if let Some(result) = run.result.filter(|_| run.exit.cause != ExitCause::Shutdown) {
+                result_within_limits(&result)?;
+                state.parameter_bytes += count(result.text_bytes());
+                state.change(run.job, |job| job.result = Some(result));
+            }
             finish_one(state, events, run.job, run.exit);
             Ok(())
         })
@@ -108,7 +115,9 @@ pub(crate) fn fail(state: &mut State, events: &mut Events, id: JobId) {
 /// The id of the retry of a job that fails, if it has one left and nobody wants it gone.
 pub(crate) fn retry_of(state: &State, failing: &Job) -> Option<JobId> {
     let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
-    is_due.then(|| submit::free_id(state, failing.id, state.now, "retry".to_owned()))
+    let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
+    (is_due && has_worker)
+        .then(|| submit::free_id(state, failing.id, state.now, "retry".to_owned()))
 }
 
 /// Creates the retry of a job that has failed, under this id.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::change::notify;
 use crate::record::{
     Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
-    Notification, Occasion, Status, Subject,
+    Notification, Occasion, Status, Subject, limits,
 };
 use crate::state::State;
 
@@ -21,7 +21,7 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let retried = retried.and_then(|former| state.healths.of_line(former.first));
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_told = state.notification_of(job).is_none();
-    if job.status == Status::Done {
+    if job.status == Status::Done && !may_fail_elsewhere(state, &subject, job) {
         let recovered = succeed(state, &subject, run);
         if is_told {
             tell_success(state, events, subject, recovered, run);
@@ -39,6 +39,23 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
             notify::tell_of(state, events, job, Occasion::Skipped, detail);
         }
     }
+}
+
+/// Whether a success on one worker says too little. A schedule of `everywhere` that is failing recovers
+/// with the last job of a tick that has failed nowhere; jobs that wait for a worker that is gone aside.
+fn may_fail_elsewhere(state: &State, subject: &Subject, job: &Job) -> bool {
+    let Some(link) = job.policy.pinned_to().and(job.cron) else { return false };
+    let Some(failing) = state.health(subject).and_then(|health| health.failing) else {
+        return false;
+    };
+    let others = state.index.of_cron(&job.spec.action, link.id).into_iter().flatten();
+    let is_open = |other: &JobId| {
+        let other = state.expect_job(*other);
+        let worker = other.policy.pinned_to().and_then(|id| state.workers.get(&id));
+        other.cron == job.cron && worker.is_some_and(|worker| worker.is_ready())
+    };
+    failing.last.at >= link.tick.unwrap_or(job.created_at)
+        || others.take(limits::WORKERS_MAX).any(is_open)
 }
 
 /// Records a failure, and says what there is to tell of it.
@@ -119,7 +136,10 @@ pub(crate) fn forget_gone(state: &mut State, events: &[Event]) {
             gone.extend(Some(Subject::Schedule(cron.key())).filter(|one| is_gone(state, one)));
         } else if let Event::RulesDeclared = event {
             gone.extend(all().filter(|one| is_gone(state, one)).cloned());
-        } else if let Event::ActionsDeclared { .. } | Event::WorkerChanged(_) = event {
+        } else if let Event::ActionsDeclared { .. }
+        | Event::WorkerChanged(_)
+        | Event::WorkerRemoved(_) = event
+        {
             let actions = all().take_while(|one| matches!(one, Subject::Action(_)));
             gone.extend(actions.filter(|one| is_gone(state, one)).cloned());
         }

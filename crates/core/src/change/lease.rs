@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, finish, notify};
-use crate::record::bounds::{at_most, capacity_within_limits};
+use crate::change::{family, finish, machines, notify, offer};
+use crate::record::bounds::{at_most, capacity_within_limits, count, kept_profile};
 use crate::record::{
     Answer, AttemptEnd, CapacityMap, Draining, Epoch, Event, Events, JobId, Occasion, OnWorkerLoss,
     Refusal, Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
@@ -45,6 +45,7 @@ impl Loss {
 /// claimed yet waits for [`confirm`].
 pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration) -> Answer {
     state.check_not_removed(new.worker)?;
+    state.check_not_former(new.worker)?;
     let former = state.workers.get(&new.worker).map(Arc::clone);
     if let Some(worker) = &former
         && worker.incarnation == new.incarnation
@@ -52,7 +53,15 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     {
         return Ok(Reply::Registered { epoch: worker.epoch });
     }
+    let is_machine = new.profile.as_ref().is_some_and(|profile| profile.place != 0);
+    if is_machine && former.as_ref().is_none_or(|worker| worker.machine.is_none()) {
+        return Err(Refusal::NoSuchWorker(new.worker));
+    }
+    if former.as_ref().is_some_and(|worker| runs_elsewhere(worker, &new)) {
+        return Err(Refusal::WorkerInUse(new.worker));
+    }
     within_limits(state, &new, former.is_none())?;
+    let profile = new.profile.map(kept_profile).transpose()?;
     lose_runs(state, events, new.worker, Loss::Death);
     let epoch = Epoch(former.as_ref().map_or(0, |worker| worker.epoch.0) + 1);
     let mut worker = Worker {
@@ -72,9 +81,12 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         renewal: former.as_ref().map_or(0, |worker| worker.renewal),
         heartbeat_expiration: state.now,
         draining: former.as_ref().and_then(|worker| worker.draining),
+        profile,
+        machine: former.as_ref().and_then(|worker| worker.machine.clone()),
     };
+    offer::leave_to_replicas(&mut worker);
     worker.renew(state.now);
-    state.workers.insert(new.worker, Arc::new(worker));
+    state.put_worker(worker);
     for job in jobs_of(state, new.worker, Status::WorkerDead) {
         let now = state.now;
         let job = state.change(job, |job| job.become_status(Status::WorkerResurrection, now));
@@ -84,9 +96,17 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     Ok(Reply::Registered { epoch })
 }
 
+/// Whether the registration comes from a copy of a machine's identity. The copy cannot have ended what
+/// the original runs, so it has to wait for that one's lease.
+fn runs_elsewhere(former: &Worker, new: &Registration) -> bool {
+    let [was, is] = [&former.profile, &new.profile].map(|one| one.as_ref().map(|one| one.place));
+    former.machine.is_some() && former.status == WorkerStatus::Running && was != is
+}
+
 fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), Refusal> {
-    if is_new && state.workers.len() >= limits::WORKERS_MAX {
-        return Err(Refusal::TooManyWorkers { limit: limits::WORKERS_MAX });
+    let limit = limits::workers_max(state.level);
+    if is_new && state.workers.len() >= limit {
+        return Err(Refusal::TooManyWorkers { limit });
     }
     offers_within_limits(&new.actions, &new.capacity)?;
     at_most("lease, in milliseconds,", new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
@@ -122,6 +142,13 @@ pub(crate) fn heartbeat(state: &mut State, id: WorkerId, epoch: Epoch) -> Answer
     Ok(Reply::Ok)
 }
 
+/// Many workers renew theirs.
+pub(crate) fn renew(state: &mut State, workers: Vec<(WorkerId, Epoch)>) -> Answer {
+    at_most("list of renewals", count(workers.len()), count(limits::WORKERS_MAX))?;
+    let answers = workers.into_iter().map(|(id, epoch)| heartbeat(state, id, epoch).map(drop));
+    Ok(Reply::Renewed(answers.collect()))
+}
+
 /// The worker's lease is over: the leader has waited for its whole length and the margin, and the
 /// log has no renewal after the one that the leader saw.
 pub(crate) fn expire(
@@ -131,7 +158,7 @@ pub(crate) fn expire(
     epoch: Epoch,
     renewal: u64,
 ) -> Answer {
-    if state.live_worker(id, epoch)?.renewal != renewal {
+    if state.worker_in(id, epoch)?.renewal != renewal {
         return Err(Refusal::Renewed { worker: id, renewal });
     }
     end_life(state, events, id, WorkerStatus::Dead);
@@ -140,7 +167,7 @@ pub(crate) fn expire(
 
 /// The worker says goodbye.
 pub(crate) fn leave(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch) -> Answer {
-    state.live_worker(id, epoch)?;
+    state.worker_in(id, epoch)?;
     end_life(state, events, id, WorkerStatus::Shutdown);
     Ok(Reply::Ok)
 }
@@ -205,9 +232,16 @@ fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: Worker
     };
     lose_runs(state, events, id, loss);
     settle_resurrected(state, events, id);
-    state.change_worker(id, |worker| worker.status = status);
+    let now = state.now;
+    state.relist_worker(id, |worker| {
+        worker.status = status;
+        // A time in which the cluster itself was down is no absence of the machine.
+        if worker.machine.is_some() {
+            worker.heartbeat_expiration = now;
+        }
+    });
     announce(state, events, id);
-    state.forget_if_removed(id);
+    machines::forget_if_shut_out(state, events, id);
 }
 
 /// Takes all its runs from a worker.

@@ -1,19 +1,23 @@
 //! Replicas are invited, join and are removed.
 
+use crate::change::machines;
 use crate::record::{
-    Answer, Invitation, Level, MembersChange, MembersRefusal, Reply, Taker, Timestamp, TokenHash,
-    WorkerId, limits,
+    Answer, Events, Invitation, Level, MachinesRefusal, MembersChange, MembersRefusal, Reply,
+    Taker, Timestamp, TokenHash, WorkerId, limits,
 };
 use crate::state::State;
 
-pub(crate) fn apply(state: &mut State, change: MembersChange) -> Answer {
+pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChange) -> Answer {
     match change {
         MembersChange::Invite { hash, expires_at } => invite(state, hash, expires_at)?,
+        MembersChange::Join { replica, .. } if state.is_of_machine(replica) => {
+            return Err(MachinesRefusal::IdInUse(replica).into());
+        }
         MembersChange::Join { hash, replica, disk, knows } => {
             let taker = Taker { replica, disk, knows, at: state.now };
             join(state, hash, taker)?;
         }
-        MembersChange::Remove { replica } => remove(state, replica),
+        MembersChange::Remove { replica } => remove(state, events, replica),
         MembersChange::Lead { replica } => state.check_not_removed(replica)?,
     }
     Ok(Reply::Ok)
@@ -80,7 +84,7 @@ pub(crate) fn check_known_to_takers(state: &State, to: Level) -> Result<(), Memb
     }
 }
 
-fn remove(state: &mut State, replica: WorkerId) {
+fn remove(state: &mut State, events: &mut Events, replica: WorkerId) {
     let removed = &mut state.members.removed;
     if removed.contains(&replica) {
         return;
@@ -89,5 +93,5 @@ fn remove(state: &mut State, replica: WorkerId) {
         removed.pop_front();
     }
     removed.push_back(replica);
-    state.forget_if_removed(replica);
+    machines::forget_if_shut_out(state, events, replica);
 }

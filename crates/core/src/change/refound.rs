@@ -4,13 +4,14 @@
 //! no worker of it is alive, and the numbers that it gave out are passed over: a lease or a
 //! generation of crons that somebody outside still knows is never given a second time.
 
-use crate::change::lease;
+use crate::change::{lease, machines};
 use crate::record::limits::NUMBERS_PASSED_OVER;
 use crate::record::{Events, Generation, LeaseId, Reply};
 use crate::state::{Members, State};
 
 pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
     lease::end_all(state, events);
+    machines::refound(state);
     // Whose ids were nobody's any more, and who was invited, was so in the former life.
     state.members = Members::default();
     state.last_lease = LeaseId(passed_over(state.last_lease.0));

@@ -11,10 +11,13 @@ pub(crate) fn put(state: &mut State, events: &mut Events, change: SettingsChange
     change.job_history_compaction_enabled.carry_out(&mut settings.job_history_compaction_enabled);
     change.job_history_to_keep.carry_out(&mut settings.job_history_to_keep);
     change.job_history_max_age.carry_out(&mut settings.job_history_max_age);
+    change.forget_workers_after.carry_out(&mut settings.forget_workers_after);
     let is_first =
         settings.job_history_compaction_enabled && !state.settings.job_history_compaction_enabled;
     let bytes = settings.job_history_max_age.as_ref().map_or(0, |age| age.text().len());
     at_most("text of the maximum age", count(bytes), count(limits::TIMEOUT_BYTES_MAX))?;
+    let bytes = settings.forget_workers_after.as_ref().map_or(0, |after| after.text().len());
+    at_most("text of a duration", count(bytes), count(limits::TIMEOUT_BYTES_MAX))?;
     if let Some(new) = change.compaction_cron
         && is_first
         && state.crons.of_action(&new.spec.action).next().is_none()

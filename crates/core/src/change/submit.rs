@@ -6,10 +6,9 @@ use crate::change::{alarm, family, offer};
 use crate::record::bounds::{at_most, completed_within_limits, count, run_within_limits, shown};
 use crate::record::{
     Answer, BUILT_IN_ACTIONS, CronLink, Event, Events, Former, Job, JobId, JobSpec, Level, More,
-    NewJob, Parameters, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp,
-    limits,
+    NewJob, Policy, Priority, Refusal, Reply, SENDER_PREFIX, Span, Status, Timestamp, limits,
 };
-use crate::state::State;
+use crate::state::{Shape, State};
 
 pub(crate) fn submit(state: &mut State, events: &mut Events, new: NewJob) -> Answer {
     if let Some(reply) = had(state, (new.id, new.drawn), |job| job.is_wanted_by(&new))? {
@@ -41,9 +40,38 @@ pub(crate) fn had(
 pub(crate) fn admit(
     state: &mut State,
     events: &mut Events,
-    mut new: NewJob,
+    new: NewJob,
     cron: Option<CronLink>,
 ) -> Result<Arc<Job>, Refusal> {
+    let retried = new.retry_from;
+    let job = draft(state, new, cron)?;
+    if !state.index.has_shape(&job.spec.action, &Shape::unpinned(&job)) {
+        fits_shapes(state, &job.spec.action, 1)?;
+    }
+    has_room(state, job.parameter_bytes())?;
+    Ok(enter(state, events, job, retried))
+}
+
+/// Adds a job that was checked, and that may retry one of history.
+pub(crate) fn enter(
+    state: &mut State,
+    events: &mut Events,
+    mut new: Job,
+    retried: Option<JobId>,
+) -> Arc<Job> {
+    state.index.share(&mut new);
+    if let Some(job) = retried {
+        events.push(Event::Retried { job, by: new.id });
+    }
+    state.insert(events, new)
+}
+
+/// The job that a submission would be. Whether its shape and its bytes find room is still to be asked.
+pub(crate) fn draft(
+    state: &State,
+    mut new: NewJob,
+    cron: Option<CronLink>,
+) -> Result<Job, Refusal> {
     within_limits(state, &new)?;
     if let Some(parent) = new.parent {
         family::may_have_child(state, parent)?;
@@ -58,13 +86,7 @@ pub(crate) fn admit(
     }
     offer::is_as_declared(state, &new.spec)?;
     offer::is_for_a_process(state, &new.spec.action, new.spec.parameters.as_ref())?;
-    fits_shapes(state, &new.spec)?;
-    has_room(state, new.spec.parameters.as_ref())?;
-    state.index.share(&mut new.spec);
-    if let Some(job) = new.retry_from {
-        events.push(Event::Retried { job, by: new.id });
-    }
-    let job = create(
+    Ok(create(
         state,
         (new.id, new.retry_from.unwrap_or(new.id), new.parent.map(|parent| parent.job)),
         (new.spec, new.policy),
@@ -72,8 +94,7 @@ pub(crate) fn admit(
         new.scheduled_at.unwrap_or(state.now),
         (retries, retries),
         cron,
-    );
-    Ok(state.insert(events, job))
+    ))
 }
 
 /// The live job that stands in the way of a new one with its unique key.
@@ -129,8 +150,9 @@ pub(crate) fn free_id(state: &State, of: JobId, at: Timestamp, mut why: String) 
     }
 }
 
+/// It gets its `sequence` when it is inserted.
 fn create(
-    state: &mut State,
+    state: &State,
     (id, retry_from, parent): (JobId, JobId, Option<JobId>),
     (spec, policy): (JobSpec, Policy),
     (given, former): (offer::Given, Option<Former>),
@@ -138,14 +160,13 @@ fn create(
     (retries_left, retries_total): (u32, u32),
     cron: Option<CronLink>,
 ) -> Job {
-    state.last_job += 1;
     let mut job = Job {
         id,
         retry_from,
         spec,
         policy,
         status: Status::Waiting,
-        sequence: state.last_job,
+        sequence: 0,
         created_at: state.now,
         scheduled_at,
         last_updated: state.now,
@@ -173,12 +194,11 @@ fn within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn fits_shapes(state: &State, spec: &JobSpec) -> Result<(), Refusal> {
-    let action = &spec.action;
-    let need = spec.capacity_map.clone().unwrap_or_default();
-    if state.index.is_one_shape_too_many(action, &need) {
-        let limit = limits::SHAPES_PER_ACTION_MAX;
-        return Err(Refusal::TooManyShapes { action: action.clone(), limit });
+/// Whether the jobs of an action may have so many more shapes.
+pub(crate) fn fits_shapes(state: &State, action: &str, more: usize) -> Result<(), Refusal> {
+    let limit = limits::SHAPES_PER_ACTION_MAX;
+    if state.index.shape_count(action) + more > limit {
+        return Err(Refusal::TooManyShapes { action: action.to_owned(), limit });
     }
     Ok(())
 }
@@ -186,6 +206,9 @@ fn fits_shapes(state: &State, spec: &JobSpec) -> Result<(), Refusal> {
 fn policy_within_limits(state: &State, new: &NewJob) -> Result<(), Refusal> {
     if let Some(live) = new.retry_from.filter(|id| state.jobs.contains_key(id)) {
         return Err(Refusal::NotOver(live));
+    }
+    if let Some(id) = new.policy.pinned_to().filter(|id| !state.workers.contains_key(id)) {
+        return Err(Refusal::NoSuchWorker(id));
     }
     let bytes = new.policy.unique_key.as_ref().map_or(0, String::len);
     at_most("unique key", count(bytes), count(limits::UNIQUE_KEY_BYTES_MAX))?;
@@ -215,10 +238,10 @@ pub(crate) fn action_is_open(state: &State, action: &str) -> Result<(), Refusal>
     action_is_known(state, action)
 }
 
-/// Whether a new job's parameters find room beside those of all live jobs.
-fn has_room(state: &State, parameters: Option<&Parameters>) -> Result<(), Refusal> {
+/// Whether so many bytes of parameters find room beside those of all live jobs.
+pub(crate) fn has_room(state: &State, bytes: u64) -> Result<(), Refusal> {
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
-    if state.parameter_bytes + parameters.map_or(0, Parameters::bytes) > limit {
+    if state.parameter_bytes + bytes > limit {
         return Err(Refusal::QueueTooLarge { limit });
     }
     Ok(())

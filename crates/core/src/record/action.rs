@@ -1,7 +1,10 @@
 //! What the log has to know of an action. Its command line is the operator's, and not in the log.
 
+use std::sync::Arc;
+
 use crate::record::{
-    ActionConfigId, Backoff, COMPACTION_ACTION, CapacityMap, Declarations, Parameters, Timeout,
+    ActionConfigId, Backoff, COMPACTION_ACTION, CapacityMap, Declarations, Parameters, Placement,
+    Selector, Timeout, Worker,
 };
 
 /// The actions that every replica has without configuration.
@@ -18,6 +21,20 @@ pub struct ActionOffer {
     pub defaults: Defaults,
     /// What its parameters may be.
     pub declarations: Declarations,
+    /// Where its jobs run, also those that wait already.
+    pub placement: Option<Arc<Placement>>,
+}
+
+impl ActionOffer {
+    /// Its `where`.
+    pub fn selector(&self) -> Option<&Selector> {
+        self.placement.as_ref()?.selector.as_ref()
+    }
+
+    /// Whether the worker meets it.
+    pub(crate) fn allows(&self, worker: &Worker) -> bool {
+        self.placement.as_ref().is_none_or(|placement| placement.allows(worker))
+    }
 }
 
 impl From<ActionTraits> for ActionOffer {

@@ -1,10 +1,11 @@
 //! Whether what clients and workers send is within the limits.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, Alerts, Calendar, CapacityMap, DeclaredAction, DeclaredOffer, JobSpec, Parameters,
-    Refusal, Rule, limits,
+    ActionOffer, Alerts, Calendar, CapacityMap, DeclaredAction, DeclaredOffer, JobResult, JobSpec,
+    Parameters, Profile, Refusal, Rule, check_labels, limits,
 };
 
 pub(crate) fn at_most(what: &'static str, got: u64, limit: u64) -> Result<(), Refusal> {
@@ -75,6 +76,31 @@ pub fn offers_within_limits(
     at_most("bytes of actions", count(bytes), count(limits::OFFERS_BYTES_MAX))?;
     actions.values().try_for_each(offer_within_limits)?;
     capacity_within_limits(capacity)
+}
+
+/// As much of a profile as the state keeps.
+pub(crate) fn kept_profile(mut profile: Arc<Profile>) -> Result<Arc<Profile>, Refusal> {
+    check_labels(&profile.labels).map_err(Refusal::BadLabels)?;
+    let cut = |text: &mut String, most| {
+        text.truncate(text.floor_char_boundary(most));
+        text.shrink_to_fit();
+    };
+    let Profile { version, warnings, .. } = Arc::make_mut(&mut profile);
+    cut(version, limits::NAME_BYTES_MAX);
+    warnings.truncate(limits::WARNINGS_MAX);
+    warnings.shrink_to_fit();
+    for warning in warnings {
+        cut(warning, limits::WARNING_BYTES_MAX);
+    }
+    Ok(profile)
+}
+
+pub(crate) fn result_within_limits(result: &JobResult) -> Result<(), Refusal> {
+    let (what, most) = match result {
+        JobResult::Inline(_) => ("result, in bytes,", limits::RESULT_BYTES_MAX),
+        JobResult::Reference { .. } => ("location of a result", limits::RESULT_LOCATION_BYTES_MAX),
+    };
+    at_most(what, count(result.text_bytes()), count(most))
 }
 
 /// Whether an action may be declared like this.
@@ -150,6 +176,7 @@ pub(crate) fn bytes_of(offer: &ActionOffer) -> usize {
     let declared = &offer.declarations.parameters;
     let capacity = offer.defaults.capacity_map.iter().flat_map(CapacityMap::iter);
     offer.description.len()
+        + offer.placement.as_ref().map_or(0, |placement| placement.bytes())
         + declared.iter().map(|(name, declared)| name.len() + declared.bytes()).sum::<usize>()
         + capacity.map(|(name, _)| name.len()).sum::<usize>()
 }

@@ -1,13 +1,16 @@
 //! Every entry that the log can hold: the table of contents of this crate.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer, Epoch,
-    Firing, Former, Incarnation, JobId, JobSpec, LeaseId, Level, Line, MembersChange, NewCron,
-    NewToken, Parent, Policy, Report, SettingsChange, Span, Timestamp, TokenHash, TokenId,
-    WorkerId,
+    Firing, Former, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, Line, MachinesChange,
+    MembersChange, NewCron, NewToken, Parent, Policy, Profile, Report, SettingsChange, Span,
+    Timestamp, TokenHash, TokenId, WorkerId,
 };
+
+mod level;
 
 /// A change that is proposed to the cluster. Once committed, every replica applies it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,6 +19,8 @@ pub enum Command {
     Tick,
     /// A client wants a job to run.
     Submit(NewJob),
+    /// A client wants all of these jobs to run, or none: at most [`crate::limits::BATCH_MAX`].
+    SubmitAll(Vec<NewJob>),
     /// A client wants a job not to run, or no longer.
     Cancel {
         /// The job.
@@ -80,6 +85,8 @@ pub enum Command {
         /// Its life.
         epoch: Epoch,
     },
+    /// As [`Command::Heartbeat`], for many workers; one that is refused does not hinder the others.
+    Renew(Vec<(WorkerId, Epoch)>),
     /// A worker asks for jobs.
     Claim {
         /// The worker.
@@ -239,6 +246,8 @@ pub enum Command {
     },
     /// Who is to be a replica of the cluster, or none any more. In a box, because it is rare.
     Members(Box<MembersChange>),
+    /// Who is to be a worker without a vote, or none any more.
+    Machines(Box<MachinesChange>),
     /// All members know this feature level. Proposed by the leader; void if the level is as high.
     RaiseLevel {
         /// The new level.
@@ -250,61 +259,6 @@ pub enum Command {
 }
 
 impl Command {
-    /// The level that the cluster must have before this may be in its log: a version that knows
-    /// only lower ones would not know it, or would understand it otherwise.
-    pub fn needs_level(&self) -> Level {
-        match self {
-            Self::Tick
-            | Self::Cancel { .. }
-            | Self::PauseQueue { .. }
-            | Self::ResumeQueue { .. }
-            | Self::Delete { .. }
-            | Self::SetCapacity { .. }
-            | Self::Drain { .. }
-            | Self::Resume { .. }
-            | Self::Register(_)
-            | Self::Confirm { .. }
-            | Self::Heartbeat { .. }
-            | Self::Claim { .. }
-            | Self::AppendLines { .. }
-            | Self::GiveToken { .. }
-            | Self::Finish { .. }
-            | Self::Leave { .. }
-            | Self::Expire { .. }
-            | Self::PutActionConfig(_)
-            | Self::DeleteActionConfig { .. }
-            | Self::Compact(_)
-            | Self::Close { .. }
-            | Self::ResetAdmin { .. }
-            | Self::Refound
-            | Self::CreateToken(_)
-            | Self::RevokeToken { .. }
-            | Self::Members(_)
-            | Self::RaiseLevel { .. } => Level::FIRST,
-            Self::Declare(new) => new.needs_level(),
-            Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
-                Level::FOURTH
-            }
-            Self::Offer(new) => new.declared.as_ref().map_or(Level::FIRST, |_| Level::THIRD),
-            Self::Submit(new) => new.needs_level(),
-            Self::Bulk(bulk) => bulk.needs_level(),
-            Self::PutCron(new) => new.needs_level(),
-            Self::DeleteCron { cron, .. }
-            | Self::PauseCron { cron }
-            | Self::ResumeCron { cron }
-            | Self::RunCron { cron, .. } => cron.needs_level(),
-            Self::Fire(firings) => {
-                let needs = firings.iter().map(Firing::needs_level);
-                needs.max().unwrap_or(Level::FIRST)
-            }
-            Self::PutSettings(change) => {
-                change.compaction_cron.as_ref().map_or(Level::FIRST, |new| new.needs_level())
-            }
-            #[cfg(feature = "next-level")]
-            Self::Notch => Level::NEWEST,
-        }
-    }
-
     /// How many output lines the command carries.
     pub fn line_count(&self) -> usize {
         if let Self::AppendLines { lines, .. } = self { lines.len() } else { 0 }
@@ -324,13 +278,6 @@ pub enum Bulk {
 }
 
 impl Bulk {
-    fn needs_level(&self) -> Level {
-        match self {
-            Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
-            Self::Retry(jobs) => jobs.iter().map(NewJob::needs_level).max().unwrap_or(Level::FIRST),
-        }
-    }
-
     /// How many jobs it is about.
     pub fn len(&self) -> usize {
         match self {
@@ -378,11 +325,6 @@ impl NewJob {
         let (policy, retry_from, former) = (Policy::default(), None, None);
         Self { id, drawn, spec, scheduled_at, retries, parent, policy, retry_from, former }
     }
-
-    /// The first release knows nothing of what was tried before a job.
-    fn needs_level(&self) -> Level {
-        if self.former.is_some() { Level::SECOND } else { Level::FIRST }
-    }
 }
 
 /// What a worker says of itself when it registers.
@@ -398,6 +340,8 @@ pub struct Registration {
     pub actions: BTreeMap<String, ActionOffer>,
     /// How long its lease lasts after a renewal.
     pub ttl: Span,
+    /// What else it says of itself; nothing below the fifth level.
+    pub profile: Option<Arc<Profile>>,
 }
 
 /// What a worker has and offers from now on.
@@ -415,6 +359,8 @@ pub struct Offer {
     pub actions: BTreeMap<String, ActionOffer>,
     /// What it says of the declared actions; nothing if it accepts none.
     pub declared: Option<DeclaredOffer>,
+    /// What else it says of itself; nothing below the fifth level.
+    pub profile: Option<Arc<Profile>>,
 }
 
 /// The end of one run, as its worker saw it.
@@ -426,6 +372,8 @@ pub struct Finished {
     pub lease: LeaseId,
     /// How the run ended.
     pub exit: Exit,
+    /// What it hands back; nothing below the fifth level.
+    pub result: Option<Arc<JobResult>>,
 }
 
 /// How a run ended.

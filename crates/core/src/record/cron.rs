@@ -97,7 +97,9 @@ impl NewCron {
     /// retries whatever its action says, and the second one of no names and no calendars.
     pub(crate) fn needs_level(&self) -> Level {
         let is_named = self.name.is_some() || self.set.is_some();
-        if is_named || self.paused.is_some() || self.policy.has_calendars() {
+        if self.policy.everywhere {
+            Level::FIFTH
+        } else if is_named || self.paused.is_some() || self.policy.has_calendars() {
             Level::THIRD
         } else if self.retries == Some(0) {
             Level::SECOND

@@ -89,14 +89,26 @@ pub enum DeclaredChange {
 
 impl Declare {
     pub(crate) fn needs_level(&self) -> Level {
-        let is_of_rule = |change: &DeclaredChange| {
-            matches!(change, DeclaredChange::PutRule(_) | DeclaredChange::RemoveRule(_))
-        };
-        if self.changes.iter().any(is_of_rule) { Level::FOURTH } else { Level::THIRD }
+        self.changes.iter().map(DeclaredChange::needs_level).fold(Level::THIRD, Level::max)
     }
 }
 
 impl DeclaredChange {
+    fn needs_level(&self) -> Level {
+        match self {
+            Self::PutAction { offer, .. } if offer.placement.is_some() => Level::FIFTH,
+            Self::PutCron(new) => new.needs_level(),
+            Self::PutRule(_) | Self::RemoveRule(_) => Level::FOURTH,
+            Self::PutAction { .. }
+            | Self::RemoveAction { .. }
+            | Self::DeleteCron { .. }
+            | Self::PutActionConfig(_)
+            | Self::DeleteActionConfig { .. }
+            | Self::PutCalendar { .. }
+            | Self::RemoveCalendar { .. } => Level::THIRD,
+        }
+    }
+
     /// What it is about, for whoever is told that it was refused.
     pub fn subject(&self) -> String {
         match self {

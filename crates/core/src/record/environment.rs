@@ -19,6 +19,9 @@ pub fn variable_of(parameter: &str) -> String {
 /// # Errors
 /// The parameter for which there cannot.
 pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
+    if parameters.iter().all(is_plain) {
+        return Ok(());
+    }
     let mut variables = BTreeMap::new();
     for (name, value) in parameters {
         let variable = variable_of(name);
@@ -40,6 +43,13 @@ pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
         return Err(Mismatch { parameter: name.to_owned(), problem });
     }
     Ok(())
+}
+
+/// Whether it is as nearly all are, which is seen without allocating. No two such names are one variable.
+fn is_plain((name, value): (&str, &str)) -> bool {
+    name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+        && name.len() + value.len() < VARIABLE_BYTES_MAX / 2
+        && !value.contains('\0')
 }
 
 #[cfg(test)]

@@ -55,6 +55,8 @@ pub enum Event {
     },
     /// A worker registered, died, left, or its capacity changed; not told for renewals.
     WorkerChanged(Arc<Worker>),
+    /// The record of a machine is gone: it was revoked or forgotten. It is told as it was.
+    WorkerRemoved(Arc<Worker>),
     /// A cron was created, has taken another's place, or was paused or resumed.
     CronChanged(Arc<Cron>),
     /// A cron was removed; it is told as it was.
@@ -76,7 +78,7 @@ pub enum Event {
     CalendarDeleted(String),
     /// Rules were added, changed or removed.
     RulesDeclared,
-    /// Jobs that have waited for a limit may be claimed now.
+    /// Jobs that have waited for a limit, or for a preferred worker, may be claimed now.
     LimitFreed,
     /// Settings of the cluster have changed; all of them are told.
     SettingsChanged(Settings),
@@ -128,7 +130,9 @@ impl Event {
             Self::QueuePaused(action) => ("queue_paused", Topic::Queue(action)),
             Self::QueueResumed(action) => ("queue_resumed", Topic::Queue(action)),
             Self::LinesAppended { job, .. } => ("job_output", Topic::Output(job)),
+            Self::WorkerRemoved(worker) => ("worker_removed", Topic::Worker(worker)),
             Self::WorkerChanged(worker) => match worker.status {
+                _ if worker.epoch.0 == 0 => ("worker_changed", Topic::Worker(worker)),
                 WorkerStatus::Running => ("worker_changed", Topic::Worker(worker)),
                 WorkerStatus::Dead => ("worker_lost", Topic::Worker(worker)),
                 WorkerStatus::Shutdown => ("worker_left", Topic::Worker(worker)),

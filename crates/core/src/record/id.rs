@@ -116,7 +116,7 @@ impl FromStr for TokenId {
     }
 }
 
-/// A worker's name, which is its replica's: 48 bits, written as 12 lower-case hexadecimal digits.
+/// The name of a machine, or of a replica and its worker: 48 bits, written as 12 lower-case hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerId(u64);
 

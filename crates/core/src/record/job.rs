@@ -1,11 +1,13 @@
 //! A job: the record that the state keeps while it is not over, and history afterwards.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
+use crate::record::bounds::count;
 use crate::record::{
-    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, Ending, Epoch, JobId, LeaseId,
-    LeftOut, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status, Timeout, Timestamp,
-    TokenHash, WorkerId,
+    ActionTraits, Alarm, AllLeftOut, CapacityMap, Children, CronId, Ending, Epoch, JobId,
+    JobResult, LeaseId, LeftOut, Names, NewJob, OnWorkerLoss, Parameters, Policy, Span, Status,
+    Timeout, Timestamp, TokenHash, WorkerId,
 };
 
 /// What is to be run: the part of a job that its submitter wrote.
@@ -106,6 +108,8 @@ pub struct More {
     pub alarm: Alarm,
     /// How long each of its runs may take before that is told.
     pub slow: Option<Span>,
+    /// What its run has handed back.
+    pub result: Option<Arc<JobResult>>,
 }
 
 /// What was tried before a job that retries another.
@@ -137,6 +141,7 @@ impl More {
         cron: None,
         alarm: Alarm::Off,
         slow: None,
+        result: None,
     };
 }
 
@@ -236,9 +241,10 @@ pub enum AttemptEnd {
 }
 
 impl Job {
-    /// Bytes of its parameters, names included.
+    /// Bytes of its parameters, names included, and of the result that it has while it waits for children.
     pub(crate) fn parameter_bytes(&self) -> u64 {
-        self.spec.parameters.as_ref().map_or(0, Parameters::bytes)
+        let result = self.result.as_deref().map_or(0, JobResult::text_bytes);
+        self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result)
     }
 
     /// The first job of the line of retries that it is in, which is itself if it retries none.

@@ -22,6 +22,7 @@ pub const LEVELS: &[&str] = &[
      are when they are put again, and what a replica's disk has confirmed",
     "several crons of one action, each with a name, and actions and calendars that are declared in the cluster",
     "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
+    "workers without a vote, labels and placement, results of jobs, and batches",
     #[cfg(feature = "next-level")]
     "a counter that nobody needs, by which tests see a cluster rise to another level",
 ];
@@ -43,8 +44,11 @@ impl Level {
     /// Rules, and the health of actions, schedules and checks.
     pub const FOURTH: Self = Self(4);
 
+    /// Machines, placement, results and batches.
+    pub const FIFTH: Self = Self(5);
+
     /// The newest level that this version knows.
-    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 5 } else { 4 });
+    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 6 } else { 5 });
 
     /// The level of this number; there is none below the first.
     pub const fn new(number: u32) -> Self {

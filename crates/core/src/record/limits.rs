@@ -14,7 +14,7 @@ pub const LIVE_PARAMETER_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// than there are of nearly all clusters, and few enough to be nothing beside the jobs.
 pub const SHARED_MAX: usize = 4_096;
 
-/// Different capacity maps among the live jobs of one action. A claim looks at the head of each
+/// Different pairs of capacity map and placement among the live jobs of one action. A claim looks at the head of each
 /// that waits, so this bounds the work of one claim; jobs that run or are scheduled for later
 /// count, because they can all come to wait at once.
 pub const SHAPES_PER_ACTION_MAX: usize = 1_024;
@@ -110,7 +110,15 @@ pub const LINES_PER_JOB_MAX: u64 = 100_000_000;
 pub const LINES_PER_ENTRY_MAX: usize = 4_096;
 
 /// Workers that the state remembers, dead ones included.
-pub const WORKERS_MAX: usize = 1_024;
+pub const WORKERS_MAX: usize = 4_096;
+
+/// As many as there may be on this level: before the fifth, replicas take fewer.
+pub const fn workers_max(level: Level) -> usize {
+    if level.get() < Level::FIFTH.get() { 1_024 } else { WORKERS_MAX }
+}
+
+/// Places among them that no machine takes: a new replica must find one for its worker.
+pub const WORKERS_RESERVED: usize = 16;
 
 /// Parameters that one action may declare.
 pub const DECLARATIONS_MAX: usize = 64;
@@ -300,3 +308,67 @@ pub const KEY_PARTS_MAX: usize = 16;
 
 /// The largest `max_running_per_key`. So many jobs of a key are kept in a plain list.
 pub const RUNNING_PER_KEY_MAX: u32 = 10_000;
+
+/// Labels of a worker, and of an invitation.
+pub const LABELS_MAX: usize = 64;
+
+/// Bytes of the name of a label, and of its value: a host's full name fits.
+pub const LABEL_BYTES_MAX: usize = 255;
+
+/// Bytes of a selector: some dozen hosts by name. A claim evaluates one for each shape.
+pub const SELECTOR_BYTES_MAX: usize = 1_024;
+
+/// Parentheses and negations within each other in a selector, which is read by recursion.
+pub const SELECTOR_DEPTH_MAX: usize = 16;
+
+/// How long after it is due a job is kept for the worker that it prefers. That worker may be cut
+/// off, which nobody knows until its lease expires.
+pub const PATIENCE: Span = Span::from_ms(2_000);
+
+/// How often workers look for jobs whose patience has ended. Each look may cost an entry.
+pub const PATIENCE_LOOK: Span = Span::from_ms(500);
+
+/// Actions of which the last worker is remembered: all that can be declared, and as many more.
+pub const LAST_WORKERS_MAX: usize = 2 * DECLARED_ACTIONS_MAX;
+
+/// Warnings of a worker that are kept. More are cut, since no worker is to be refused for them.
+pub const WARNINGS_MAX: usize = 16;
+
+/// Bytes of one of them that are kept.
+pub const WARNING_BYTES_MAX: usize = 512;
+
+/// Invitations for machines that are remembered.
+pub const MACHINE_INVITATIONS_MAX: usize = 1_024;
+
+/// The longest time for which one is good, a year: it stands in the templates of machines that come
+/// and go.
+pub const MACHINE_INVITATION_MAX: Span = Span::from_ms(366 * 24 * 60 * 60 * 1_000);
+
+/// Machines that are remembered after they were revoked or forgotten: all can go at once.
+pub const FORMER_MACHINES_MAX: usize = WORKERS_MAX;
+
+/// How long a machine may be gone before it is forgotten, unless the settings say otherwise.
+pub const FORGET_WORKERS_DEFAULT: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
+
+/// The shortest such time: a machine that has joined needs a moment to register.
+pub const FORGET_WORKERS_MIN: Span = Span::from_ms(1_000);
+
+/// Machines that one entry forgets; the next entry goes on.
+pub const FORGOTTEN_PER_ENTRY_MAX: usize = 64;
+
+/// Records that a cron keeps of its last tick, where that has one for each worker. Those of workers
+/// that were skipped are the last to go.
+pub const TICK_WORKERS_KEPT: usize = 256;
+
+/// Jobs and skips that one entry makes of ticks of `everywhere` before it leaves the other ticks to
+/// the next. A tick is never split.
+pub const EVERYWHERE_PER_ENTRY_MAX: usize = 4_096;
+
+/// Jobs of one batch. Whoever proposes something meanwhile waits some hundredths of a second.
+pub const BATCH_MAX: usize = 10_000;
+
+/// Bytes of a result that is part of its job's record.
+pub const RESULT_BYTES_MAX: usize = 64 * 1024;
+
+/// Bytes of where a larger one is kept: the longest path, with a host before it.
+pub const RESULT_LOCATION_BYTES_MAX: usize = 8 * 1024;

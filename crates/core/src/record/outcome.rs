@@ -5,8 +5,8 @@ use std::sync::Arc;
 use thiserror::Error;
 
 use crate::record::{
-    CronKey, Epoch, Event, Job, JobId, LeaseId, MembersRefusal, RuleKey, Timestamp, TokenId,
-    WorkerId,
+    CronKey, Epoch, Event, Job, JobId, LeaseId, MachinesRefusal, MembersRefusal, RuleKey,
+    Timestamp, TokenId, WorkerId,
 };
 
 /// All that applying one command gives.
@@ -54,6 +54,19 @@ pub enum Reply {
     /// One answer for each job of a [`crate::Bulk`], in its order: the job that was changed or
     /// created, or the live one with the same unique key.
     Bulk(Vec<Result<JobId, Refusal>>),
+    /// One answer for each worker of a [`crate::Command::Renew`], in its order.
+    Renewed(Vec<Result<(), Refusal>>),
+    /// One answer for each job of a [`crate::Command::SubmitAll`], in its order.
+    SubmittedAll(Vec<Accepted>),
+}
+
+/// What became of one job of a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Accepted {
+    /// Its id, or that of the live job with the same unique key.
+    pub id: JobId,
+    /// Whether this entry has created it.
+    pub is_new: bool,
 }
 
 /// A correct "no": the same on every replica, and nothing has changed.
@@ -103,7 +116,7 @@ pub enum Refusal {
     },
     /// Too many different capacity maps among the jobs that are not over.
     #[error(
-        "action \"{action}\": its jobs already have {limit} different capacity maps; use fewer kinds"
+        "action \"{action}\": its jobs already have {limit} different capacity maps and `where`s; use fewer kinds"
     )]
     TooManyShapes {
         /// The action.
@@ -338,4 +351,28 @@ pub enum Refusal {
     /// The membership stays as it is.
     #[error(transparent)]
     Members(#[from] MembersRefusal),
+    /// The machines stay as they are.
+    #[error(transparent)]
+    Machines(#[from] MachinesRefusal),
+    /// A machine registers while its former life runs in another place.
+    #[error(
+        "worker {0}: this id is in use on another machine; stop that worker, or let this one join with an identity of its own"
+    )]
+    WorkerInUse(WorkerId),
+    /// What [`crate::check_labels`] says.
+    #[error("{0}")]
+    BadLabels(String),
+    /// A cron of `everywhere` is to be run at once, and there is nowhere.
+    #[error(
+        "action \"{0}\": no worker that offers it and matches its `where` takes jobs now; see: stint worker list"
+    )]
+    NoWorkerFor(String),
+    /// One job of a batch is refused, and so none was created.
+    #[error("jobs[{index}]: {refusal}")]
+    InBatch {
+        /// Which, counted from 0.
+        index: usize,
+        /// Why.
+        refusal: Box<Refusal>,
+    },
 }

@@ -1,7 +1,9 @@
 //! What a submitter wants beside what is to be run: who goes first, of what there is one at a time,
 //! and until when it is of use.
 
-use crate::record::{Span, Timestamp, limits};
+use std::sync::Arc;
+
+use crate::record::{Placement, Span, Timestamp, WorkerId, limits};
 
 /// How a job is treated while it waits. Its retries are treated alike.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -12,6 +14,15 @@ pub struct Policy {
     pub unique_key: Option<String>,
     /// No attempt of it begins from this instant on: if it waits then, it ends.
     pub expires_at: Option<Timestamp>,
+    /// Where it runs, beside what its action says of that.
+    pub placement: Option<Arc<Placement>>,
+}
+
+impl Policy {
+    /// The only worker that may run the job, if there is one.
+    pub fn pinned_to(&self) -> Option<WorkerId> {
+        self.placement.as_ref()?.worker
+    }
 }
 
 /// A place in the queue, told as a head start in time: each level above another is worth

@@ -1,6 +1,6 @@
 //! What operators set for the cluster as a whole.
 
-use crate::record::{NewCron, Timeout};
+use crate::record::{NewCron, Span, Timeout, limits};
 
 /// The settings of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -11,6 +11,16 @@ pub struct Settings {
     pub job_history_to_keep: Option<u64>,
     /// How long history keeps a job; `None` is for ever.
     pub job_history_max_age: Option<Timeout>,
+    /// How long a machine may be gone before it is forgotten; `None` is [`limits::FORGET_WORKERS_DEFAULT`].
+    pub forget_workers_after: Option<Timeout>,
+}
+
+impl Settings {
+    /// How long a machine may be gone: at least [`limits::FORGET_WORKERS_MIN`].
+    pub fn absence_max(&self) -> Span {
+        let set = self.forget_workers_after.as_ref().map(Timeout::span);
+        set.unwrap_or(limits::FORGET_WORKERS_DEFAULT).max(limits::FORGET_WORKERS_MIN)
+    }
 }
 
 /// What an operator wants of one setting.
@@ -32,6 +42,8 @@ pub struct SettingsChange {
     pub job_history_to_keep: Change<Option<u64>>,
     /// For [`Settings::job_history_max_age`].
     pub job_history_max_age: Change<Option<Timeout>>,
+    /// For [`Settings::forget_workers_after`].
+    pub forget_workers_after: Change<Option<Timeout>>,
     /// What runs [`crate::COMPACTION_ACTION`] from now on, if this is what enables compaction and
     /// no cron does so yet. Its first tick is worked out by whoever proposes it.
     pub compaction_cron: Option<Box<NewCron>>,

@@ -1,10 +1,11 @@
 //! A worker as the log knows it: alive, dead or gone, with its capacity and what it runs.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, CapacityMap, DeclaredOffer, Epoch, Incarnation, JobId, LeaseId, Span, Timestamp,
-    WorkerId,
+    ActionOffer, CapacityMap, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId, Machine,
+    Span, Timestamp, WorkerId,
 };
 
 /// Whether a worker can be relied upon.
@@ -32,9 +33,9 @@ impl WorkerStatus {
 /// A worker as it stands in the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Worker {
-    /// Its name, which is its replica's.
+    /// Its name: its replica's, or the one that it has joined with.
     pub id: WorkerId,
-    /// Its current or last life.
+    /// Its current or last life; 0 for a machine that has joined and not registered yet.
     pub epoch: Epoch,
     /// The registration that began this life.
     pub incarnation: Incarnation,
@@ -60,10 +61,30 @@ pub struct Worker {
     pub ttl: Span,
     /// How many renewals this worker has had in all its lives, registrations counted.
     pub renewal: u64,
-    /// When its lease ends unless it renews it, in log time.
+    /// When its lease ends unless it renews it, in log time. Of a machine that is gone: since when.
     pub heartbeat_expiration: Timestamp,
     /// Since when it takes no more jobs, if an operator wants that; in its next life, too.
     pub draining: Option<Draining>,
+    /// What else it says of itself; nothing below the fifth level.
+    pub profile: Option<Arc<Profile>>,
+    /// Its identity, if it is no replica's worker.
+    pub machine: Option<Arc<Machine>>,
+}
+
+/// What a worker says of itself beside its actions and its capacity.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Profile {
+    /// Its own labels.
+    pub labels: Labels,
+    /// How many jobs it runs at once.
+    pub runs_max: u32,
+    /// The version of its program.
+    pub version: String,
+    /// What its operator should know. The state keeps the first [`crate::limits::WARNINGS_MAX`].
+    pub warnings: Vec<String>,
+    /// The same when it starts again where it was, and another where its identity was copied to.
+    /// 0 for the worker of a replica.
+    pub place: u64,
 }
 
 /// A worker that takes no more jobs.
@@ -76,6 +97,59 @@ pub struct Draining {
 }
 
 impl Worker {
+    /// A machine that has joined and has had no life yet.
+    pub(crate) fn admitted(id: WorkerId, machine: Machine) -> Self {
+        Self {
+            id,
+            epoch: Epoch(0),
+            incarnation: Incarnation(0),
+            status: WorkerStatus::Shutdown,
+            is_confirmed: false,
+            actions: BTreeMap::new(),
+            declared: None,
+            offer_number: 0,
+            capacity_declared: CapacityMap::default(),
+            capacity_set: None,
+            capacity_in_use: CapacityMap::default(),
+            runs: BTreeMap::new(),
+            ttl: Span::default(),
+            renewal: 0,
+            heartbeat_expiration: machine.joined_at,
+            draining: None,
+            profile: None,
+            machine: Some(Arc::new(machine)),
+        }
+    }
+
+    /// Its labels: those of its invitation over its own.
+    pub fn labels(&self) -> Labels {
+        let own = self.profile.iter().flat_map(|profile| &profile.labels);
+        let given = self.machine.iter().flat_map(|machine| &machine.labels);
+        own.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
+    }
+
+    /// The value of one of them.
+    pub fn label(&self, name: &str) -> Option<&str> {
+        let given = self.machine.as_ref().and_then(|machine| machine.labels.get(name));
+        given.or_else(|| self.profile.as_ref()?.labels.get(name)).map(String::as_str)
+    }
+
+    /// Whether it is a machine that was shut out.
+    pub fn is_revoked(&self) -> bool {
+        self.machine.as_ref().is_some_and(|machine| machine.is_revoked)
+    }
+
+    /// Whether it lives and may claim, unless it is draining.
+    pub fn is_ready(&self) -> bool {
+        self.status == WorkerStatus::Running && self.is_confirmed && !self.is_revoked()
+    }
+
+    /// Whether it runs fewer jobs than it says that it can.
+    pub(crate) fn has_room(&self) -> bool {
+        let runs = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
+        self.profile.as_ref().is_none_or(|profile| runs < profile.runs_max)
+    }
+
     /// What it has.
     pub fn capacity(&self) -> &CapacityMap {
         self.capacity_set.as_ref().unwrap_or(&self.capacity_declared)

@@ -156,7 +156,12 @@ impl State {
         worker.actions.get(action).or_else(|| self.declared_offer_by(worker, action))
     }
 
-    /// The same of an action that is none of the worker's own.
+    /// Whether the worker offers the action and meets its `where`.
+    pub fn may_run(&self, worker: &Worker, action: &str) -> bool {
+        self.offer_by(worker, action).is_some_and(|offer| offer.allows(worker))
+    }
+
+    /// [`Self::offer_by`] of an action that is none of the worker's own.
     pub(crate) fn declared_offer_by(&self, worker: &Worker, action: &str) -> Option<&ActionOffer> {
         let looked = worker.declared.as_ref()?;
         let action = self.declared.of_jobs(action)?;

@@ -3,11 +3,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::record::{CapacityMap, CronId, Job, JobId, JobSpec, Status, WorkerId, limits};
-use crate::state::ListKey;
+use crate::record::{CronId, Job, JobId, Status, WorkerId};
 use crate::state::queue::behind;
+use crate::state::{ListKey, Shape};
 
 type Keys = BTreeSet<ListKey>;
+
+/// A job behind the worker that it is for, and the cron that it comes from.
+type Pin = (WorkerId, Option<CronId>, JobId);
+
+fn pin_of(job: &Job) -> Option<Pin> {
+    Some((job.policy.pinned_to()?, job.cron.map(|cron| cron.id), job.id))
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Index {
@@ -15,8 +22,10 @@ pub(crate) struct Index {
     by_worker: BTreeMap<WorkerId, Keys>,
     /// Those that come from crons, by their action and their cron.
     by_cron: BTreeMap<String, BTreeMap<CronId, BTreeSet<JobId>>>,
-    /// By action and capacity map.
-    shapes: BTreeMap<String, BTreeMap<CapacityMap, usize>>,
+    /// By action and [`Shape::unpinned`].
+    shapes: BTreeMap<String, BTreeMap<Shape, usize>>,
+    /// Those that are for one worker alone.
+    pinned: BTreeSet<Pin>,
     /// By action and unique key.
     unique: BTreeMap<String, BTreeMap<String, JobId>>,
     /// How many jobs of an action run.
@@ -40,11 +49,12 @@ impl Index {
             let crons = self.by_cron.entry(job.spec.action.clone()).or_default();
             crons.entry(cron.id).or_default().insert(job.id);
         }
+        self.pinned.extend(pin_of(job));
         if !self.shapes.contains_key(&job.spec.action) {
             self.shapes.insert(job.spec.action.clone(), BTreeMap::new());
         }
         if let Some(shapes) = self.shapes.get_mut(&job.spec.action) {
-            *shapes.entry(job.need()).or_default() += 1;
+            *shapes.entry(Shape::unpinned(job)).or_default() += 1;
         }
         if let Some(key) = &job.policy.unique_key {
             let keys = self.unique.entry(job.spec.action.clone()).or_default();
@@ -64,6 +74,9 @@ impl Index {
             }
         }
         self.set_worker(key, job.worker, None);
+        if let Some(pin) = pin_of(job) {
+            self.pinned.remove(&pin);
+        }
         if let Some(cron) = job.cron
             && let Some(crons) = self.by_cron.get_mut(&job.spec.action)
             && let Some(jobs) = crons.get_mut(&cron.id)
@@ -77,11 +90,11 @@ impl Index {
             }
         }
         if let Some(shapes) = self.shapes.get_mut(&job.spec.action) {
-            let need = job.need();
-            match shapes.get_mut(&need) {
+            let shape = Shape::unpinned(job);
+            match shapes.get_mut(&shape) {
                 Some(jobs) if *jobs > 1 => *jobs -= 1,
                 Some(_) | None => {
-                    shapes.remove(&need);
+                    shapes.remove(&shape);
                 }
             }
             if shapes.is_empty() {
@@ -183,22 +196,38 @@ impl Index {
         self.by_cron.values().flat_map(BTreeMap::values).map(BTreeSet::len).sum()
     }
 
-    /// Has a new job share its capacity map with those that have the same.
-    pub(crate) fn share(&self, spec: &mut JobSpec) {
-        if let Some(need) = &mut spec.capacity_map
-            && let Some(shapes) = self.shapes.get(&spec.action)
-            && let Some((same, _)) = shapes.get_key_value(need)
-        {
-            need.clone_from(same);
+    /// The live jobs that are for this worker alone.
+    pub(crate) fn pinned_to(&self, worker: WorkerId) -> impl Iterator<Item = JobId> {
+        let from = self.pinned.range((worker, None, JobId::from_bytes([0; 16]))..);
+        from.take_while(move |(to, ..)| *to == worker).map(|(.., job)| *job)
+    }
+
+    /// Those of them that come from this cron, the oldest first.
+    pub(crate) fn pinned_by(&self, cron: CronId, worker: WorkerId) -> impl Iterator<Item = JobId> {
+        let pin = |byte| (worker, Some(cron), JobId::from_bytes([byte; 16]));
+        self.pinned.range(pin(0)..=pin(u8::MAX)).map(|(.., job)| *job)
+    }
+
+    /// Has a new job share its capacity map and its placement with those that have the same.
+    pub(crate) fn share(&self, job: &mut Job) {
+        let Some(shapes) = self.shapes.get(&job.spec.action) else { return };
+        let Some((same, _)) = shapes.get_key_value(&Shape::unpinned(job)) else { return };
+        if let Some(need) = &mut job.spec.capacity_map {
+            need.clone_from(&same.need);
+        }
+        if job.policy.pinned_to().is_none() {
+            job.policy.placement.clone_from(&same.placement);
         }
     }
 
-    /// Whether a job of this action and capacity map would bring one shape too many: see
-    /// [`limits::SHAPES_PER_ACTION_MAX`].
-    pub(crate) fn is_one_shape_too_many(&self, action: &str, need: &CapacityMap) -> bool {
-        self.shapes.get(action).is_some_and(|shapes| {
-            shapes.len() >= limits::SHAPES_PER_ACTION_MAX && !shapes.contains_key(need)
-        })
+    /// Whether a live job of the action has this shape, pinned or not.
+    pub(crate) fn has_shape(&self, action: &str, shape: &Shape) -> bool {
+        self.shapes.get(action).is_some_and(|shapes| shapes.contains_key(shape))
+    }
+
+    /// How many shapes they have.
+    pub(crate) fn shape_count(&self, action: &str) -> usize {
+        self.shapes.get(action).map_or(0, BTreeMap::len)
     }
 
     pub(crate) fn set_worker(

@@ -130,6 +130,12 @@ pub enum Violation {
     /// There are more invitations, or removed replicas, than are remembered.
     #[error("more invitations or removed replicas than are remembered")]
     Members,
+    /// What follows from the workers is not in step with them, or a machine is as none can be.
+    #[error("the machines, their invitations or the list of who offers what contradict each other")]
+    Machines,
+    /// A job is for one worker, and runs on another or waits for one that is not there.
+    #[error("job {0}: it is pinned to a worker that is not there, or has run on another")]
+    Pinned(JobId),
     /// A token is there twice, or is not named by its hash.
     #[error("token {0}: it is there twice, or its name is not that of its hash")]
     Token(TokenId),
@@ -167,7 +173,8 @@ pub fn check(state: &State) -> Result<(), Violation> {
         return Err(Violation::ParameterBytes { counted: state.parameter_bytes, bytes });
     }
     let queued = state.queue.len() + state.later.len();
-    if queued != claimable {
+    let in_lines: usize = state.queue.shapes().map(|(.., count)| count).sum();
+    if queued != claimable || in_lines != state.queue.len() {
         return Err(Violation::QueueCount { queued, claimable });
     }
     let counted = state.index.running_count();
@@ -193,6 +200,9 @@ pub fn check(state: &State) -> Result<(), Violation> {
     if !state.members.are_within_limits() {
         return Err(Violation::Members);
     }
+    if !state.are_machines_right() {
+        return Err(Violation::Machines);
+    }
     check_tokens(state)
 }
 
@@ -211,6 +221,12 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
         return Err(Violation::Queued(job.id, job.status));
     }
     check_policy(state, job)?;
+    if let Some(id) = job.policy.pinned_to()
+        && (job.worker.is_some_and(|worker| worker != id)
+            || job.ending.is_none() && !state.workers.contains_key(&id))
+    {
+        return Err(Violation::Pinned(job.id));
+    }
     let is_open = job.attempts.last().is_some_and(|attempt| attempt.end.is_none());
     if is_open != (job.status.is_running() && job.ending.is_none()) {
         return Err(Violation::Attempt(job.id, job.status));
@@ -336,9 +352,11 @@ fn check_ticks(cron: &Cron) -> Result<(), Violation> {
     let last = cron.last_tick.unwrap_or_default().max(cron.anchor);
     let records = &cron.history.records;
     let are_in_order = cron.next_run.is_none_or(|next| next > last)
-        && records.len() <= limits::TICK_RECORDS_KEPT
+        && records.len() <= cron.history.records_max()
         && records.iter().all(|record| record.first <= record.last && record.count > 0)
-        && records.iter().zip(records.iter().skip(1)).all(|(one, next)| one.last < next.first)
+        && records.iter().zip(records.iter().skip(1)).all(|(one, next)| {
+            one.last < next.first || one.last == next.first && one.worker != next.worker
+        })
         && records.back().map(|record| record.last) == cron.last_tick;
     if are_in_order { Ok(()) } else { Err(Violation::Ticks(cron.spec.action.clone())) }
 }

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::record::{
-    Invitation, MembersRefusal, Refusal, Taker, TokenHash, WorkerId, WorkerStatus, limits,
-};
+use crate::record::{Invitation, MembersRefusal, Refusal, Taker, TokenHash, WorkerId, limits};
 use crate::state::State;
 
 /// The invitations and the removed replicas of a state.
@@ -56,15 +54,6 @@ impl State {
     /// Whether the replica was removed from the cluster.
     pub fn is_removed(&self, replica: WorkerId) -> bool {
         self.members.is_removed(replica)
-    }
-
-    /// Forgets the worker of a removed replica once it does not live: nobody with its id comes back.
-    pub(crate) fn forget_if_removed(&mut self, id: WorkerId) {
-        let is_over =
-            self.workers.get(&id).is_some_and(|worker| worker.status != WorkerStatus::Running);
-        if is_over && self.is_removed(id) {
-            self.workers.remove(&id);
-        }
     }
 
     /// A worker of a removed replica gets neither lease nor jobs.

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, Generation, Health,
-    Invitation, Job, JobId, LeaseId, Level, QueuePause, Settings, Storm, Timestamp, Token, Worker,
-    WorkerId,
+    ActionConfig, Alarm, Bucket, Calendar, Cron, DeclaredAction, DeclaredRule, FormerMachine,
+    Generation, Health, Invitation, Job, JobId, LeaseId, Level, MachineInvitation, QueuePause,
+    Settings, Storm, Timestamp, Token, Worker, WorkerId,
 };
 use crate::state::invariant::{self, Violation};
-use crate::state::{Declared, ListKey, Members, Recent, State};
+use crate::state::{Declared, ListKey, Machines, Members, Preferences, Recent, Roster, State};
 
 /// What a checkpoint has to keep of a [`State`]; everything else follows from it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -68,6 +68,14 @@ pub struct Parts {
     pub invitations: Vec<Invitation>,
     /// The replicas that were removed from the cluster, the oldest first.
     pub removed: Vec<WorkerId>,
+    /// The invitations for machines that are remembered.
+    pub machine_invitations: Vec<MachineInvitation>,
+    /// The machines that were revoked or forgotten, the oldest first.
+    pub former_machines: Vec<FormerMachine>,
+    /// The actions with jobs that may be kept for a preferred worker, and until when.
+    pub patient: BTreeMap<String, Timestamp>,
+    /// Who last claimed a job of each action.
+    pub last_workers: BTreeMap<String, WorkerId>,
     /// [`State::level`].
     pub level: Level,
     /// [`State::notches`].
@@ -110,6 +118,10 @@ impl State {
             is_closed: self.is_closed,
             invitations: self.members.invitations().cloned().collect(),
             removed: self.members.removed().collect(),
+            machine_invitations: self.machines.invitations.values().cloned().collect(),
+            former_machines: self.machines.former.iter().copied().collect(),
+            patient: self.preferences.patient.clone(),
+            last_workers: self.preferences.last_workers.clone(),
             level: self.level,
             #[cfg(feature = "next-level")]
             notches: self.notches,
@@ -124,6 +136,8 @@ impl State {
             last_lease: parts.last_lease,
             last_job: parts.last_job,
             due_mark: parts.due_mark,
+            roster: Roster::of(parts.workers.iter()),
+            machines: Machines::from_parts(parts.machine_invitations, parts.former_machines),
             workers: parts.workers.into_iter().map(|worker| (worker.id, worker)).collect(),
             recent: Recent::from_parts(parts.recently_ended_floor, parts.recently_ended),
             last_generation: parts.last_generation,
@@ -177,6 +191,8 @@ impl State {
         for storm in parts.storms {
             state.storms.put(storm);
         }
+        state.preferences =
+            Preferences { patient: parts.patient, last_workers: parts.last_workers };
         state.follow_limits(parts.buckets);
         invariant::check(&state)?;
         Ok(state)

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfig, ActionOffer, Cron, CronId, CronKey, Job, JobId, Level, Priority, Settings,
-    Status, Timestamp, Token, TokenId, Worker, WorkerId, WorkerStatus,
+    Status, Timestamp, Token, TokenId, Worker, WorkerId,
 };
 use crate::state::State;
 
@@ -245,20 +245,17 @@ impl State {
 
     /// Whether the action is declared, or any worker, alive or not, offers it.
     pub fn offers(&self, action: &str) -> bool {
-        self.declared.get(action).is_some()
-            || self.workers.values().any(|worker| worker.actions.contains_key(action))
+        self.declared.get(action).is_some() || self.roster.first_offering(action).is_some()
     }
 
     /// What the cluster knows of an action: what is declared, or else the offer of the worker with the
-    /// lowest id among those that live, or else among those that did. `None` if nobody has ever offered it.
+    /// lowest id among those that live, or else among those that did; replicas come before machines.
+    /// `None` if nobody has ever offered it.
     pub fn offer(&self, action: &str) -> Option<&ActionOffer> {
         if let Some(declared) = self.declared.get(action) {
             return Some(&declared.offer);
         }
-        let offering = || self.workers.values().filter(|w| w.actions.contains_key(action));
-        let worker =
-            offering().find(|w| w.status == WorkerStatus::Running).or_else(|| offering().next())?;
-        worker.actions.get(action)
+        self.workers.get(&self.roster.first_offering(action)?)?.actions.get(action)
     }
 
     /// A cron: of an action alone it is the one without a name.
@@ -314,6 +311,11 @@ impl State {
     /// How many jobs are due and not claimed.
     pub fn due_count(&self) -> usize {
         self.queue.len()
+    }
+
+    /// The same of one action.
+    pub fn due_count_of(&self, action: &str) -> usize {
+        self.queue.len_of(action)
     }
 
     /// How many claimable jobs are scheduled for later.

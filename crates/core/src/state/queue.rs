@@ -1,15 +1,13 @@
 //! The jobs that can be claimed, ordered so that a claim never walks over what cannot run.
 //!
-//! Jobs of one action and one capacity map have one shape: if the first of them does not fit, none
+//! Jobs of one action and one [`Shape`] stand in one line: if the first of them does not fit, none
 //! does. A claim looks at the first job of each shape, so its cost does not grow with the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use crate::record::{
-    BUILT_IN_ACTIONS, CapacityMap, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp,
-};
-use crate::state::State;
+use crate::record::{BUILT_IN_ACTIONS, Job, JobId, PerKey, QueuePause, QueueStatus, Timestamp};
+use crate::state::{Shape, State};
 
 mod keyed;
 mod pick;
@@ -36,17 +34,24 @@ impl Line {
 }
 
 /// The lines of one action.
-type Lines = BTreeMap<CapacityMap, Line>;
+type Lines = BTreeMap<Shape, Line>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
     shapes: BTreeMap<String, Lines>,
     /// By action.
     keyed: BTreeMap<String, Keyed>,
+    /// How many jobs each action has in all its lines.
+    counts: BTreeMap<String, usize>,
 }
 
 impl Queue {
     pub(crate) fn insert(&mut self, job: &Job) {
+        if let Some(count) = self.counts.get_mut(&job.spec.action) {
+            *count += 1;
+        } else {
+            self.counts.insert(job.spec.action.clone(), 1);
+        }
         let lines = match self.shapes.get_mut(&job.spec.action) {
             Some(lines) => lines,
             None => self.shapes.entry(job.spec.action.clone()).or_default(),
@@ -54,26 +59,29 @@ impl Queue {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.insert(lines, job);
         } else {
-            lines.entry(job.need()).or_default().open.insert(job.place(), (job.id, 0));
+            lines.entry(Shape::of(job)).or_default().open.insert(job.place(), (job.id, 0));
         }
     }
 
     /// Takes the job out, and says whether it was in. If it runs now, it counts for its key.
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
         let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
-        let need = job.need();
-        let open = lines.get_mut(&need).and_then(|line| line.open.remove(&job.place()));
+        let shape = Shape::of(job);
+        let open = lines.get_mut(&shape).and_then(|line| line.open.remove(&job.place()));
         let mut was_in = open.is_some();
         match (self.keyed.get_mut(&job.spec.action), open) {
             (Some(keyed), Some((_, key))) if job.run().is_some() => keyed.start(lines, job, key),
             (Some(keyed), _) => was_in = keyed.remove(lines, job),
             (None, _) => {}
         }
-        if lines.get(&need).is_some_and(|line| line.len() == 0) {
-            lines.remove(&need);
+        if lines.get(&shape).is_some_and(|line| line.len() == 0) {
+            lines.remove(&shape);
         }
         if lines.is_empty() {
             self.shapes.remove(&job.spec.action);
+            self.counts.remove(&job.spec.action);
+        } else if let Some(count) = self.counts.get_mut(&job.spec.action) {
+            *count -= usize::from(was_in);
         }
         was_in
     }
@@ -94,6 +102,7 @@ impl Queue {
     ) {
         self.shapes.remove(action);
         self.keyed.remove(action);
+        self.counts.remove(action);
         let running = jobs.clone().filter(|job| job.run().is_some());
         self.keyed.extend(limit.map(|limit| (action.to_owned(), Keyed::new(limit, running))));
         jobs.filter(|job| job.is_claimable()).for_each(|job| self.insert(job));
@@ -113,7 +122,7 @@ impl Queue {
     }
 
     pub(crate) fn contains(&self, job: &Job) -> bool {
-        let line = self.shapes.get(&job.spec.action).and_then(|lines| lines.get(&job.need()));
+        let line = self.shapes.get(&job.spec.action).and_then(|lines| lines.get(&Shape::of(job)));
         line.is_some_and(|line| line.open.contains_key(&job.place()) || self.is_parked(job))
     }
 
@@ -123,19 +132,19 @@ impl Queue {
     }
 
     /// Each action with the shapes of its jobs, and how many jobs have each.
-    pub(crate) fn shapes(&self) -> impl Iterator<Item = (&str, &CapacityMap, usize)> {
+    pub(crate) fn shapes(&self) -> impl Iterator<Item = (&str, &Shape, usize)> {
         self.shapes.iter().flat_map(|(action, shapes)| {
-            shapes.iter().map(move |(need, line)| (action.as_str(), need, line.len()))
+            shapes.iter().map(move |(shape, line)| (action.as_str(), shape, line.len()))
         })
     }
 
     /// How many jobs of the action there are.
     pub(crate) fn len_of(&self, action: &str) -> usize {
-        self.shapes.get(action).map_or(0, |shapes| shapes.values().map(Line::len).sum())
+        self.counts.get(action).copied().unwrap_or(0)
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.shapes.values().flat_map(BTreeMap::values).map(Line::len).sum()
+        self.counts.values().sum()
     }
 }
 
@@ -147,7 +156,7 @@ impl State {
 
     /// The names behind `after` of actions that are declared or offered, in their order: the first `max`.
     pub fn actions(&self, after: &str, max: usize) -> BTreeSet<&str> {
-        let own = self.workers.values().flat_map(|worker| behind(&worker.actions, after, max));
+        let own = self.roster.actions_behind(after, max);
         first(own.chain(self.declared.behind(after, max)), max)
     }
 

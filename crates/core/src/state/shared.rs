@@ -1,9 +1,10 @@
 //! What many jobs have alike is kept once.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::record::limits::SHARED_MAX;
-use crate::record::{CapacityMap, JobSpec, Timeout};
+use crate::record::{CapacityMap, Job, Placement, Timeout};
 
 /// What the jobs have that were looked at, so that the next ones can share it. A job that is decoded
 /// has all of it for itself.
@@ -11,11 +12,14 @@ use crate::record::{CapacityMap, JobSpec, Timeout};
 pub struct Shared {
     capacity_maps: BTreeSet<CapacityMap>,
     timeouts: BTreeSet<Timeout>,
+    placements: BTreeSet<Arc<Placement>>,
 }
 
 impl Shared {
     /// Has a job share what it has in common with those before it.
-    pub fn share(&mut self, spec: &mut JobSpec) {
+    pub fn share(&mut self, job: &mut Job) {
+        let Job { spec, policy, .. } = job;
+        share(&mut self.placements, &mut policy.placement);
         share(&mut self.capacity_maps, &mut spec.capacity_map);
         share(&mut self.timeouts, &mut spec.deadline);
         share(&mut self.timeouts, &mut spec.stop_timeout);

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 
 use crate::record::{
-    CapacityMap, Job, JobId, RuleKey, Timestamp, Worker, WorkerId, WorkerStatus, limits,
+    CapacityMap, Job, JobId, RuleKey, Selector, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::gates::Passed;
-use crate::state::{ListKey, State};
+use crate::state::{ListKey, Shape, State};
 
 /// Why a job that can be claimed is not claimed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +18,15 @@ pub enum WaitReason {
     Paused(String),
     /// No worker that lives offers its action.
     NoWorkerOffers(String),
+    /// No worker that lives and offers its action has the labels for it.
+    Label {
+        /// The `where` that none of them meets: its action's, or its own.
+        selector: Selector,
+        /// The label that none has, as `gpu` or `zone=eu`, if one alone is to blame.
+        missing: Option<String>,
+    },
+    /// It is for this worker alone, which is dead or stopped, or does not offer its action any more.
+    Worker(WorkerId),
     /// No worker that lives and offers its action has as much capacity at all.
     NoWorkerHas(CapacityMap),
     /// The capacity that it needs is in use.
@@ -63,6 +71,15 @@ impl fmt::Display for WaitReason {
             Self::NoWorkerOffers(action) => {
                 write!(f, "no live worker offers the action \"{action}\"")
             }
+            Self::Label { selector, missing: Some(label) } => {
+                write!(f, "no live worker for its action has the label {label} (where: {selector})")
+            }
+            Self::Label { selector, missing: None } => {
+                write!(f, "no live worker for its action matches where: {selector}")
+            }
+            Self::Worker(id) => {
+                write!(f, "it is for worker {id} only, which is gone or does not offer its action")
+            }
             Self::NoWorkerHas(need) => write!(f, "no live worker has the capacity {}", Sum(need)),
             Self::CapacityInUse { need, .. } => write!(f, "the capacity {} is in use", Sum(need)),
             Self::Draining(_) => f.write_str("the workers that could run it are draining"),
@@ -95,8 +112,8 @@ impl fmt::Display for Sum<'_> {
 #[derive(Debug)]
 pub struct Waits<'a> {
     state: &'a State,
-    /// By action and need: why a job that is due waits.
-    known: BTreeMap<(String, CapacityMap), WaitReason>,
+    /// By action and shape: why a job that is due waits.
+    known: BTreeMap<(String, Shape), WaitReason>,
 }
 
 impl<'a> Waits<'a> {
@@ -117,9 +134,11 @@ impl<'a> Waits<'a> {
         if state.paused.contains_key(&job.spec.action) {
             return Some(WaitReason::Paused(job.spec.action.clone()));
         }
-        let kind = (job.spec.action.clone(), job.need());
-        let reason =
-            self.known.entry(kind).or_insert_with_key(|(action, need)| state.why_due(action, need));
+        let kind = (job.spec.action.clone(), Shape::of(job));
+        let reason = self
+            .known
+            .entry(kind)
+            .or_insert_with_key(|(action, shape)| state.why_due(action, shape));
         // That no worker could run it matters more than that it would have to wait anyway.
         let has_workers = matches!(reason, WaitReason::Soon | WaitReason::CapacityInUse { .. });
         Some(
@@ -151,9 +170,15 @@ impl State {
     pub fn stuck(&self, shapes_max: usize) -> Vec<Stuck> {
         let mut all: Vec<Stuck> = Vec::new();
         let shapes = self.queue.shapes().filter(|(action, ..)| !self.paused.contains_key(*action));
-        for (action, need, count) in shapes.take(shapes_max) {
-            let reason = self.why_due(action, need);
-            if !matches!(reason, WaitReason::NoWorkerOffers(_) | WaitReason::NoWorkerHas(_)) {
+        for (action, shape, count) in shapes.take(shapes_max) {
+            let reason = self.why_due(action, shape);
+            if !matches!(
+                reason,
+                WaitReason::NoWorkerOffers(_)
+                    | WaitReason::NoWorkerHas(_)
+                    | WaitReason::Label { .. }
+                    | WaitReason::Worker(_)
+            ) {
                 continue;
             }
             match all.last_mut().filter(|last| last.action == action) {
@@ -175,24 +200,34 @@ impl State {
         self.gates.closed(self.gates.of(action), &Passed::new(), self.now)
     }
 
-    /// Why a job of this action and this need waits although it is due.
-    fn why_due(&self, action: &str, need: &CapacityMap) -> WaitReason {
-        let offering: Vec<_> = self
-            .workers
-            .values()
-            .filter(|worker| worker.status == WorkerStatus::Running && worker.is_confirmed)
-            .filter(|worker| self.offer_by(worker, action).is_some())
+    /// The workers that live, offer the action and have the labels; or why there is none.
+    fn workers_for(&self, action: &str, shape: &Shape) -> Result<Vec<&Worker>, WaitReason> {
+        let all =
+            shape.worker.map_or_else(|| self.workers.range(..), |id| self.workers.range(id..=id));
+        let offering: Vec<&Worker> = all
+            .map(|(_, worker)| &**worker)
+            .filter(|worker| worker.is_ready() && self.offer_by(worker, action).is_some())
             .collect();
-        if offering.is_empty() {
-            return WaitReason::NoWorkerOffers(action.to_owned());
-        }
+        let nobody = || WaitReason::NoWorkerOffers(action.to_owned());
+        let offer = offering.first().and_then(|worker| self.offer_by(worker, action));
+        let offer = offer.ok_or_else(|| shape.worker.map_or_else(nobody, WaitReason::Worker))?;
+        let allowed = narrowed(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
+        narrowed(&allowed, shape.selector(), |worker| shape.selects(worker))
+    }
+
+    /// Why a job of this action and this shape waits although it is due.
+    fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
+        let (offering, need) = match self.workers_for(action, shape) {
+            Ok(workers) => (workers, &shape.need),
+            Err(reason) => return reason,
+        };
         let nothing = CapacityMap::default();
-        let has = |worker: &&Arc<Worker>| worker.capacity().fits(&nothing, need);
-        let able: Vec<&Arc<Worker>> = offering.into_iter().filter(has).collect();
+        let has = |worker: &&Worker| worker.capacity().fits(&nothing, need);
+        let able: Vec<&Worker> = offering.into_iter().filter(has).collect();
         if able.is_empty() {
             return WaitReason::NoWorkerHas(need.clone());
         }
-        let (draining, open): (Vec<&Arc<Worker>>, Vec<&Arc<Worker>>) =
+        let (draining, open): (Vec<&Worker>, Vec<&Worker>) =
             able.into_iter().partition(|worker| worker.draining.is_some());
         if open.is_empty() {
             let workers = draining.into_iter().map(|worker| worker.id);
@@ -208,5 +243,21 @@ impl State {
         let holders = open.iter().flat_map(|worker| worker.runs.keys().copied()).filter(takes);
         let by = holders.take(limits::WAIT_NAMES_MAX).collect();
         WaitReason::CapacityInUse { need: need.clone(), by }
+    }
+}
+
+/// Those of the workers that meet a selector; or what they lack, if none does.
+fn narrowed<'a>(
+    workers: &[&'a Worker],
+    selector: Option<&Selector>,
+    meets: impl Fn(&Worker) -> bool,
+) -> Result<Vec<&'a Worker>, WaitReason> {
+    let left: Vec<_> = workers.iter().copied().filter(|worker| meets(worker)).collect();
+    match selector.filter(|_| left.is_empty()) {
+        Some(selector) => Err(WaitReason::Label {
+            selector: selector.clone(),
+            missing: selector.missing(workers),
+        }),
+        None => Ok(left),
     }
 }

@@ -89,6 +89,7 @@ pub(crate) fn registration(number: u64) -> Registration {
         capacity: CapacityMap::default(),
         actions: [(ACTION.to_owned(), ActionOffer::default())].into(),
         ttl: Span::from_ms(10_000),
+        profile: None,
     }
 }
 
@@ -161,7 +162,7 @@ impl Cluster {
     /// Ends a run; all that happened.
     pub(crate) fn finish(&mut self, job: &Job, exit: Exit) -> Vec<Event> {
         let lease = job.lease().expect("the job runs");
-        let runs = vec![Finished { job: job.id, lease, exit }];
+        let runs = vec![Finished { job: job.id, lease, exit, result: None }];
         let (reply, events) = self.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
         assert_eq!(reply, Reply::Finished(vec![Ok(())]));
         events

@@ -238,7 +238,7 @@ fn cron(parts: &mut Parts) -> &mut Cron {
 }
 
 fn fired_at(at: Timestamp) -> TickRecord {
-    TickRecord { first: at, last: at, count: 1, at, fate: Fate::Fired(job(1)) }
+    TickRecord { first: at, last: at, count: 1, at, fate: Fate::Fired(job(1)), worker: None }
 }
 
 #[test]

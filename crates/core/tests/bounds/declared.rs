@@ -78,6 +78,7 @@ fn looks(cluster: &mut Cluster, number: u64, refused: &[&str]) {
         capacity: known.capacity_declared.clone(),
         actions: known.actions.clone(),
         declared: Some(DeclaredOffer { number, refused }),
+        profile: None,
     })));
     cluster.check();
 }

@@ -149,11 +149,12 @@ fn a_capacity_that_an_operator_sets_is_bounded_as_any_other() {
 #[test]
 fn there_are_so_many_workers_and_no_more_but_each_may_come_back() {
     let mut cluster = Cluster::default();
-    for n in 0..number(limits::WORKERS_MAX) {
+    for n in 0..number(limits::workers_max(stint_core::Level::FIRST)) {
         cluster.ok(Command::Register(registration(n)));
     }
-    let one_more = Command::Register(registration(number(limits::WORKERS_MAX)));
-    let limit = limits::WORKERS_MAX;
+    let one_more =
+        Command::Register(registration(number(limits::workers_max(stint_core::Level::FIRST))));
+    let limit = limits::workers_max(stint_core::Level::FIRST);
     assert_eq!(cluster.apply(one_more).reply, Err(Refusal::TooManyWorkers { limit }));
     let again = Registration { incarnation: Incarnation(2), ..registration(7) };
     assert_eq!(cluster.ok(Command::Register(again)).0, Reply::Registered { epoch: Epoch(2) });

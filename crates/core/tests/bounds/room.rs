@@ -89,6 +89,9 @@ fn a_tick_that_would_be_one_job_too_many_is_skipped() {
     cluster.state = State::from_parts(parts).expect("parts that can be");
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::QueueFull));
     cluster.ok(Command::Cancel { job: job(100) });
+    let two = Command::SubmitAll(vec![new_job(1), new_job(2)]);
+    let refusal = Box::new(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
+    assert_eq!(cluster.apply(two).reply, Err(Refusal::InBatch { index: 1, refusal }));
     assert_eq!(reason(fire(&mut cluster)), None);
     cluster.check();
 }
@@ -111,6 +114,9 @@ fn children_and_retries_that_a_client_asks_for_find_room_or_are_refused() {
     let all = Command::Bulk(Box::new(Bulk::Retry(vec![retry(100)])));
     let answer = stint_core::Reply::Bulk(vec![Err(Refusal::QueueTooLarge { limit })]);
     assert_eq!(cluster.ok(all).0, answer);
+    let both = Command::SubmitAll(vec![child(50), retry(50)]);
+    let refusal = Box::new(Refusal::QueueTooLarge { limit });
+    assert_eq!(cluster.apply(both).reply, Err(Refusal::InBatch { index: 1, refusal }));
     cluster.submit(child(99));
     cluster.check();
     cluster.ok(Command::Cancel { job: job(next) });

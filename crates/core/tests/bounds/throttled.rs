@@ -140,7 +140,7 @@ impl Play {
         let Some(job) = self.any_job(|job| job.run().is_some()) else { return };
         let run = job.run().expect("it runs");
         let exit = exit(self.rng.one_in(2).into());
-        let runs = vec![Finished { job: job.id, lease: run.lease, exit }];
+        let runs = vec![Finished { job: job.id, lease: run.lease, exit, result: None }];
         self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
     }
 

@@ -249,6 +249,7 @@ fn a_full_worker_still_sends_in_order_and_a_message_that_fails_causes_no_other()
         capacity: CapacityMap::default(),
         actions: registration(1).actions,
         declared: Some(DeclaredOffer { number: u64::MAX, refused: Arc::default() }),
+        profile: None,
     })));
     for occasion in [Failure, Recovery] {
         let [message] = cluster.claim(0).try_into().expect("one at a time");

@@ -285,6 +285,7 @@ fn submit(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Com
         priority: Priority::new(level).ok_or_else(|| format!("{level} is no priority"))?,
         unique_key: words.named("unique").map(str::to_owned),
         expires_at: words.named_span("expires")?.map(|ms| state.now().plus(Span::from_ms(ms))),
+        placement: None,
     };
     let new = NewJob::new(id, state.sequence(), spec);
     Ok(Command::Submit(NewJob { scheduled_at, retries, policy, parent, ..new }))
@@ -383,6 +384,7 @@ fn register(words: &mut Words<'_>) -> Result<Command, String> {
         capacity: words.named("has").map_or(Ok(CapacityMap::default()), amounts)?,
         actions: all_actions(actions)?,
         ttl: Span::from_ms(words.named_span("ttl")?.unwrap_or(10_000)),
+        profile: None,
     }))
 }
 
@@ -416,6 +418,7 @@ fn of_worker(
             number: words.named_number("number", record.map_or(0, |w| w.offer_number) + 1)?,
             capacity: words.named("has").map_or(Ok(CapacityMap::default()), amounts)?,
             actions: all_actions(words.named("actions").unwrap_or_default())?,
+            profile: None,
         })),
         "confirm" => Command::Confirm { worker, epoch },
         "heartbeat" => Command::Heartbeat { worker, epoch },
@@ -453,7 +456,7 @@ fn of_worker(
         }
         "finish" => {
             let (job, lease) = run(words, state, names)?;
-            let runs = vec![Finished { job, lease, exit: exit(words)? }];
+            let runs = vec![Finished { job, lease, exit: exit(words)?, result: None }];
             Command::Finish { worker, epoch, runs }
         }
         _ => return Err(format!("{verb} is no command")),

@@ -84,7 +84,8 @@ impl Names {
                 };
                 answers.iter().map(said).collect::<Vec<_>>().join(", ")
             }
-            Reply::Finished(answers) => {
+            Reply::SubmittedAll(jobs) => format!("ok: {} jobs", jobs.len()),
+            Reply::Finished(answers) | Reply::Renewed(answers) => {
                 let said = |answer: &Result<(), Refusal>| match answer {
                     Ok(()) => "ok".to_owned(),
                     Err(refusal) => self.refusal(refusal),
@@ -142,6 +143,7 @@ impl Names {
                 format!("lines of {} from {first}: {}", self.of(job.id), texts.join(", "))
             }
             Event::WorkerChanged(worker) => format!("worker {}", described(worker)),
+            Event::WorkerRemoved(worker) => format!("removed worker {}", described(worker)),
             Event::CronChanged(cron) => format!("cron {}", scheduled(cron)),
             Event::CronDeleted(cron) => format!("deleted cron {}", scheduled(cron)),
             Event::CronTicked(ticked) => {

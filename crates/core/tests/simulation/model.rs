@@ -99,9 +99,12 @@ impl Model {
             Command::Tick => Ok(Reply::Ok),
             #[cfg(feature = "next-level")]
             Command::Notch => unreachable!("it is in no history"),
-            Command::Report { .. }
+            Command::SubmitAll(_)
+            | Command::Renew(_)
+            | Command::Machines(_)
+            | Command::Report { .. }
             | Command::SetCheckSecret { .. }
-            | Command::TestNotifier { .. } => unreachable!("rules have histories of their own"),
+            | Command::TestNotifier { .. } => unreachable!("tests/bounds has their histories"),
             Command::Submit(new) => self.submit(new),
             Command::Cancel { job } => self.cancel(*job),
             Command::Delete { job } => Ok(self.delete(*job)),

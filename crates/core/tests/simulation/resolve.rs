@@ -104,7 +104,8 @@ fn offers(
     // Now and then one that comes late.
     let number = known + u64::from(!actions_number.is_multiple_of(5));
     let declared = declared::looked(actions_number / 8, model);
-    let offer = stint_core::Offer { worker, epoch, number, capacity, actions, declared };
+    let offer =
+        stint_core::Offer { worker, epoch, number, capacity, actions, declared, profile: None };
     Command::Offer(Box::new(offer))
 }
 
@@ -261,7 +262,14 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
         }],
     );
     let incarnation = incarnation.map(Incarnation).or(former).unwrap_or(Incarnation(1));
-    Some(Registration { worker, incarnation, capacity: offer(*capacity), actions, ttl })
+    Some(Registration {
+        worker,
+        incarnation,
+        capacity: offer(*capacity),
+        actions,
+        ttl,
+        profile: None,
+    })
 }
 
 /// Who speaks, in which life, of which job, under which lease.
@@ -328,7 +336,7 @@ fn finish(model: &Model, runs: &[(u64, u64)], lie: Lie, is_twice: bool) -> Comma
             0 => (job, lease),
             _ => of_run(model, Some(worker), *run, Lie::None).1,
         };
-        all.push(Finished { job, lease, exit: exit(*how) });
+        all.push(Finished { job, lease, exit: exit(*how), result: None });
     }
     if is_twice {
         all.extend(all.first().cloned());

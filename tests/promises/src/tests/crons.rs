@@ -12,7 +12,14 @@ fn at(seconds: u64) -> Timestamp {
 }
 
 fn record(first: u64, last: u64, decided: u64, fate: Fate) -> TickRecord {
-    TickRecord { first: at(first), last: at(last), count: last - first + 1, at: at(decided), fate }
+    TickRecord {
+        first: at(first),
+        last: at(last),
+        count: last - first + 1,
+        at: at(decided),
+        fate,
+        worker: None,
+    }
 }
 
 fn skip(reason: SkipReason, job: Option<JobId>) -> Fate {

@@ -136,7 +136,7 @@ impl Story {
         run.ended = Some(self.now);
         run.code = (cause == ExitCause::Own).then_some(0);
         let exit = Exit { cause, code: 0, signal: None };
-        let runs = vec![Finished { job, lease, exit }];
+        let runs = vec![Finished { job, lease, exit, result: None }];
         let events = self.apply(Command::Finish { worker: worker(by), epoch: Epoch(1), runs });
         let ended = events.iter().find_map(|event| match event {
             Event::Ended(job) => Some(Job::clone(job)),
@@ -160,6 +160,7 @@ pub(super) fn right() -> History {
             capacity: [(PLACE.to_owned(), 2)].into_iter().collect(),
             actions: actions.into(),
             ttl: Span::from_ms(600_000),
+            profile: None,
         }));
         story.apply(Command::Confirm { worker: worker(number), epoch: Epoch(1) });
     }

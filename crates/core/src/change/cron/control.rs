@@ -1,6 +1,9 @@
 //! A client pauses a cron, resumes it, or wants it run at once.
 
-use crate::change::submit;
+use std::sync::Arc;
+
+use super::everywhere;
+use crate::change::{batch, submit};
 use crate::record::{Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Refusal, Reply};
 use crate::state::State;
 
@@ -39,5 +42,22 @@ pub(crate) fn run(
     let (spec, retries) = (cron.spec.clone(), cron.retries);
     let link = CronLink { id: cron.id, tick: None };
     let new = NewJob { retries, ..NewJob::new(id, drawn, spec) };
+    if cron.policy.everywhere {
+        return run_everywhere(state, events, &new, link);
+    }
     submit::admit(state, events, new, Some(link)).map(Reply::Submitted)
+}
+
+/// A job for each worker that takes one now, all or none. The first has the id that was drawn, and is
+/// the answer.
+fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: CronLink) -> Answer {
+    let workers = everywhere::workers(state, &new.spec.action).into_iter();
+    let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {
+        let id = submit::free_id(state, new.id, state.now, format!("on {worker}"));
+        NewJob { id, policy: everywhere::policy(Some(worker)), ..new.clone() }
+    });
+    let mut jobs: Vec<_> = jobs.collect();
+    jobs.first_mut().ok_or_else(|| Refusal::NoWorkerFor(new.spec.action.clone()))?.id = new.id;
+    batch::admit_all(state, events, jobs, Some(link)).map_err(|(_, refusal)| refusal)?;
+    Ok(Reply::Submitted(Arc::clone(state.expect_job(new.id))))
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::everywhere::{self, Budget};
 use crate::change::{cancel, notify, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
     Answer, Cron, CronLink, Events, Fate, Firing, JobId, Missed, NewJob, Notification, Occasion,
-    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, limits,
+    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -16,9 +17,12 @@ pub(crate) fn fire(state: &mut State, events: &mut Events, firings: Vec<Firing>)
     at_most("crons of an entry", count(firings.len()), count(limits::FIRINGS_PER_ENTRY_MAX))?;
     let ticks = firings.iter().map(|firing| firing.ticks.len()).sum();
     at_most("ticks of an entry", count(ticks), count(limits::TICKS_PER_ENTRY_MAX))?;
-    for firing in firings {
+    let mut budget = Budget::FULL;
+    for mut firing in firings {
         let cron = state.crons.get(&firing.cron).map(Arc::clone);
-        if let Some(cron) = cron.filter(|cron| firing.holds_for(cron, state.now)) {
+        if let Some(cron) = cron.filter(|cron| firing.holds_for(cron, state.now))
+            && (!cron.policy.everywhere || budget.admits(state, &mut firing))
+        {
             carry_out(state, events, &cron, &firing);
         }
     }
@@ -48,11 +52,12 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
 /// What people are told of ticks that became no job, unless they have wanted that themselves.
 fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
     let Fate::Skipped(Skip { reason, job }) = record.fate else { return None };
-    if matches!(reason, SkipReason::Calendar | SkipReason::Paused) {
+    if matches!(reason, SkipReason::Calendar | SkipReason::Paused | SkipReason::WorkerDraining) {
         return None;
     }
     let ticks = if record.count == 1 { "tick" } else { "ticks" };
-    let detail = format!("{} {ticks} skipped: {}", record.count, reason.name());
+    let on = record.worker.map(|id| format!(" on worker {id}")).unwrap_or_default();
+    let detail = format!("{} {ticks} skipped{on}: {}", record.count, reason.name());
     let what = Notification::new(Occasion::Skipped, Subject::Schedule(cron.key()), record.last);
     Some(Notification { job, detail, ..what })
 }
@@ -61,7 +66,7 @@ fn skipped(cron: &Cron, record: &TickRecord) -> Option<Notification> {
 fn left_out(firing: &Firing, now: Timestamp) -> Option<TickRecord> {
     let (last, count) = (firing.last()?, firing.count());
     let fate = Fate::skip(SkipReason::Calendar);
-    Some(TickRecord { first: firing.mark, last, count, at: now, fate })
+    Some(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None })
 }
 
 /// What becomes of each tick by the policy of its cron.
@@ -75,7 +80,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
             Missed::Skip | Missed::One | Missed::All => SkipReason::TooMany,
         };
         let fate = Fate::skip(reason);
-        records.push(TickRecord { first: firing.mark, last, count, at: now, fate });
+        records.push(TickRecord { first: firing.mark, last, count, at: now, fate, worker: None });
     }
     let missed = firing.ticks.partition_point(|tick| cron.is_missed(*tick, now));
     let is_last = missed == firing.ticks.len() && !firing.has_more;
@@ -86,12 +91,15 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
             Missed::One => is_last && number == missed,
             Missed::All => true,
         };
-        let fate = if fires {
-            start(state, events, cron, *tick)
-        } else {
-            Fate::skip(cron.why_missed(*tick))
+        let fates = match (fires, cron.policy.everywhere) {
+            (true, true) => start_everywhere(state, events, cron, *tick),
+            (true, false) => vec![(None, start(state, events, cron, *tick, None))],
+            (false, _) => vec![(None, Fate::skip(cron.why_missed(*tick)))],
         };
-        add(&mut records, TickRecord { first: *tick, last: *tick, count: 1, at: now, fate });
+        for (worker, fate) in fates {
+            let record = TickRecord { first: *tick, last: *tick, count: 1, at: now, fate, worker };
+            add(&mut records, record);
+        }
     }
     records
 }
@@ -100,6 +108,7 @@ fn decide(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firing) 
 fn add(records: &mut Vec<TickRecord>, record: TickRecord) {
     if let Some(last) = records.last_mut()
         && last.fate == record.fate
+        && last.worker == record.worker
     {
         last.last = record.last;
         last.count = last.count.saturating_add(record.count);
@@ -108,17 +117,45 @@ fn add(records: &mut Vec<TickRecord>, record: TickRecord) {
     }
 }
 
+/// What becomes of a tick on each worker that it is for.
+fn start_everywhere(
+    state: &mut State,
+    events: &mut Events,
+    cron: &Cron,
+    tick: Timestamp,
+) -> Vec<(Option<WorkerId>, Fate)> {
+    let mut fates = Vec::new();
+    for (worker, reason) in everywhere::workers(state, &cron.spec.action) {
+        let start = || start(state, events, cron, tick, Some(worker));
+        fates.push((Some(worker), reason.map_or_else(start, Fate::skip)));
+    }
+    if fates.is_empty() {
+        fates.push((None, Fate::skip(SkipReason::NoWorker)));
+    }
+    // A cron's history keeps the last longest, and a job is a record of its own.
+    fates.sort_by_key(|(_, fate)| matches!(fate, Fate::Skipped(_)));
+    fates
+}
+
 /// Makes a job of a tick, if nothing is in its way.
-fn start(state: &mut State, events: &mut Events, cron: &Cron, tick: Timestamp) -> Fate {
-    if let Some(fate) = make_room(state, events, cron) {
+fn start(
+    state: &mut State,
+    events: &mut Events,
+    cron: &Cron,
+    tick: Timestamp,
+    worker: Option<WorkerId>,
+) -> Fate {
+    if let Some(fate) = make_room(state, events, cron, worker) {
         return fate;
     }
     // The id follows from the cron, its number and the tick, so that a tick is one job.
     let base = JobId::from_bytes(cron.id.to_bytes());
-    let id = submit::free_id(state, base, tick, format!("tick of {}", cron.generation));
+    let on = worker.map(|id| format!(" on {id}")).unwrap_or_default();
+    let id = submit::free_id(state, base, tick, format!("tick of {}{on}", cron.generation));
     let new = NewJob {
         scheduled_at: Some(cron.put_off(tick)),
         retries: cron.retries,
+        policy: everywhere::policy(worker),
         ..NewJob::new(id, state.sequence, cron.spec.clone())
     };
     let link = CronLink { id: cron.id, tick: Some(tick) };
@@ -129,17 +166,24 @@ fn start(state: &mut State, events: &mut Events, cron: &Cron, tick: Timestamp) -
 }
 
 /// What the policy says of former jobs that are not over. A fate is that of the tick.
-fn make_room(state: &mut State, events: &mut Events, cron: &Cron) -> Option<Fate> {
+fn make_room(
+    state: &mut State,
+    events: &mut Events,
+    cron: &Cron,
+    worker: Option<WorkerId>,
+) -> Option<Fate> {
     if cron.policy.overlap == Overlap::Allow {
         return None;
     }
-    let former = jobs_of(state, cron);
+    let max = limits::REPLACED_PER_TICK_MAX;
+    let pinned =
+        worker.map(|worker| state.index.pinned_by(cron.id, worker).take(max + 1).collect());
+    let former = pinned.as_ref().map_or_else(|| jobs_of(state, cron), |pinned| vec![pinned]);
     let job = former.iter().filter_map(|jobs| jobs.first()).min().copied()?;
     let overlap = Fate::Skipped(Skip { reason: SkipReason::Overlap, job: Some(job) });
     if cron.policy.overlap == Overlap::Skip {
         return Some(overlap);
     }
-    let max = limits::REPLACED_PER_TICK_MAX;
     let are_all = former.iter().map(|jobs| jobs.len()).sum::<usize>() <= max;
     let mut oldest: Vec<_> =
         former.iter().flat_map(|jobs| jobs.iter().take(max)).copied().collect();

@@ -22,7 +22,7 @@ pub(super) fn lost(
             due_of(named, cron, first, now).ok_or_else(|| Refusal::OtherTicks(cron.key()))?
         }
     };
-    Ok(Some(TickRecord { first, last, count, at: now, fate: Fate::skip(reason) }))
+    Ok(Some(TickRecord { first, last, count, at: now, fate: Fate::skip(reason), worker: None }))
 }
 
 /// Those of the named ticks that are due, from the cron's next on, if all that are due were named.

@@ -74,6 +74,9 @@ pub struct CronPolicy {
     pub except: BTreeSet<String>,
     /// On the days of these calendars alone its ticks become jobs, unless none is named.
     pub only: BTreeSet<String>,
+    /// Whether a tick gives a job to each worker that may run the action. `overlap` then holds for
+    /// each worker by itself.
+    pub everywhere: bool,
 }
 
 impl CronPolicy {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-use crate::record::{CronId, CronKey, Generation, JobId, Refusal, Timestamp, limits};
+use crate::record::{CronId, CronKey, Generation, JobId, Refusal, Timestamp, WorkerId, limits};
 
 /// What became of one tick, or of several in a row that became nothing for one reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub struct TickRecord {
     pub at: Timestamp,
     /// What became of them.
     pub fate: Fate,
+    /// On which worker: a tick of `everywhere` has a record for each, and counts once for each.
+    pub worker: Option<WorkerId>,
 }
 
 /// What became of a tick.
@@ -73,11 +75,17 @@ pub enum SkipReason {
     Replaced,
     /// The cron was deleted when the tick was due.
     Deleted,
+    /// The worker was dead or stopped.
+    WorkerGone,
+    /// The worker was draining.
+    WorkerDraining,
+    /// No worker both offers the action and has the labels for it.
+    NoWorker,
 }
 
 impl SkipReason {
     /// All there are.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 15] = [
         Self::Missed,
         Self::Paused,
         Self::TooMany,
@@ -90,6 +98,9 @@ impl SkipReason {
         Self::Calendar,
         Self::Replaced,
         Self::Deleted,
+        Self::WorkerGone,
+        Self::WorkerDraining,
+        Self::NoWorker,
     ];
 
     /// Its name in the API.
@@ -107,6 +118,9 @@ impl SkipReason {
             Self::Calendar => "calendar",
             Self::Replaced => "replaced",
             Self::Deleted => "deleted",
+            Self::WorkerGone => "worker_gone",
+            Self::WorkerDraining => "worker_draining",
+            Self::NoWorker => "no_worker",
         }
     }
 
@@ -151,6 +165,11 @@ impl fmt::Display for Skip {
             (SkipReason::Calendar, _) => f.write_str("its calendars leave the day out"),
             (SkipReason::Replaced, _) => f.write_str("another cron took the place of this one"),
             (SkipReason::Deleted, _) => f.write_str("the cron was deleted"),
+            (SkipReason::WorkerGone, _) => f.write_str("the worker was dead or stopped"),
+            (SkipReason::WorkerDraining, _) => f.write_str("the worker was draining"),
+            (SkipReason::NoWorker, _) => {
+                f.write_str("no worker offered the action and matched its `where`")
+            }
         }
     }
 }
@@ -193,6 +212,7 @@ impl TickHistory {
         if let Some(last) = self.records.back_mut()
             && let (Fate::Skipped(former), Fate::Skipped(skip)) = (last.fate, record.fate)
             && former == skip
+            && last.worker == record.worker
         {
             last.last = record.last;
             last.count = last.count.saturating_add(record.count);
@@ -200,8 +220,20 @@ impl TickHistory {
             return;
         }
         self.records.push_back(record);
-        while self.records.len() > limits::TICK_RECORDS_KEPT {
+        while self.records.len() > self.records_max() {
             self.records.pop_front();
+        }
+    }
+
+    /// How many records it keeps: more while they are all of one tick.
+    pub(crate) fn records_max(&self) -> usize {
+        let ends = self.records.front().zip(self.records.back());
+        if ends
+            .is_some_and(|(oldest, latest)| oldest.worker.is_some() && oldest.last == latest.last)
+        {
+            limits::TICK_WORKERS_KEPT
+        } else {
+            limits::TICK_RECORDS_KEPT
         }
     }
 }

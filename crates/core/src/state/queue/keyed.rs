@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Line, Lines, Order};
-use crate::record::{CapacityMap, Job, JobId, PerKey};
+use crate::record::{Job, JobId, PerKey};
+use crate::state::Shape;
 
 /// [`PerKey::number`], and a shape: a job that fits nowhere does not hold back those of other shapes.
-type Kind = (u64, CapacityMap);
+type Kind = (u64, Shape);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Keyed {
@@ -40,12 +41,12 @@ impl Keyed {
     }
 
     fn kind_of(&self, job: &Job) -> Kind {
-        (self.limit.number(job.spec.parameters.as_ref()), job.need())
+        (self.limit.number(job.spec.parameters.as_ref()), Shape::of(job))
     }
 
     /// How many more jobs of this key may run.
     pub(super) fn room(&self, key: u64) -> usize {
-        let from = self.running.range((key, CapacityMap::default())..);
+        let from = self.running.range((key, Shape::default())..);
         let running = from.take_while(|(kind, _)| kind.0 == key).map(|(_, count)| count).sum();
         usize::try_from(self.limit.max_running.get()).unwrap_or(usize::MAX).saturating_sub(running)
     }
@@ -57,9 +58,9 @@ impl Keyed {
     }
 
     pub(super) fn insert(&mut self, lines: &mut Lines, job: &Job) {
-        let ((key, need), place) = (self.kind_of(job), job.place());
-        let line = lines.entry(need.clone()).or_default();
-        let of_key = self.lanes.entry((key, need)).or_default();
+        let ((key, shape), place) = (self.kind_of(job), job.place());
+        let line = lines.entry(shape.clone()).or_default();
+        let of_key = self.lanes.entry((key, shape)).or_default();
         if of_key.parked.first_key_value().is_some_and(|(first, _)| *first < place) {
             of_key.parked.insert(place, job.id);
             line.parked += 1;
@@ -72,7 +73,7 @@ impl Keyed {
 
     /// A job of this key has left the line, and runs. That takes room only from other shapes.
     pub(super) fn start(&mut self, lines: &mut Lines, job: &Job, key: u64) {
-        *self.running.entry((key, job.need())).or_default() += 1;
+        *self.running.entry((key, Shape::of(job))).or_default() += 1;
         if lines.len() > 1 {
             self.balance(lines, key);
         }
@@ -96,7 +97,7 @@ impl Keyed {
         if let Ok(at) = lane.admitted.binary_search(&place) {
             lane.admitted.remove(at);
         } else if lane.parked.remove(&place).is_some() {
-            lines.entry(job.need()).and_modify(|line| line.parked -= 1);
+            lines.entry(Shape::of(job)).and_modify(|line| line.parked -= 1);
         } else {
             return false;
         }
@@ -110,7 +111,7 @@ impl Keyed {
     /// Has as many jobs of a key stand in each line as there is room for.
     fn balance(&mut self, lines: &mut Lines, key: u64) {
         let room = self.room(key);
-        let from = self.lanes.range_mut((key, CapacityMap::default())..);
+        let from = self.lanes.range_mut((key, Shape::default())..);
         for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
             if let Some(line) = lines.get_mut(&kind.1) {
                 lane.admit_up_to(room + self.running.get(kind).unwrap_or(&0), key, line);

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use super::{Line, Lines};
 use crate::record::{JobId, SENDER_PREFIX, Worker, WorkerId, limits};
-use crate::state::State;
 use crate::state::gates::Passed;
+use crate::state::{Shape, State};
 
 impl State {
     /// The jobs that a claim of this worker takes: at most `max`. A worker that has room for none still sends
@@ -38,27 +39,33 @@ impl State {
         let mut heads = BTreeMap::new();
         for action in actions.filter(|action| !self.paused.contains_key(*action)) {
             let Some(lines) = self.queue.shapes.get(action) else { continue };
+            if !self.may_run(worker, action) {
+                continue;
+            }
             // Within one line no key has more jobs than room.
             let keyed = self.queue.keyed.get(action).filter(|_| lines.len() > 1);
             let limits = (action, self.gates.of(action), keyed);
-            for (need, line) in lines {
+            for (shape, line) in lines_for(lines, worker) {
                 let mut rest = line.open.iter();
-                if capacity.fits(&in_use, need)
+                if capacity.fits(&in_use, &shape.need)
                     && let Some((order, job)) = rest.next()
                 {
-                    heads.insert(*order, (*job, need, limits, rest));
+                    heads.insert(*order, (*job, shape, limits, rest));
                 }
             }
         }
         let (mut picked, mut passed, mut rooms) = (Vec::new(), Passed::new(), BTreeMap::new());
         while picked.len() < max
-            && let Some((_, ((id, key), need, limits, mut rest))) = heads.pop_first()
+            && let Some((_, ((id, key), shape, limits, mut rest))) = heads.pop_first()
         {
-            let (action, gates, keyed) = limits;
+            let ((action, gates, keyed), need) = (limits, &shape.need);
             // What does not fit now does not fit later in this claim: use only grows.
             if !capacity.fits(&in_use, need)
                 || self.gates.closed(gates, &passed, self.now).is_some()
             {
+                continue;
+            }
+            if self.is_kept_from((worker, worker.runs.len() + picked.len()), (action, shape), id) {
                 continue;
             }
             let has_room = keyed.is_none_or(|keyed| {
@@ -73,7 +80,7 @@ impl State {
                 picked.push(id);
             }
             if let Some((order, job)) = rest.next() {
-                heads.insert(*order, (*job, need, limits, rest));
+                heads.insert(*order, (*job, shape, limits, rest));
             }
         }
         picked
@@ -81,17 +88,26 @@ impl State {
 
     /// Whether the worker would get a job if it asked now. Costs less than an entry in the log.
     pub fn has_work_for(&self, worker: WorkerId) -> bool {
-        self.would_get(worker, 1)
+        !self.would_get(worker, 1).is_empty()
     }
 
     /// Whether it would get a notification to send if it asked for no job at all.
     pub fn has_notifications_for(&self, worker: WorkerId) -> bool {
-        self.would_get(worker, 0)
+        !self.would_get(worker, 0).is_empty()
     }
 
-    fn would_get(&self, worker: WorkerId, max: usize) -> bool {
-        self.workers.get(&worker).is_some_and(|w| {
-            w.is_alive_in(w.epoch) && w.is_confirmed && !self.pick(w, max).is_empty()
-        })
+    /// The jobs that it would get if it asked for `max` now.
+    pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
+        let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
+        worker.map(|worker| self.pick(worker, max)).unwrap_or_default()
     }
+}
+
+/// The lines that are for any worker with its labels, and those that are pinned to it.
+fn lines_for<'a>(lines: &'a Lines, worker: &Worker) -> impl Iterator<Item = (&'a Shape, &'a Line)> {
+    let pinned_to = |worker| {
+        let from = lines.range(Shape { worker, ..Shape::default() }..);
+        from.take_while(move |(shape, _)| shape.worker == worker)
+    };
+    pinned_to(None).chain(pinned_to(Some(worker.id))).filter(|(shape, _)| shape.selects(worker))
 }

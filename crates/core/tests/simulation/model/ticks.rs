@@ -95,7 +95,7 @@ impl Model {
                 let passed = firing.passed.map_or(0, |passed| passed.count);
                 let count = passed + u64::try_from(firing.ticks.len()).expect("few");
                 let (at, fate) = (Timestamp::from_ms(self.now), nothing(SkipReason::Calendar));
-                vec![TickRecord { first: firing.mark, last, count, at, fate }]
+                vec![TickRecord { first: firing.mark, last, count, at, fate, worker: None }]
             }
             _ => self.decide(&cron, firing, last),
         };
@@ -134,7 +134,14 @@ impl Model {
             let reason = if is_missed { why(passed.last) } else { SkipReason::TooMany };
             let (last, count) = (passed.last, passed.count);
             let fate = nothing(reason);
-            decided.push(TickRecord { first: firing.mark, last, count, at: now, fate });
+            decided.push(TickRecord {
+                first: firing.mark,
+                last,
+                count,
+                at: now,
+                fate,
+                worker: None,
+            });
         }
         let in_time = firing.ticks.iter().any(|tick| !is_late(*tick));
         let to_run: Vec<bool> = firing
@@ -152,7 +159,14 @@ impl Model {
         let reasons: Vec<_> = firing.ticks.iter().map(|tick| why(*tick)).collect();
         for ((tick, runs), reason) in firing.ticks.iter().zip(to_run).zip(reasons) {
             let fate = if runs { self.run_tick(cron, *tick) } else { nothing(reason) };
-            decided.push(TickRecord { first: *tick, last: *tick, count: 1, at: now, fate });
+            decided.push(TickRecord {
+                first: *tick,
+                last: *tick,
+                count: 1,
+                at: now,
+                fate,
+                worker: None,
+            });
         }
         decided
     }
@@ -177,7 +191,7 @@ impl Model {
         let Some(first) = cron.next_run.filter(|tick| is_due(*tick)) else { return Ok(None) };
         let (at, fate) = (Timestamp::from_ms(self.now), nothing(reason));
         let Some(told) = told else {
-            return Ok(Some(TickRecord { first, last: first, count: 1, at, fate }));
+            return Ok(Some(TickRecord { first, last: first, count: 1, at, fate, worker: None }));
         };
         let wrong = Refusal::OtherTicks(cron.key());
         let is_of_it = told.generation == cron.generation && named(told).is_some();
@@ -197,7 +211,7 @@ impl Model {
             _ => {}
         }
         let last = *due.last().expect("the first is due");
-        Ok(Some(TickRecord { first, last, count, at, fate }))
+        Ok(Some(TickRecord { first, last, count, at, fate, worker: None }))
     }
 
     pub(super) fn tell_of_lost(&mut self, cron: &Cron, lost: Option<TickRecord>) {

@@ -74,6 +74,8 @@ impl Model {
             renewal: former.as_ref().map_or(0, |former| former.renewal) + 1,
             heartbeat_expiration: now.plus(new.ttl),
             draining: former.as_ref().and_then(|former| former.draining),
+            machine: None,
+            profile: None,
         };
         match self.worker(new.worker) {
             Some(w) => self.workers[w] = worker,

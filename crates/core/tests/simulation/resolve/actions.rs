@@ -52,5 +52,6 @@ fn tuned() -> ActionOffer {
             parameters: [("a".to_owned(), of_one_letter)].into(),
             is_closed: true,
         },
+        placement: None,
     }
 }

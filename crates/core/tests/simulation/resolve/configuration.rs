@@ -120,6 +120,7 @@ fn policy(number: u64) -> CronPolicy {
         },
         except: named(number / 1_800 % 64, 1..3),
         only: named(number / 1_800 % 64, 2..4),
+        everywhere: false,
     }
 }
 
@@ -258,5 +259,6 @@ fn settings(number: u64, model: &Model) -> SettingsChange {
             _ => Change::To(age(["24h", "1.5h"][pick(number / 27, 2)])),
         },
         compaction_cron: number.is_multiple_of(2).then(|| compaction_cron(number, model)).flatten(),
+        forget_workers_after: Change::Keep,
     }
 }

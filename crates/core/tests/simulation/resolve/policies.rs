@@ -43,6 +43,7 @@ pub(super) fn policy(model: &Model, number: u64) -> Policy {
         priority: Priority::new(level).expect("a level"),
         unique_key: key,
         expires_at: expires_at.map(Timestamp::from_ms),
+        placement: None,
     }
 }
 

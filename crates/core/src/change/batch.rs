@@ -1,0 +1,112 @@
+//! Many jobs in one entry, all or none: each is checked as if those before it were there, and only
+//! then is any created.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::change::submit;
+use crate::record::bounds::{at_most, count};
+use crate::record::{
+    Accepted, Answer, CronLink, Events, Job, JobId, NewJob, Refusal, Reply, limits,
+};
+use crate::state::{Shape, State};
+
+pub(crate) fn submit_all(state: &mut State, events: &mut Events, all: Vec<NewJob>) -> Answer {
+    at_most("batch of jobs", count(all.len()), count(limits::BATCH_MAX))?;
+    let refused = |(index, refusal)| Refusal::InBatch { index, refusal: Box::new(refusal) };
+    admit_all(state, events, all, None).map(Reply::SubmittedAll).map_err(refused)
+}
+
+/// Creates those of the jobs that are not known, or says which one is refused.
+pub(crate) fn admit_all(
+    state: &mut State,
+    events: &mut Events,
+    all: Vec<NewJob>,
+    cron: Option<CronLink>,
+) -> Result<Vec<Accepted>, (usize, Refusal)> {
+    let mut batch = Batch { jobs: Vec::with_capacity(all.len()), ..Batch::default() };
+    let mut answers = Vec::with_capacity(all.len());
+    for (index, new) in all.into_iter().enumerate() {
+        answers.push(batch.add(state, new, cron).map_err(|refusal| (index, refusal))?);
+    }
+    events.reserve(2 * batch.jobs.len());
+    for job in batch.jobs {
+        let retried = Some(job.retry_from).filter(|former| *former != job.id);
+        submit::enter(state, events, job, retried);
+    }
+    Ok(answers)
+}
+
+/// The jobs that are to be created, and what they add to the state.
+#[derive(Default)]
+struct Batch {
+    jobs: Vec<Job>,
+    /// Where each stands in `jobs`.
+    places: BTreeMap<JobId, usize>,
+    /// By action and unique key.
+    unique: BTreeMap<(String, String), JobId>,
+    /// By action: those that no live job has.
+    shapes: BTreeMap<String, BTreeSet<Shape>>,
+    /// By the job that they descend from.
+    descendants: BTreeMap<JobId, usize>,
+    parameter_bytes: u64,
+}
+
+impl Batch {
+    fn add(
+        &mut self,
+        state: &State,
+        new: NewJob,
+        cron: Option<CronLink>,
+    ) -> Result<Accepted, Refusal> {
+        let key = new.policy.unique_key.clone().map(|key| (new.spec.action.clone(), key));
+        let twin = key.as_ref().and_then(|key| {
+            state.index.unique(&key.0, &key.1).or_else(|| self.unique.get(key).copied())
+        });
+        if let Some(id) = self.is_known(state, &new)?.then_some(new.id).or(twin) {
+            return Ok(Accepted { id, is_new: false });
+        }
+        let job = submit::draft(state, new, cron)?;
+        self.count(state, &job)?;
+        let id = job.id;
+        self.unique.extend(key.map(|key| (key, id)));
+        self.places.insert(id, self.jobs.len());
+        self.jobs.push(job);
+        Ok(Accepted { id, is_new: true })
+    }
+
+    /// Whether the same was submitted before, in this batch or earlier.
+    fn is_known(&self, state: &State, new: &NewJob) -> Result<bool, Refusal> {
+        let is_same = |job: &Job| job.is_wanted_by(new);
+        match self.places.get(&new.id).and_then(|place| self.jobs.get(*place)) {
+            Some(job) if is_same(job) => Ok(true),
+            Some(_) => Err(Refusal::IdTaken(new.id)),
+            None => Ok(submit::had(state, (new.id, new.drawn), is_same)?.is_some()),
+        }
+    }
+
+    /// Refuses a job that has room by itself, but not beside those before it.
+    fn count(&mut self, state: &State, job: &Job) -> Result<(), Refusal> {
+        if state.jobs.len() + self.jobs.len() >= limits::LIVE_JOBS_MAX {
+            return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });
+        }
+        self.parameter_bytes += job.parameter_bytes();
+        submit::has_room(state, self.parameter_bytes)?;
+        let (action, shape) = (&job.spec.action, Shape::unpinned(job));
+        if !self.shapes.get(action).is_some_and(|new| new.contains(&shape))
+            && !state.index.has_shape(action, &shape)
+        {
+            let new = self.shapes.entry(action.clone()).or_default();
+            new.insert(shape);
+            submit::fits_shapes(state, action, new.len())?;
+        }
+        if let Some(root) = job.parent.map(|parent| state.root_of(parent)) {
+            let live = state.family.descendants.get(&root).copied().unwrap_or(0);
+            let all = self.descendants.entry(root).or_insert(live);
+            *all += 1;
+            if *all > limits::DESCENDANTS_MAX {
+                return Err(Refusal::TooManyChildren { root, limit: limits::DESCENDANTS_MAX });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,96 @@
+//! The feature level that each command needs.
+
+use std::collections::BTreeMap;
+
+use crate::record::{ActionOffer, Bulk, Change, Command, Firing, Level, NewJob};
+
+impl Command {
+    /// The level that the cluster must have before this may be in its log: a version that knows
+    /// only lower ones would not know it, or would understand it otherwise.
+    pub fn needs_level(&self) -> Level {
+        match self {
+            Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
+            Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
+            Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
+            Self::Finish { runs, .. } if runs.iter().any(|run| run.result.is_some()) => {
+                Level::FIFTH
+            }
+            Self::PutSettings(change) if change.forget_workers_after != Change::Keep => {
+                Level::FIFTH
+            }
+            Self::Tick
+            | Self::Cancel { .. }
+            | Self::PauseQueue { .. }
+            | Self::ResumeQueue { .. }
+            | Self::Delete { .. }
+            | Self::SetCapacity { .. }
+            | Self::Drain { .. }
+            | Self::Resume { .. }
+            | Self::Register(_)
+            | Self::Confirm { .. }
+            | Self::Heartbeat { .. }
+            | Self::Claim { .. }
+            | Self::AppendLines { .. }
+            | Self::GiveToken { .. }
+            | Self::Finish { .. }
+            | Self::Leave { .. }
+            | Self::Expire { .. }
+            | Self::PutActionConfig(_)
+            | Self::DeleteActionConfig { .. }
+            | Self::Compact(_)
+            | Self::Close { .. }
+            | Self::ResetAdmin { .. }
+            | Self::Refound
+            | Self::CreateToken(_)
+            | Self::RevokeToken { .. }
+            | Self::Members(_)
+            | Self::RaiseLevel { .. } => Level::FIRST,
+            Self::Declare(new) => new.needs_level(),
+            Self::Report { .. } | Self::SetCheckSecret { .. } | Self::TestNotifier { .. } => {
+                Level::FOURTH
+            }
+            Self::Offer(new) => new.declared.as_ref().map_or(Level::FIRST, |_| Level::THIRD),
+            Self::Submit(new) => new.needs_level(),
+            Self::Bulk(bulk) => bulk.needs_level(),
+            Self::PutCron(new) => new.needs_level(),
+            Self::DeleteCron { cron, .. }
+            | Self::PauseCron { cron }
+            | Self::ResumeCron { cron }
+            | Self::RunCron { cron, .. } => cron.needs_level(),
+            Self::Fire(firings) => {
+                let needs = firings.iter().map(Firing::needs_level);
+                needs.max().unwrap_or(Level::FIRST)
+            }
+            Self::PutSettings(change) => {
+                change.compaction_cron.as_ref().map_or(Level::FIRST, |new| new.needs_level())
+            }
+            #[cfg(feature = "next-level")]
+            Self::Notch => Level::NEWEST,
+        }
+    }
+}
+
+impl Bulk {
+    fn needs_level(&self) -> Level {
+        match self {
+            Self::Cancel(_) | Self::Delete(_) => Level::FIRST,
+            Self::Retry(jobs) => jobs.iter().map(NewJob::needs_level).max().unwrap_or(Level::FIRST),
+        }
+    }
+}
+
+impl NewJob {
+    fn needs_level(&self) -> Level {
+        if self.policy.placement.is_some() {
+            Level::FIFTH
+        } else if self.former.is_some() {
+            Level::SECOND
+        } else {
+            Level::FIRST
+        }
+    }
+}
+
+fn is_placed(actions: &BTreeMap<String, ActionOffer>) -> bool {
+    actions.values().any(|offer| offer.placement.is_some())
+}

@@ -1,0 +1,38 @@
+//! What a worker is, as names and values: `zone=eu`, `gpu=a100`, `spot`.
+
+use std::collections::BTreeMap;
+
+use crate::record::bounds::shown;
+use crate::record::limits::{LABEL_BYTES_MAX, LABELS_MAX};
+
+/// Values by name. A value may be empty.
+pub type Labels = BTreeMap<String, String>;
+
+/// Whether a worker or an invitation may have these labels.
+///
+/// # Errors
+/// Which label is wrong, and what is allowed.
+pub fn check_labels(labels: &Labels) -> Result<(), String> {
+    if labels.len() > LABELS_MAX {
+        return Err(format!("{} labels are more than the limit of {LABELS_MAX}", labels.len()));
+    }
+    for (name, value) in labels {
+        if !(1..=LABEL_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_of_word) {
+            return Err(format!(
+                "label {:?}: a name has 1 to {LABEL_BYTES_MAX} letters, digits, `.`, `_`, `-` or `/`",
+                shown(name)
+            ));
+        }
+        if value.len() > LABEL_BYTES_MAX || value.chars().any(char::is_control) {
+            return Err(format!(
+                "label {name:?}: a value has at most {LABEL_BYTES_MAX} bytes and no control characters"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Whether it can stand in a name, or in a value without quotes.
+pub(super) const fn is_of_word(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-' | '/')
+}

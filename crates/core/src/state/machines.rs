@@ -1,0 +1,108 @@
+//! Which machines may join, and which were here once.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::record::{
+    COMPACTION_ACTION, FormerMachine, MachineInvitation, MachinesRefusal, Refusal, Timestamp,
+    TokenHash, WorkerId, WorkerStatus, limits,
+};
+use crate::state::{Roster, State};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Machines {
+    pub(crate) invitations: BTreeMap<[u8; 32], MachineInvitation>,
+    /// The oldest first.
+    pub(crate) former: VecDeque<FormerMachine>,
+}
+
+impl Machines {
+    pub(crate) fn from_parts(
+        invitations: Vec<MachineInvitation>,
+        former: Vec<FormerMachine>,
+    ) -> Self {
+        let invitations = invitations.into_iter().map(|one| (one.hash.0, one)).collect();
+        Self { invitations, former: former.into() }
+    }
+
+    pub(crate) fn was_revoked(&self, id: WorkerId) -> bool {
+        self.former.contains(&FormerMachine { id, is_revoked: true })
+    }
+}
+
+impl State {
+    /// What [`crate::MachinesChange::Admit`] would answer at `now`, so that a stranger causes no entry.
+    ///
+    /// A machine that is admitted already needs no valid invitation. Whoever has neither learns nothing
+    /// about the ids in use.
+    pub fn may_admit(
+        &self,
+        invitation: TokenHash,
+        worker: WorkerId,
+        token: TokenHash,
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        let known = self.workers.get(&worker);
+        if known.and_then(|known| known.machine.as_ref()).is_some_and(|own| own.token == token) {
+            return self.check_not_former(worker);
+        }
+        let invitation = self.machines.invitations.get(&invitation.0);
+        let invitation = invitation.ok_or(MachinesRefusal::NoSuchInvitation)?;
+        let mut joining = self.members.invitations().filter_map(|one| one.taken_by);
+        let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
+        Err(if self.machines.was_revoked(worker) {
+            MachinesRefusal::Revoked(worker).into()
+        } else if invitation.used >= invitation.uses {
+            MachinesRefusal::InvitationUsedUp { uses: invitation.uses }.into()
+        } else if invitation.expires_at <= now.max(self.now) {
+            MachinesRefusal::InvitationExpired(invitation.expires_at).into()
+        } else if known.is_some()
+            || self.is_removed(worker)
+            || joining.any(|by| by.replica == worker)
+        {
+            MachinesRefusal::IdInUse(worker).into()
+        } else if self.workers.len() >= limit {
+            Refusal::TooManyWorkers { limit }
+        } else {
+            return Ok(());
+        })
+    }
+
+    /// Refuses a machine that was revoked or forgotten.
+    pub fn check_not_former(&self, id: WorkerId) -> Result<(), Refusal> {
+        let is_revoked = match self.workers.get(&id) {
+            Some(worker) => worker.is_revoked().then_some(true),
+            None => self.machines.former.iter().find(|one| one.id == id).map(|one| one.is_revoked),
+        };
+        match is_revoked {
+            Some(true) => Err(MachinesRefusal::Revoked(id).into()),
+            Some(false) => Err(MachinesRefusal::Forgotten(id).into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Whether a machine has this id, or had it.
+    pub(crate) fn is_of_machine(&self, id: WorkerId) -> bool {
+        self.workers.get(&id).is_some_and(|worker| worker.machine.is_some())
+            || self.check_not_former(id).is_err()
+    }
+
+    /// The machine that is forgotten next, and when.
+    pub(crate) fn next_forgotten(&self) -> Option<(Timestamp, WorkerId)> {
+        self.roster.first_gone().map(|(since, id)| (since.plus(self.settings.absence_max()), id))
+    }
+
+    /// Whether the roster follows from the workers, and the machines are as they can be.
+    pub(crate) fn are_machines_right(&self) -> bool {
+        let Machines { invitations, former } = &self.machines;
+        self.roster == Roster::of(self.workers())
+            && self.workers.len() <= limits::WORKERS_MAX
+            && invitations.len() <= limits::MACHINE_INVITATIONS_MAX
+            && invitations.values().all(|one| one.used <= one.uses)
+            && former.len() <= limits::FORMER_MACHINES_MAX
+            && former.iter().all(|one| !self.workers.contains_key(&one.id))
+            && self.workers().filter(|worker| worker.machine.is_some()).all(|machine| {
+                !machine.actions.contains_key(COMPACTION_ACTION)
+                    && (machine.status == WorkerStatus::Running || !machine.is_revoked())
+            })
+    }
+}

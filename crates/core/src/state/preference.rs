@@ -1,0 +1,129 @@
+//! `prefer`: for a moment, a job is kept from a worker if a better one could take it.
+//!
+//! Nothing is stored for each job. An action is patient until the last of its preferring jobs has been
+//! due for [`limits::PATIENCE`], and meanwhile workers are woken whenever the best of them may be another.
+
+use std::collections::BTreeMap;
+
+use crate::record::{
+    Event, Events, Job, JobId, Level, Prefer, Span, Timestamp, Worker, WorkerId, limits,
+};
+use crate::state::{Shape, State};
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct Preferences {
+    /// The actions with due jobs that may be kept for a worker, and until when.
+    pub(crate) patient: BTreeMap<String, Timestamp>,
+    /// Who last claimed a job of each action.
+    pub(crate) last_workers: BTreeMap<String, WorkerId>,
+}
+
+impl State {
+    /// Whether a job is kept from this worker, which has `runs` with what its claim has picked so far.
+    pub(crate) fn is_kept_from(
+        &self,
+        (worker, runs): (&Worker, usize),
+        (action, shape): (&str, &Shape),
+        job: JobId,
+    ) -> bool {
+        if shape.worker.is_some()
+            || !self.preferences.patient.contains_key(action)
+            || patient_until(self.expect_job(job)) <= self.now
+        {
+            return false;
+        }
+        let could_take = |other: &Worker| {
+            other.id != worker.id
+                && other.is_ready()
+                && other.draining.is_none()
+                && other.has_room()
+                && other.fits(&shape.need)
+                && shape.selects(other)
+                && self.may_run(other, action)
+        };
+        match shape.prefer().or_else(|| self.prefer_of(action)) {
+            None => false,
+            Some(Prefer::Spread) => {
+                runs > 0 && self.workers().any(|other| other.runs.len() < runs && could_take(other))
+            }
+            Some(Prefer::Pack) => {
+                self.workers().any(|other| other.runs.len() > runs && could_take(other))
+            }
+            Some(Prefer::Same) => {
+                let last = self.preferences.last_workers.get(action);
+                last.and_then(|id| self.workers.get(id)).is_some_and(|last| could_take(last))
+            }
+        }
+    }
+
+    fn prefer_of(&self, action: &str) -> Option<Prefer> {
+        self.offer(action)?.placement.as_ref()?.prefer
+    }
+
+    /// A job has become due.
+    pub(crate) fn begin_patience(&mut self, job: &Job) {
+        let action = &job.spec.action;
+        let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
+        if job.policy.pinned_to().is_none() && own.or_else(|| self.prefer_of(action)).is_some() {
+            let until = self.preferences.patient.entry(action.clone()).or_default();
+            *until = patient_until(job).max(*until);
+        }
+    }
+
+    /// When workers are next to look for jobs whose patience has ended.
+    pub(crate) fn next_patience_look(&self) -> Option<Timestamp> {
+        (!self.preferences.patient.is_empty()).then(|| look_after(self.now))
+    }
+
+    /// Wakes the workers if a job that was kept from them may be theirs after this entry. The entry
+    /// before it had the time `before`.
+    pub(crate) fn follow_patience(&mut self, before: Timestamp, events: &mut Events) {
+        let patient = &mut self.preferences.patient;
+        patient.retain(|action, _| self.queue.len_of(action) > 0);
+        if patient.is_empty() {
+            return;
+        }
+        let is_time = look_after(before) <= self.now;
+        if is_time {
+            patient.retain(|_, until| *until > self.now);
+        }
+        let changes_the_best = |event: &Event| {
+            matches!(
+                event,
+                Event::Claimed(_)
+                    | Event::Ended(_)
+                    | Event::WorkerLost(_)
+                    | Event::AwaitsChildren(_)
+                    | Event::WorkerChanged(_)
+            )
+        };
+        if (is_time || events.iter().any(changes_the_best)) && !events.contains(&Event::LimitFreed)
+        {
+            events.push(Event::LimitFreed);
+        }
+    }
+
+    /// A worker has claimed a job of this action.
+    pub(crate) fn note_last_worker(&mut self, action: &str, worker: WorkerId) {
+        let all = &mut self.preferences.last_workers;
+        if let Some(last) = all.get_mut(action) {
+            *last = worker;
+        } else if self.level >= Level::FIFTH {
+            // So many names are mostly of actions that are gone, and the others are learned again.
+            if all.len() >= limits::LAST_WORKERS_MAX {
+                all.clear();
+            }
+            all.insert(action.to_owned(), worker);
+        }
+    }
+}
+
+/// A job that has lost its worker is patient anew.
+fn patient_until(job: &Job) -> Timestamp {
+    job.scheduled_at.max(job.last_updated).plus(limits::PATIENCE)
+}
+
+fn look_after(at: Timestamp) -> Timestamp {
+    let step_ms = limits::PATIENCE_LOOK.as_ms();
+    at.plus(Span::from_ms(step_ms - at.as_ms() % step_ms))
+}

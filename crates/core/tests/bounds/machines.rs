@@ -1,0 +1,149 @@
+//! Machines join, are revoked and are forgotten.
+
+use stint_core::MachinesRefusal::{
+    BadInvitation, Forgotten, IdInUse, InvitationExpired, InvitationUsedUp, NoSuchInvitation,
+    NotAMachine, OtherInvitation, Revoked,
+};
+use stint_core::{
+    ActionOffer, COMPACTION_ACTION, Change, Command, Epoch, Event, Level, MembersChange, Refusal,
+    Reply, SettingsChange, Timeout, Timestamp, TokenHash, limits,
+};
+
+use super::cluster::{ACTION, Cluster, job, new_job, number, registration, worker};
+use super::fleet::{OPEN, admit, invite, labels, revoke};
+
+#[test]
+fn an_invitation_admits_so_many_for_so_long_and_each_refusal_says_why() {
+    let mut cluster = Cluster::fleet(&[""]);
+    let [once, brief, other] = [2, 3, 4].map(|byte| TokenHash([byte; 32]));
+    cluster.ok(Command::Register(registration(9)));
+    cluster.ok(invite(once, "zone=eu", 1, 9_000));
+    cluster.ok(invite(brief, "", 1, 2_000));
+    cluster.now_ms = 2_000;
+    for command in [admit(once, 2, 7), admit(once, 2, 7), invite(once, "zone=eu", 1, 9_000)] {
+        cluster.ok(command);
+    }
+    let join =
+        MembersChange::Join { hash: once, replica: worker(1), disk: [0; 16], knows: Level::FIFTH };
+    for (command, refusal) in [
+        (admit(once, 3, 7), InvitationUsedUp { uses: 1 }),
+        (admit(brief, 3, 7), InvitationExpired(Timestamp::from_ms(2_000))),
+        (admit(other, 2, 8), NoSuchInvitation),
+        (admit(OPEN, 2, 8), IdInUse(worker(2))),
+        (admit(OPEN, 9, 8), IdInUse(worker(9))),
+        (Command::Members(Box::new(join)), IdInUse(worker(1))),
+        (invite(once, "", 1, 9_000), OtherInvitation),
+        (invite(other, "", 0, 9_000), BadInvitation),
+        (invite(other, "", 1, 2_000), BadInvitation),
+        (invite(other, "", 1, u64::MAX), BadInvitation),
+        (revoke(9), NotAMachine(worker(9))),
+    ] {
+        assert_eq!(cluster.apply(command).reply, Err(refusal.into()));
+    }
+    let reply = cluster.apply(invite(other, "a&b", 1, 9_000)).reply;
+    assert!(matches!(reply, Err(Refusal::BadLabels(_))), "{reply:?}");
+    cluster.boot(2, "zone=us gpu");
+    let machine = cluster.state.worker(worker(2)).unwrap();
+    assert_eq!((machine.labels(), machine.label("zone")), (labels("zone=eu gpu"), Some("eu")));
+    cluster.check();
+}
+
+#[test]
+fn a_revoked_machine_is_not_heard_and_its_jobs_move_only_when_its_lease_is_over() {
+    let mut cluster = Cluster::fleet(&["", ""]);
+    cluster.submit(new_job(1));
+    cluster.takes(1, 1);
+    cluster.ok(revoke(1));
+    let no = Refusal::from(Revoked(worker(1)));
+    let renew = Command::Renew(vec![(worker(1), Epoch(1)), (worker(2), Epoch(1))]);
+    assert_eq!(cluster.ok(renew).0, Reply::Renewed(vec![Err(no.clone()), Ok(())]));
+    let all = [
+        cluster.ending(job(1), 0),
+        Command::Claim { worker: worker(1), epoch: Epoch(1), max: 1 },
+        Command::Register(cluster.life_of(1, "", 1)),
+        admit(OPEN, 1, 0),
+    ];
+    for command in all.clone() {
+        assert_eq!(cluster.apply(command).reply, Err(no.clone()));
+    }
+    assert_eq!(cluster.takes(2, 1), []);
+    cluster.ok(cluster.expiry(1));
+    assert_eq!(cluster.takes(2, 1), [job(1)]);
+    for command in all {
+        assert_eq!(cluster.apply(command).reply, Err(no.clone()));
+    }
+    cluster.ok(revoke(1));
+    assert_eq!(cluster.state.workers().len(), 1);
+}
+
+#[test]
+fn a_copied_identity_waits_for_the_lease_of_the_original_and_a_restart_does_not() {
+    let mut cluster = Cluster::fleet(&[""]);
+    cluster.boot(1, "");
+    let copy = Command::Register(cluster.life_of(1, "", 2));
+    assert_eq!(cluster.apply(copy.clone()).reply, Err(Refusal::WorkerInUse(worker(1))));
+    cluster.ok(cluster.expiry(1));
+    cluster.ok(copy);
+    let stranger = Command::Register(cluster.life_of(2, "", 2));
+    assert_eq!(cluster.apply(stranger).reply, Err(Refusal::NoSuchWorker(worker(2))));
+}
+
+#[test]
+fn a_machine_neither_compacts_nor_says_what_the_action_of_a_replica_is() {
+    let mut cluster = Cluster::fleet(&[""]);
+    cluster.rule([stint_core::DeclaredChange::RemoveAction { name: ACTION.into() }]);
+    cluster.ok(Command::Register(registration(9)));
+    let mut new = cluster.life_of(1, "", 1);
+    let own = ActionOffer { description: "mine".into(), ..ActionOffer::default() };
+    new.actions = [ACTION, COMPACTION_ACTION].map(|name| (name.to_owned(), own.clone())).into();
+    cluster.ok(Command::Register(new));
+    assert!(!cluster.state.offers(COMPACTION_ACTION));
+    assert_eq!(cluster.state.offer(ACTION), Some(&ActionOffer::default()));
+}
+
+#[test]
+fn a_machine_that_stays_away_is_forgotten_and_may_join_again() {
+    let mut cluster = Cluster::fleet(&["", ""]);
+    cluster.ok(Command::Register(registration(9)));
+    let forget_workers_after = Change::To(Timeout::parse("1h").unwrap());
+    cluster.ok(Command::PutSettings(SettingsChange { forget_workers_after, ..Default::default() }));
+    cluster.now_ms = 100_000_000;
+    cluster.ok(cluster.expiry(1));
+    cluster.ok(cluster.expiry(9));
+    assert!(
+        matches!(&cluster.at_deadline()[..], [Event::WorkerRemoved(gone)] if gone.id == worker(1))
+    );
+    assert_eq!((cluster.now_ms, cluster.state.next_deadline()), (103_600_000, None));
+    let back = Command::Register(cluster.life_of(1, "", 1));
+    assert_eq!(cluster.apply(back.clone()).reply, Err(Forgotten(worker(1)).into()));
+    cluster.ok(admit(OPEN, 1, 0));
+    cluster.ok(back);
+    cluster.check();
+}
+
+#[test]
+fn machines_come_back_to_a_cluster_that_is_restored_from_an_old_backup() {
+    let mut cluster = Cluster::fleet(&["", "", ""]);
+    cluster.ok(revoke(3));
+    cluster.ok(Command::Refound);
+    cluster.now_ms += 2 * limits::FORGET_WORKERS_DEFAULT.as_ms();
+    cluster.boot(1, "");
+    assert_eq!(cluster.state.workers().len(), 2);
+    assert_eq!(cluster.apply(admit(OPEN, 4, 0)).reply, Err(NoSuchInvitation.into()));
+    cluster.at_deadline();
+    assert_eq!(cluster.state.workers().len(), 1);
+}
+
+#[test]
+fn machines_leave_room_for_replicas_and_are_forgotten_some_at_a_time() {
+    let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
+    let mut cluster = Cluster::fleet(&[]);
+    for machine in 1..=number(limit) {
+        cluster.ok(admit(OPEN, machine, 0));
+    }
+    assert_eq!(cluster.apply(admit(OPEN, 9_999, 0)).reply, Err(Refusal::TooManyWorkers { limit }));
+    cluster.ok(Command::Register(registration(9_999)));
+    let renewals = vec![(worker(1), Epoch(1)); limits::WORKERS_MAX + 1];
+    cluster.refused_over("renewals", Command::Renew(renewals));
+    assert_eq!(cluster.at_deadline().len(), limits::FORGOTTEN_PER_ENTRY_MAX);
+}
