@@ -44,8 +44,8 @@ SABOTAGES = [
     ]),
     ("an expiry holds under a later renewal", [
         ("core/src/change/lease.rs",
-         "    if state.live_worker(id, epoch)?.renewal != renewal {",
-         "    if state.live_worker(id, epoch)?.renewal != renewal && !SABOTAGED {"),
+         "    if state.worker_in(id, epoch)?.renewal != renewal {",
+         "    if state.worker_in(id, epoch)?.renewal != renewal && !SABOTAGED {"),
     ]),
     ("the mark of a cron does not move", [
         ("core/src/change/cron/fire.rs",
@@ -59,9 +59,9 @@ SABOTAGES = [
     ]),
     # The disk.
     ("an append is answered before it is synced", [
-        ("storage/src/log/writer.rs",
-         "let commit = if is_idle { Commit::Lazy } else { Commit::Durable };",
-         "let commit = if is_idle { Commit::Lazy } else if SABOTAGED { Commit::Visible } else { Commit::Durable };"),
+        ("storage/src/log/segments.rs",
+         "self.segment.write(at, records)?;\n        self.segment.sync()?;",
+         "self.segment.write(at, records)?;\n        if !SABOTAGED { self.segment.sync()?; }"),
     ]),
     ("a vote is not kept", [
         ("consensus/src/raft/log_store.rs",

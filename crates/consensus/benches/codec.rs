@@ -38,7 +38,12 @@ fn commands() -> [(&'static str, Command); 3] {
     });
     let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
     let runs = (1..=64)
-        .map(|number| Finished { job: job(number), lease: LeaseId(number), exit: exit.clone() })
+        .map(|number| Finished {
+            job: job(number),
+            lease: LeaseId(number),
+            exit: exit.clone(),
+            result: None,
+        })
         .collect();
     [
         ("submit", submit),

@@ -17,14 +17,17 @@ mod fuzz;
 mod golden;
 mod health;
 mod job;
+mod machines;
 mod members;
 mod offer;
+mod placement;
 mod reply;
 mod rule;
 #[cfg(test)]
 pub(crate) mod samples;
 mod state;
 mod token;
+mod work;
 
 use stint_core::{CapacityMap, Epoch, JobId, LeaseId, Level, Parameters, Timestamp, WorkerId};
 use stint_proto::log::v1 as pb;
@@ -36,7 +39,7 @@ pub(crate) use audit::{decode_audit, encode_audit, with_origin};
 #[cfg(test)]
 pub(crate) use command::decode_proposal;
 pub(crate) use command::{
-    bytes_max, check_unstamped, decode_audited, encode_command, level_of, stamp,
+    bytes_max, check_unstamped, decode_audited, decode_known, encode_command, level_of, stamp,
 };
 pub(crate) use job::{
     decode_job, decode_lines, encode_job, encode_lines, kind_of_job, status_of_kind,

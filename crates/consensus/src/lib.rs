@@ -27,6 +27,7 @@ mod requests;
 mod snapshot;
 mod tasks;
 mod version;
+pub mod wire;
 
 pub use apply::events::Events;
 pub use apply::recent::Happening;

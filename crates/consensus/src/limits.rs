@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 /// Bytes of jobs after which a chunk of a checkpoint is closed: with one more job of the largest
-/// kind it is far below what storage takes (4 MiB).
-pub(crate) const CHUNK_BYTES: usize = 1024 * 1024;
+/// kind it is far below what storage takes (4 MiB). With a usual one it stays below 1 MiB: storage
+/// writes a power of two for each.
+pub(crate) const CHUNK_BYTES: usize = 960 * 1024;
 
 /// Bytes of the latest entries that are kept decoded: replication and apply read what was just
 /// written, and do not ask the disk for it.
@@ -105,8 +106,8 @@ pub(crate) const FORWARD_BYTES_MAX: usize = 1024 * 1024;
 /// (1 MiB), and everything else that the core takes is smaller.
 pub(crate) const PROPOSAL_BYTES_MAX: usize = 1000 * 1024;
 
-/// The same of a text of declarations: 10,000 actions with 50,000 crons have about 9 MB, and an entry may
-/// have 16 MiB with its place in the log.
+/// The same of a text of declarations, and of a batch of jobs: 10,000 actions with 50,000 crons have about
+/// 9 MB, and an entry may have 16 MiB with its place in the log.
 pub(crate) const DECLARATIONS_BYTES_MAX: usize = 15 * 1024 * 1024;
 
 /// Such messages under way at a time, unless one takes longer than [`FORWARD_PATIENCE`]: one whose entries

@@ -216,6 +216,7 @@ fn record(job: &Job) -> Record {
         let mut tombstone = job.clone();
         tombstone.spec.parameters = None;
         tombstone.line_count = 0;
+        tombstone.result = None;
         encode_job(&tombstone)
     } else {
         encode_job(job)

@@ -4,7 +4,8 @@ use std::collections::{VecDeque, vec_deque};
 use std::sync::Arc;
 
 use stint_core::{
-    AttemptEnd, CapacityMap, Event, Job, JobSpec, More, TickRecord, Timestamp, Topic, Worker,
+    AttemptEnd, CapacityMap, Event, Job, JobResult, JobSpec, More, TickRecord, Timestamp, Topic,
+    Worker,
 };
 
 use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_LATEST};
@@ -134,10 +135,11 @@ impl Ring {
 
     fn push(&mut self, happening: Happening) {
         let own = size_of::<(Happening, usize)>();
-        let bytes = own + happening.events.iter().map(bytes_of).sum::<usize>();
+        let bytes = own + bytes_of_all(&happening.events);
         self.bytes += bytes;
         self.kept.push_back((happening, bytes));
-        while self.bytes > EVENTS_BYTES_MAX
+        // The latest stays however large it is, or nobody could hear of a large batch.
+        while (self.bytes > EVENTS_BYTES_MAX && self.kept.len() > 1)
             || (self.bytes > EVENTS_BYTES && self.kept.len() > EVENTS_LATEST)
         {
             let Some((first, bytes)) = self.kept.pop_front() else { return };
@@ -154,21 +156,29 @@ impl Ring {
     }
 }
 
+/// Events in a row that share the record of a job count it once.
+fn bytes_of_all(events: &[Event]) -> usize {
+    let is_shared = |one: &Event, next: &Event| {
+        one.job().zip(next.job()).is_some_and(|(one, next)| Arc::ptr_eq(one, next))
+    };
+    let firsts = events.chunk_by(is_shared).filter_map(<[Event]>::first);
+    size_of_val(events) + firsts.map(bytes_of).sum::<usize>()
+}
+
 /// About how many bytes the event keeps from being freed.
 fn bytes_of(event: &Event) -> usize {
     let (_, topic) = event.describe();
-    size_of::<Event>()
-        + match topic {
-            Topic::Job(job) | Topic::Output(job) => bytes_of_job(job),
-            Topic::Worker(worker) => bytes_of_worker(worker),
-            Topic::Cron(cron) => {
-                let records = cron.history.records.len() * size_of::<TickRecord>();
-                size_of_val(&**cron) + cron.schedule.len() + records + bytes_of_spec(&cron.spec)
-            }
-            Topic::Tick(ticked) => size_of_val(ticked) + ticked.cron.action.len(),
-            Topic::Queue(action) => action.len(),
-            Topic::Deleted(_) | Topic::Internal => 0,
+    match topic {
+        Topic::Job(job) | Topic::Output(job) => bytes_of_job(job),
+        Topic::Worker(worker) => bytes_of_worker(worker),
+        Topic::Cron(cron) => {
+            let records = cron.history.records.len() * size_of::<TickRecord>();
+            size_of_val(&**cron) + cron.schedule.len() + records + bytes_of_spec(&cron.spec)
         }
+        Topic::Tick(ticked) => size_of_val(ticked) + ticked.cron.action.len(),
+        Topic::Queue(action) => action.len(),
+        Topic::Deleted(_) | Topic::Internal => 0,
+    }
 }
 
 /// What an element of a map takes beside its texts.
@@ -187,6 +197,7 @@ fn bytes_of_job(job: &Job) -> usize {
         + size_of::<More>()
         + bytes_of_spec(&job.spec)
         + job.policy.unique_key.as_ref().map_or(0, String::len)
+        + job.result.as_deref().map_or(0, JobResult::text_bytes)
         + attempts.sum::<usize>()
         + from_config.sum::<usize>()
 }
@@ -205,7 +216,11 @@ fn bytes_of_amounts(map: &CapacityMap) -> usize {
 fn bytes_of_worker(worker: &Worker) -> usize {
     let set = worker.capacity_set.as_ref().map_or(0, bytes_of_amounts);
     let actions = worker.actions.keys().map(|name| ELEMENT_BYTES + name.len());
+    let texts = worker.profile.iter().flat_map(|profile| {
+        profile.labels.keys().chain(profile.labels.values()).chain(&profile.warnings)
+    });
     size_of::<Worker>()
+        + texts.map(|text| size_of::<String>() + text.len()).sum::<usize>()
         + bytes_of_amounts(&worker.capacity_declared)
         + bytes_of_amounts(&worker.capacity_in_use)
         + set

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Bulk, Command, CronKey, Declare, DeclaredChange, JobId, MembersChange, Refusal, Timestamp,
-    TokenId,
+    Bulk, Command, CronKey, Declare, DeclaredChange, JobId, MachinesChange, MembersChange, NewJob,
+    Refusal, Timestamp, TokenId,
 };
 use stint_storage::Audited;
 
@@ -67,6 +67,7 @@ fn subject(command: &Command) -> (&'static str, String) {
             None => ("Submit", new.id.to_string()),
             Some(job) => ("Retry", job.to_string()),
         },
+        Command::SubmitAll(jobs) => ("SubmitBatch", batch(jobs)),
         Command::Cancel { job } => ("Cancel", job.to_string()),
         Command::Delete { job } => ("Delete", job.to_string()),
         Command::Bulk(bulk) => match &**bulk {
@@ -87,6 +88,7 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Offer(new) => ("Offer", new.worker.to_string()),
         Command::Confirm { worker, .. } => ("Confirm", worker.to_string()),
         Command::Heartbeat { worker, .. } => ("Heartbeat", worker.to_string()),
+        Command::Renew(_) => ("Renew", String::new()),
         Command::Claim { worker, .. } => ("Claim", worker.to_string()),
         Command::AppendLines { job, .. } => ("AppendLines", job.to_string()),
         Command::Finish { worker, .. } => ("Finish", worker.to_string()),
@@ -114,6 +116,11 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Notch => ("Notch", String::new()),
         Command::CreateToken(new) => ("CreateToken", TokenId::of(new.hash).to_string()),
         Command::RevokeToken { id } => ("RevokeToken", id.to_string()),
+        Command::Machines(change) => match &**change {
+            MachinesChange::Invite { hash, .. } => ("InviteWorker", TokenId::of(*hash).to_string()),
+            MachinesChange::Admit { worker, .. } => ("JoinWorker", worker.to_string()),
+            MachinesChange::Revoke { worker } => ("RevokeWorker", worker.to_string()),
+        },
         Command::Members(change) => match &**change {
             MembersChange::Invite { hash, .. } => ("InviteReplica", TokenId::of(*hash).to_string()),
             MembersChange::Join { replica, .. } => ("JoinReplica", replica.to_string()),
@@ -146,6 +153,15 @@ fn summary(new: &Declare) -> String {
     };
     let counts: Vec<_> = counts.iter().map(said).collect();
     format!("{}: {}", named(&new.set), counts.join(", "))
+}
+
+/// The ids of the first jobs, and how many more there are.
+fn batch(jobs: &[NewJob]) -> String {
+    let ids: Vec<_> = jobs.iter().take(stint_core::limits::BULK_MAX).map(|new| new.id).collect();
+    match jobs.len() - ids.len() {
+        0 => jobs_of(&ids),
+        more => format!("{},and {more} more", jobs_of(&ids)),
+    }
 }
 
 /// The ids, as many as there can be.

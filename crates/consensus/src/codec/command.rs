@@ -1,12 +1,12 @@
 //! Commands: the payload of a log entry.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use prost::Message as _;
-use stint_core::{
-    Bulk, Command, Compaction, Epoch, Exit, ExitCause, Finished, Incarnation, JobId, LeaseId,
-    Level, Line, NewJob, Offer, Parent, Registration, Retention, Span, Timestamp, TokenHash,
-    WorkerId,
-};
+use stint_core::{Bulk, Command, Epoch, JobId, Level, NewJob, Parent, Span, Timestamp};
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::proposal::Command as Wire;
 
@@ -15,13 +15,13 @@ use super::configuration::{action_config, action_config_of, change, change_of};
 use super::cron::{
     cron_ref, delete_cron, delete_cron_of, fire, fire_of, key_of, new_cron, new_cron_of,
 };
-use super::declared::{declare, declare_of, looked, looked_of};
-use super::job::{former, former_of, line, line_of, policy, policy_of, spec, spec_of};
-use super::offer::{offers, offers_of};
+use super::declared::{declare, declare_of};
+use super::job::{former, former_of, policy, policy_of, spec, spec_of};
+use super::placement::placement_of;
 use super::token::{hash_of, new_token, new_token_of, token_id, token_ref};
 use super::{
     Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, health, job_bytes, job_id,
-    job_id_if_any, lease, members, missing, wire_level, worker_id, worker_ref,
+    job_id_if_any, lease, machines, members, missing, wire_level, work, worker_id, worker_ref,
 };
 use crate::codec::audited::Origin;
 use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
@@ -36,7 +36,11 @@ pub(crate) fn encode_command(command: &Command) -> Bytes {
 
 /// Bytes that a command may have, encoded.
 pub(crate) const fn bytes_max(command: &Command) -> usize {
-    if let Command::Declare(_) = command { DECLARATIONS_BYTES_MAX } else { PROPOSAL_BYTES_MAX }
+    if let Command::Declare(_) | Command::SubmitAll(_) = command {
+        DECLARATIONS_BYTES_MAX
+    } else {
+        PROPOSAL_BYTES_MAX
+    }
 }
 
 /// The level that a replica has to know to have this command in its log.
@@ -105,10 +109,17 @@ pub(crate) fn decode_proposal(bytes: &[u8]) -> Decoded<(Timestamp, Command)> {
     decode_audited(bytes).map(|(at, command, _)| (at, command))
 }
 
+/// What this version knows of a command. Not for the log, which all replicas must read alike.
+pub(crate) fn decode_known(bytes: &[u8]) -> Decoded<Command> {
+    let proposal: pb::Proposal = decode("proposal", bytes)?;
+    from_wire(proposal.command.ok_or_else(|| missing("command"))?)
+}
+
 fn to_wire(command: &Command) -> Wire {
     match command {
         Command::Tick => Wire::Tick(pb::Tick {}),
         Command::Submit(new) => Wire::Submit(submit(new)),
+        Command::SubmitAll(jobs) => Wire::SubmitAll(submit_all(jobs)),
         Command::Bulk(jobs) => Wire::Bulk(bulk(jobs)),
         Command::PauseQueue { action, by, reason } => pause_queue(action, by, reason),
         Command::ResumeQueue { action } => Wire::ResumeQueue(action_ref(action)),
@@ -122,24 +133,21 @@ fn to_wire(command: &Command) -> Wire {
             Wire::Drain(pb::Drain { worker: worker.get(), limit_ms: limit.map(Span::as_ms) })
         }
         Command::Resume { worker } => Wire::Resume(pb::Resume { worker: worker.get() }),
-        Command::Register(new) => Wire::Register(registration(new)),
-        Command::Offer(new) => Wire::Offer(offer(new)),
+        Command::Register(new) => Wire::Register(work::registration(new)),
+        Command::Offer(new) => Wire::Offer(work::offer(new)),
         Command::Confirm { worker, epoch } => Wire::Confirm(worker_ref(*worker, *epoch)),
         Command::Heartbeat { worker, epoch } => Wire::Heartbeat(worker_ref(*worker, *epoch)),
+        Command::Renew(workers) => work::renew(workers),
         Command::Claim { worker, epoch, max } => {
             Wire::Claim(pb::Claim { worker: worker.get(), epoch: epoch.0, max: *max })
         }
         Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-            append_lines((*worker, *epoch), (*job, *lease), *first, lines)
+            work::append_lines((*worker, *epoch), (*job, *lease), *first, lines)
         }
         Command::GiveToken { worker, epoch, job, lease, hash } => {
-            give_token((*worker, *epoch), (*job, *lease), *hash)
+            work::give_token((*worker, *epoch), (*job, *lease), *hash)
         }
-        Command::Finish { worker, epoch, runs } => Wire::Finish(pb::Finish {
-            worker: worker.get(),
-            epoch: epoch.0,
-            runs: runs.iter().map(finished).collect(),
-        }),
+        Command::Finish { worker, epoch, runs } => work::finish(*worker, *epoch, runs),
         Command::Leave { worker, epoch } => Wire::Leave(worker_ref(*worker, *epoch)),
         Command::Expire { worker, epoch, renewal } => {
             Wire::Expire(pb::Expire { worker: worker.get(), epoch: epoch.0, renewal: *renewal })
@@ -164,31 +172,16 @@ fn to_wire(command: &Command) -> Wire {
         Command::PutSettings(settings) => Wire::PutSettings(change(settings)),
         Command::ResetAdmin { hash } => Wire::ResetAdmin(pb::ResetAdmin { hash: hash.0.to_vec() }),
         Command::Refound => Wire::Refound(pb::Refound {}),
-        Command::Compact(step) => Wire::Compact(compaction(step)),
+        Command::Compact(step) => Wire::Compact(work::compaction(step)),
         Command::Close { hash } => Wire::Close(pb::Close { hash: hash.0.to_vec() }),
         Command::CreateToken(new) => Wire::CreateToken(new_token(new)),
         Command::RevokeToken { id } => Wire::RevokeToken(token_ref(*id)),
         Command::Members(change) => Wire::Members(members::change(change)),
+        Command::Machines(change) => Wire::Machines(machines::change(change)),
         Command::RaiseLevel { to } => Wire::RaiseLevel(pb::RaiseLevel { to: to.get() }),
         #[cfg(feature = "next-level")]
         Command::Notch => Wire::Notch(pb::Tick {}),
     }
-}
-
-fn append_lines(
-    (worker, epoch): (WorkerId, Epoch),
-    (job, lease): (JobId, LeaseId),
-    first: u64,
-    lines: &[Line],
-) -> Wire {
-    Wire::AppendLines(pb::AppendLines {
-        worker: worker.get(),
-        epoch: epoch.0,
-        job: job_bytes(job),
-        lease: lease.0,
-        first,
-        lines: lines.iter().map(line).collect(),
-    })
 }
 
 fn pause_queue(action: &str, by: &str, reason: &str) -> Wire {
@@ -201,6 +194,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
     Ok(match command {
         Wire::Tick(_) => Command::Tick,
         Wire::Submit(new) => Command::Submit(submit_of(new)?),
+        Wire::SubmitAll(all) => Command::SubmitAll(submit_all_of(all)?),
         Wire::Bulk(jobs) => Command::Bulk(Box::new(bulk_of(jobs)?)),
         Wire::PauseQueue(of) => {
             Command::PauseQueue { action: of.action, by: of.by, reason: of.reason }
@@ -217,20 +211,17 @@ fn from_wire(command: Wire) -> Decoded<Command> {
             limit: drain.limit_ms.map(Span::from_ms),
         },
         Wire::Resume(of) => Command::Resume { worker: worker_id(of.worker)? },
-        Wire::Register(new) => Command::Register(registration_of(new)?),
-        Wire::Offer(new) => Command::Offer(Box::new(offer_of(new)?)),
+        Wire::Register(new) => Command::Register(work::registration_of(new)?),
+        Wire::Offer(new) => Command::Offer(Box::new(work::offer_of(new)?)),
         Wire::Confirm(of) => by(&of).map(|(worker, epoch)| Command::Confirm { worker, epoch })?,
         Wire::Heartbeat(of) => {
             by(&of).map(|(worker, epoch)| Command::Heartbeat { worker, epoch })?
         }
-        Wire::Claim(claim) => Command::Claim {
-            worker: worker_id(claim.worker)?,
-            epoch: Epoch(claim.epoch),
-            max: claim.max,
-        },
-        Wire::AppendLines(append) => append_lines_of(append)?,
-        Wire::GiveToken(given) => give_token_of(&given)?,
-        Wire::Finish(finish) => finish_of(finish)?,
+        Wire::Renew(all) => Command::Renew(all.workers.iter().map(by).collect::<Decoded<_>>()?),
+        Wire::Claim(claim) => work::claim_of(claim)?,
+        Wire::AppendLines(append) => work::append_lines_of(append)?,
+        Wire::GiveToken(given) => work::give_token_of(&given)?,
+        Wire::Finish(finish) => work::finish_of(finish)?,
         Wire::Leave(of) => by(&of).map(|(worker, epoch)| Command::Leave { worker, epoch })?,
         Wire::Expire(expire) => Command::Expire {
             worker: worker_id(expire.worker)?,
@@ -258,11 +249,12 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::PutSettings(settings) => Command::PutSettings(change_of(settings)?),
         Wire::ResetAdmin(reset) => Command::ResetAdmin { hash: hash_of(&reset.hash)? },
         Wire::Refound(_) => Command::Refound,
-        Wire::Compact(step) => Command::Compact(Box::new(compaction_of(&step)?)),
+        Wire::Compact(step) => Command::Compact(Box::new(work::compaction_of(&step)?)),
         Wire::Close(close) => Command::Close { hash: hash_of(&close.hash)? },
         Wire::CreateToken(new) => Command::CreateToken(Box::new(new_token_of(new)?)),
         Wire::RevokeToken(of) => Command::RevokeToken { id: token_id(&of.token)? },
         Wire::Members(change) => Command::Members(Box::new(members::change_of(change)?)),
+        Wire::Machines(change) => Command::Machines(Box::new(machines::change_of(change)?)),
         Wire::RaiseLevel(raise) => Command::RaiseLevel { to: Level::new(raise.to) },
         #[cfg(feature = "next-level")]
         Wire::Notch(_) => Command::Notch,
@@ -300,6 +292,28 @@ fn submit_of(new: pb::Submit) -> Decoded<NewJob> {
     })
 }
 
+fn submit_all(jobs: &[NewJob]) -> pb::SubmitAll {
+    pb::SubmitAll { jobs: jobs.iter().map(submit).collect() }
+}
+
+/// Each selector is parsed once, however many jobs have it.
+fn submit_all_of(all: pb::SubmitAll) -> Decoded<Vec<NewJob>> {
+    let (mut jobs, mut known) = (Vec::with_capacity(all.jobs.len()), BTreeMap::new());
+    for mut new in all.jobs {
+        let own = new.policy.as_mut().and_then(|policy| policy.placement.take());
+        let mut new = submit_of(new)?;
+        if let Some(own) = own {
+            let shared = match known.entry((own.selector.clone(), own.prefer, own.worker)) {
+                Entry::Occupied(shared) => shared.into_mut(),
+                Entry::Vacant(free) => free.insert(placement_of(&own)?),
+            };
+            new.policy.placement = Some(Arc::clone(shared));
+        }
+        jobs.push(new);
+    }
+    Ok(jobs)
+}
+
 fn bulk(bulk: &Bulk) -> pb::Bulk {
     let empty = pb::Bulk::default();
     let ids = |jobs: &[JobId]| jobs.iter().copied().map(job_bytes).collect();
@@ -322,167 +336,10 @@ fn bulk_of(bulk: pb::Bulk) -> Decoded<Bulk> {
     }
 }
 
-fn append_lines_of(append: pb::AppendLines) -> Decoded<Command> {
-    Ok(Command::AppendLines {
-        worker: worker_id(append.worker)?,
-        epoch: Epoch(append.epoch),
-        job: job_id(&append.job)?,
-        lease: lease(append.lease),
-        first: append.first,
-        lines: append.lines.into_iter().map(line_of).collect::<Decoded<_>>()?,
-    })
-}
-
-fn give_token(
-    (worker, epoch): (WorkerId, Epoch),
-    (job, lease): (JobId, LeaseId),
-    hash: TokenHash,
-) -> Wire {
-    Wire::GiveToken(pb::GiveToken {
-        worker: worker.get(),
-        epoch: epoch.0,
-        job: job_bytes(job),
-        lease: lease.0,
-        hash: hash.0.to_vec(),
-    })
-}
-
-fn give_token_of(given: &pb::GiveToken) -> Decoded<Command> {
-    Ok(Command::GiveToken {
-        worker: worker_id(given.worker)?,
-        epoch: Epoch(given.epoch),
-        job: job_id(&given.job)?,
-        lease: lease(given.lease),
-        hash: hash_of(&given.hash)?,
-    })
-}
-
 fn action_ref(action: &str) -> pb::ActionRef {
     pb::ActionRef { action: action.to_owned() }
 }
 
 fn parent_of(parent: &pb::Parent) -> Decoded<Parent> {
     Ok(Parent { job: job_id(&parent.job)?, lease: lease(parent.lease) })
-}
-
-fn registration(new: &Registration) -> pb::Register {
-    let (actions, offers) = offers(&new.actions);
-    pb::Register {
-        worker: new.worker.get(),
-        incarnation: new.incarnation.0,
-        capacity: Some(capacity(&new.capacity)),
-        actions,
-        offers,
-        ttl_ms: new.ttl.as_ms(),
-    }
-}
-
-fn offer(new: &Offer) -> pb::Offer {
-    let (actions, offers) = offers(&new.actions);
-    pb::Offer {
-        worker: new.worker.get(),
-        epoch: new.epoch.0,
-        number: new.number,
-        capacity: Some(capacity(&new.capacity)),
-        actions,
-        offers,
-        declared: new.declared.as_ref().map(looked),
-    }
-}
-
-fn offer_of(new: pb::Offer) -> Decoded<Offer> {
-    Ok(Offer {
-        worker: worker_id(new.worker)?,
-        epoch: Epoch(new.epoch),
-        number: new.number,
-        capacity: capacity_of(new.capacity.unwrap_or_default()),
-        actions: offers_of((new.actions, new.offers))?,
-        declared: new.declared.map(looked_of),
-    })
-}
-
-fn registration_of(new: pb::Register) -> Decoded<Registration> {
-    Ok(Registration {
-        worker: worker_id(new.worker)?,
-        incarnation: Incarnation(new.incarnation),
-        capacity: capacity_of(new.capacity.unwrap_or_default()),
-        actions: offers_of((new.actions, new.offers))?,
-        ttl: Span::from_ms(new.ttl_ms),
-    })
-}
-
-fn compaction(step: &Compaction) -> pb::Compact {
-    pb::Compact {
-        worker: step.worker.get(),
-        epoch: step.epoch.0,
-        job: job_bytes(step.job),
-        lease: step.lease.0,
-        to_keep: step.by.to_keep,
-        max_age_ms: step.by.max_age.map(Span::as_ms),
-        jobs: step.jobs.iter().map(|id| job_bytes(*id)).collect(),
-    }
-}
-
-fn compaction_of(step: &pb::Compact) -> Decoded<Compaction> {
-    Ok(Compaction {
-        worker: worker_id(step.worker)?,
-        epoch: Epoch(step.epoch),
-        job: job_id(&step.job)?,
-        lease: lease(step.lease),
-        by: Retention { to_keep: step.to_keep, max_age: step.max_age_ms.map(Span::from_ms) },
-        jobs: step.jobs.iter().map(|id| job_id(id)).collect::<Decoded<_>>()?,
-    })
-}
-
-fn finish_of(finish: pb::Finish) -> Decoded<Command> {
-    Ok(Command::Finish {
-        worker: worker_id(finish.worker)?,
-        epoch: Epoch(finish.epoch),
-        runs: finish.runs.into_iter().map(finished_of).collect::<Decoded<_>>()?,
-    })
-}
-
-fn finished(run: &Finished) -> pb::Finished {
-    let (cause, reason) = match &run.exit.cause {
-        ExitCause::Own | ExitCause::AskedToWait(_) => (0, ""),
-        ExitCause::Canceled => (1, ""),
-        ExitCause::Deadline => (2, ""),
-        ExitCause::Shutdown => (3, ""),
-        ExitCause::CouldNotStart(reason) => (4, reason.as_str()),
-    };
-    pb::Finished {
-        job: job_bytes(run.job),
-        lease: run.lease.0,
-        exit: Some(pb::Exit {
-            cause,
-            code: run.exit.code,
-            signal: run.exit.signal,
-            reason: reason.to_owned(),
-            wait_ms: match run.exit.cause {
-                ExitCause::AskedToWait(span) => Some(span.as_ms()),
-                ExitCause::Own
-                | ExitCause::Canceled
-                | ExitCause::Deadline
-                | ExitCause::Shutdown
-                | ExitCause::CouldNotStart(_) => None,
-            },
-        }),
-    }
-}
-
-fn finished_of(run: pb::Finished) -> Decoded<Finished> {
-    let exit = run.exit.ok_or_else(|| missing("exit"))?;
-    let cause = match exit.cause {
-        0 => exit.wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms))),
-        1 => ExitCause::Canceled,
-        2 => ExitCause::Deadline,
-        3 => ExitCause::Shutdown,
-        4 => ExitCause::CouldNotStart(exit.reason),
-        other => return Err(Garbled::new("cause of an exit", other)),
-    };
-    Ok(Finished {
-        job: job_id(&run.job)?,
-        lease: lease(run.lease),
-        exit: Exit { cause, code: exit.code, signal: exit.signal },
-    })
 }

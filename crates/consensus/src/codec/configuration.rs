@@ -28,6 +28,7 @@ pub(super) fn settings(settings: &Settings) -> pb::Settings {
         job_history_compaction_enabled: settings.job_history_compaction_enabled,
         job_history_to_keep: settings.job_history_to_keep,
         job_history_max_age: text(settings.job_history_max_age.as_ref()),
+        forget_workers_after: text(settings.forget_workers_after.as_ref()),
     }
 }
 
@@ -36,6 +37,7 @@ pub(super) fn settings_of(settings: &pb::Settings) -> Decoded<Settings> {
         job_history_compaction_enabled: settings.job_history_compaction_enabled,
         job_history_to_keep: settings.job_history_to_keep,
         job_history_max_age: timeout_of(&settings.job_history_max_age)?,
+        forget_workers_after: timeout_of(&settings.forget_workers_after)?,
     })
 }
 
@@ -46,16 +48,19 @@ pub(super) fn change(change: &SettingsChange) -> pb::PutSettings {
         job_history_to_keep: named(&change.job_history_to_keep)
             .map(|count| pb::ToKeep { count: *count }),
         job_history_max_age: named(&change.job_history_max_age).map(age),
+        forget_workers_after: named(&change.forget_workers_after).map(age),
         compaction_cron: change.compaction_cron.as_deref().map(new_cron),
     }
 }
 
 pub(super) fn change_of(change: pb::PutSettings) -> Decoded<SettingsChange> {
     let age = change.job_history_max_age.map(|max| timeout_of(&max.age)).transpose()?;
+    let absence = change.forget_workers_after.map(|max| timeout_of(&max.age)).transpose()?;
     Ok(SettingsChange {
         job_history_compaction_enabled: change_to(change.job_history_compaction_enabled),
         job_history_to_keep: change_to(change.job_history_to_keep.map(|keep| keep.count)),
         job_history_max_age: change_to(age),
+        forget_workers_after: change_to(absence),
         compaction_cron: change.compaction_cron.map(new_cron_of).transpose()?.map(Box::new),
     })
 }

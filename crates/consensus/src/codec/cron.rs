@@ -3,11 +3,12 @@
 use stint_core::{
     Cron, CronId, CronKey, CronPolicy, Day, Fate, Firing, Generation, JobId, Missed, NewCron,
     Overlap, Passed, Pause, Skip, SkipReason, TickCounts, TickHistory, TickRecord, Timestamp,
+    WorkerId,
 };
 use stint_proto::log::v1 as pb;
 
 use super::job::{spec, spec_of, timeout_of};
-use super::{Decoded, Garbled, at, job_bytes, job_id, missing, uuid};
+use super::{Decoded, Garbled, at, job_bytes, job_id, missing, uuid, worker_id};
 
 pub(super) fn new_cron(new: &NewCron) -> pb::PutCron {
     pb::PutCron {
@@ -174,6 +175,7 @@ fn policy(policy: &CronPolicy) -> Option<pb::CronPolicy> {
         jitter: policy.jitter.as_ref().map(ToString::to_string).unwrap_or_default(),
         except: policy.except.iter().cloned().collect(),
         only: policy.only.iter().cloned().collect(),
+        everywhere: policy.everywhere,
     })
 }
 
@@ -195,6 +197,7 @@ fn policy_of(policy: &pb::CronPolicy) -> Decoded<CronPolicy> {
         jitter: timeout_of(&policy.jitter)?,
         except: policy.except.iter().cloned().collect(),
         only: policy.only.iter().cloned().collect(),
+        everywhere: policy.everywhere,
     })
 }
 
@@ -210,6 +213,7 @@ fn record(record: &TickRecord) -> pb::TickRecord {
         at_ms: record.at.as_ms(),
         reason: why,
         job: job.map(job_bytes),
+        worker: record.worker.map(WorkerId::get),
     }
 }
 
@@ -224,6 +228,7 @@ fn record_of(record: &pb::TickRecord) -> Decoded<TickRecord> {
         last: at(record.last_ms),
         count: record.count,
         at: at(record.at_ms),
+        worker: record.worker.map(worker_id).transpose()?,
         fate,
     })
 }
@@ -243,6 +248,9 @@ const fn reason(reason: SkipReason) -> u32 {
         SkipReason::Deleted => 10,
         SkipReason::BadParameters => 11,
         SkipReason::Calendar => 12,
+        SkipReason::WorkerGone => 13,
+        SkipReason::WorkerDraining => 14,
+        SkipReason::NoWorker => 15,
     }
 }
 

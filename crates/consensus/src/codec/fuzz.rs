@@ -99,7 +99,8 @@ static LIVED: LazyLock<State> = LazyLock::new(|| lived().0);
 /// Those that every cluster knows, and those of the newest level.
 fn all_samples() -> Vec<Command> {
     let newest = [samples::offer_of_one_that_looked(), samples::declarations()];
-    samples::commands().into_iter().chain(newest).collect()
+    let fifth = samples::machines::commands().into_iter().map(|(_, command)| command);
+    samples::commands().into_iter().chain(newest).chain(fifth).collect()
 }
 
 /// A state that has been through the life of the samples, and how many of them changed it.
@@ -152,11 +153,12 @@ fn the_samples_are_inputs_that_fuzzing_can_start_from() {
         std::fs::write(dir.join(name), bytes).expect("a file");
     };
     put(SNAPSHOTS, "lived", &snapshot);
-    for command in all_samples() {
+    for (number, command) in all_samples().into_iter().enumerate() {
+        let name = format!("{number}-{}", samples::command_name(&command));
         let encoded = encode_command(&command).to_vec();
         let step = [vec![1], encoded.clone()].concat();
-        put(COMMANDS, samples::command_name(&command), &joined([step]));
-        put(RECORDS, samples::command_name(&command), &[vec![0], encoded].concat());
+        put(COMMANDS, &name, &joined([step]));
+        put(RECORDS, &name, &[vec![0], encoded].concat());
     }
     put(RECORDS, "job", &[vec![1], encode_job(&samples::job())].concat());
 }

@@ -14,6 +14,7 @@ use super::{
 
 const COMMANDS: &str = include_str!("../../tests/golden/commands.hex");
 const RULES: &str = include_str!("../../tests/golden/rules.hex");
+const MACHINES: &str = include_str!("../../tests/golden/machines.hex");
 const JOB: &str = include_str!("../../tests/golden/job.hex");
 const CHECKPOINT: &str = include_str!("../../tests/golden/checkpoint.hex");
 
@@ -131,21 +132,42 @@ fn what_came_with_the_third_level_is_in_fields_of_its_own() {
 
 #[test]
 fn what_came_with_the_fourth_level_is_encoded_as_the_golden_file_says() {
+    assert_golden(
+        RULES,
+        &of_level(Level::FOURTH, samples::rules::commands(), &samples::rules::parts()),
+    );
+}
+
+#[test]
+fn what_came_with_the_fifth_level_is_encoded_as_the_golden_file_says() {
+    let parts = samples::machines::parts();
+    let mut encoded = of_level(Level::FIFTH, samples::machines::commands(), &parts);
+    let header = encode_header(&parts, None, pb::StoredMembership::default());
+    assert_eq!(decode_header(&header).unwrap().0.parts().workers, [], "machines are in chunks");
+    encoded.push(("header", header));
+    assert_golden(MACHINES, &encoded);
+}
+
+/// The bytes of commands that need this level, and of the chunk of these parts. All come back.
+fn of_level(
+    level: Level,
+    commands: Vec<(&'static str, Command)>,
+    parts: &stint_core::Parts,
+) -> Vec<(&'static str, Vec<u8>)> {
     let (at, mut encoded) = (Timestamp::from_ms(5), Vec::new());
-    for (name, command) in samples::rules::commands() {
+    for (name, command) in commands {
         let bytes = stamp(at, &encode_command(&command));
-        assert_eq!(level_of(&bytes), Ok(Level::FOURTH), "{name}");
+        assert_eq!(level_of(&bytes), Ok(level), "{name}");
         assert_eq!(decode_proposal(&bytes), Ok((at, command)));
         encoded.push((name, bytes.to_vec()));
     }
-    let parts = samples::rules::parts();
-    let header = encode_header(&parts, None, pb::StoredMembership::default());
+    let header = encode_header(parts, None, pb::StoredMembership::default());
     let (mut restored, ..) = decode_header(&header).expect("a header");
     let chunk = encode_chunks(parts.clone()).next().expect("a chunk");
     restored.add(&chunk).expect("a chunk");
-    assert_eq!(restored.parts(), parts);
+    assert_eq!(restored.parts(), *parts);
     encoded.push(("chunk", chunk));
-    assert_golden(RULES, &encoded);
+    encoded
 }
 
 /// What a later version could have sent: a proposal that needs a level which is not known here.
@@ -204,6 +226,16 @@ fn a_field_that_is_not_known_is_never_passed_over() {
     assert!(decode_header(&what).is_err());
     let (mut restored, _, _) = decode_header(&known).expect("a header");
     assert!(restored.add(&UNKNOWN_FIELD).is_err());
+}
+
+#[test]
+fn what_a_worker_of_a_later_version_adds_is_passed_over() {
+    let level = pb::ProposalLevel { level: Level::NEWEST.get() + 1 }.encode_to_vec();
+    for command in samples::commands() {
+        let bytes =
+            [crate::wire::encode_command(&command), level.clone(), UNKNOWN_FIELD.to_vec()].concat();
+        assert_eq!(crate::wire::decode_command(&bytes), Ok(command));
+    }
 }
 
 #[test]

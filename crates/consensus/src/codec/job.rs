@@ -1,14 +1,17 @@
 //! Jobs and lines: what stands in checkpoints, in history and in output.
 
+use std::sync::Arc;
+
 use prost::Message as _;
 use stint_core::{
     Alarm, AllLeftOut, Attempt, AttemptEnd, Children, CronId, CronLink, Ending, Epoch, Former, Job,
-    JobSpec, LeftOut, Line, More, Names, Policy, Priority, Span, Status, Stream, Timeout,
-    Timestamp,
+    JobResult, JobSpec, LeftOut, Line, More, Names, Policy, Priority, Span, Status, Stream,
+    Timeout, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
 use super::offer::{traits, traits_of};
+use super::placement::{placement, placement_of};
 use super::token::hash_of;
 use super::{
     Decoded, Garbled, at, capacity, capacity_of, decode, job_bytes, job_id, job_id_if_any, lease,
@@ -74,6 +77,7 @@ pub(super) fn to_wire(job: &Job) -> pb::Job {
         former: job.former.map(former),
         alarm: alarm(job.alarm),
         slow_ms: job.slow.map(Span::as_ms),
+        result: job.result.as_deref().map(result),
     }
 }
 
@@ -96,6 +100,7 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         former: job.former.as_ref().map(former_of).transpose()?,
         alarm: alarm_of(job.alarm),
         slow: job.slow_ms.map(Span::from_ms),
+        result: job.result.map(result_of).transpose()?,
     };
     Ok(Job {
         id: job_id(&job.id)?,
@@ -113,6 +118,24 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         left_out: all_left_out(&job.left_out)?,
         more: more.into(),
     })
+}
+
+pub(super) fn result(result: &JobResult) -> pb::JobResult {
+    match result {
+        JobResult::Inline(text) => pb::JobResult { text: text.to_string(), bytes: 0, sha256: None },
+        JobResult::Reference { location, bytes, sha256 } => {
+            pb::JobResult { text: location.clone(), bytes: *bytes, sha256: Some(sha256.to_vec()) }
+        }
+    }
+}
+
+pub(super) fn result_of(result: pb::JobResult) -> Decoded<Arc<JobResult>> {
+    let pb::JobResult { text, bytes, sha256 } = result;
+    Ok(Arc::new(match sha256.map(<[u8; 32]>::try_from) {
+        None => JobResult::Inline(text.into()),
+        Some(Ok(sha256)) => JobResult::Reference { location: text, bytes, sha256 },
+        Some(Err(_)) => return Err(Garbled::new("checksum of a result", "not 32 bytes")),
+    }))
 }
 
 pub(super) fn alarm(alarm: Alarm) -> Option<pb::Alarm> {
@@ -188,6 +211,7 @@ pub(super) fn policy(policy: &Policy) -> Option<pb::Policy> {
         priority: Some(policy.priority).filter(|p| *p != default.priority).map(level),
         unique_key: policy.unique_key.clone(),
         expires_at_ms: policy.expires_at.map(Timestamp::as_ms),
+        placement: policy.placement.as_deref().map(placement),
     })
 }
 
@@ -199,6 +223,7 @@ pub(super) fn policy_of(policy: Option<pb::Policy>) -> Decoded<Policy> {
         priority: policy.priority.map(priority).transpose()?.unwrap_or_default(),
         unique_key: policy.unique_key,
         expires_at: policy.expires_at_ms.map(at),
+        placement: policy.placement.as_ref().map(placement_of).transpose()?,
     })
 }
 

@@ -9,6 +9,7 @@ use stint_core::{
 use stint_proto::log::v1 as pb;
 
 use super::job::timeout_of;
+use super::placement::{placement, placement_of};
 use super::{Decoded, Garbled, capacity, capacity_of};
 
 /// Actions by name, as two maps: what each run remembers, and what else there is of some.
@@ -58,6 +59,7 @@ fn to_wire(offer: &ActionOffer) -> pb::ActionOffer {
         capacity_map: offer.defaults.capacity_map.as_ref().map(capacity),
         parameters: declared.map(|(name, one)| (name.clone(), declaration(one))).collect(),
         is_closed: offer.declarations.is_closed,
+        placement: offer.placement.as_deref().map(placement),
     }
 }
 
@@ -66,6 +68,7 @@ fn from_wire(traits: pb::ActionTraits, more: pb::ActionOffer) -> Decoded<ActionO
     Ok(ActionOffer {
         traits: traits_of(traits)?,
         description: more.description,
+        placement: more.placement.as_ref().map(placement_of).transpose()?,
         defaults: Defaults {
             deadline: timeout_of(&more.deadline)?,
             stop_timeout: timeout_of(&more.stop_timeout)?,

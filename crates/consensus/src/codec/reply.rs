@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use prost::Message as _;
-use stint_core::{CronKey, Epoch, JobId, Refusal, Reply, TokenId};
+use stint_core::{Accepted, CronKey, Epoch, JobId, Refusal, Reply, TokenId, WorkerId};
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::answer::Answer as Wire;
 
 use super::job::{from_wire, to_wire};
 use super::token::token_id;
 use super::{
-    Decoded, Garbled, at, decode, job_bytes, job_id, lease, members, missing, rule, worker_id,
+    Decoded, Garbled, at, decode, job_bytes, job_id, lease, machines, members, missing, rule,
+    worker_id,
 };
 
 pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
@@ -21,11 +22,11 @@ pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::Registered { epoch }) => Wire::Registered(epoch.0),
         Ok(Reply::Claimed { count }) => Wire::Claimed(*count),
         Ok(Reply::LinesAppended { line_count }) => Wire::LinesAppended(*line_count),
-        Ok(Reply::Finished(runs)) => Wire::Finished(pb::FinishAnswers {
-            runs: runs
-                .iter()
-                .map(|run| pb::FinishAnswer { refusal: run.as_ref().err().map(refusal) })
-                .collect(),
+        Ok(Reply::Finished(runs)) => Wire::Finished(each(runs)),
+        Ok(Reply::Renewed(workers)) => Wire::Renewed(each(workers)),
+        Ok(Reply::SubmittedAll(jobs)) => Wire::SubmittedAll(pb::BatchAnswers {
+            ids: jobs.iter().flat_map(|job| job.id.to_bytes()).collect(),
+            is_new: jobs.iter().map(|job| job.is_new).collect(),
         }),
         Ok(Reply::Bulk(jobs)) => {
             Wire::Bulk(pb::BulkAnswers { jobs: jobs.iter().map(bulk_answer).collect() })
@@ -44,18 +45,35 @@ pub(crate) fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::Registered(epoch) => Reply::Registered { epoch: Epoch(epoch) },
         Wire::Claimed(count) => Reply::Claimed { count },
         Wire::LinesAppended(line_count) => Reply::LinesAppended { line_count },
-        Wire::Finished(answers) => {
-            let one = |run: pb::FinishAnswer| match run.refusal {
-                None => Ok(Ok(())),
-                Some(no) => refusal_of(no).map(Err),
-            };
-            Reply::Finished(answers.runs.into_iter().map(one).collect::<Decoded<_>>()?)
-        }
+        Wire::Finished(answers) => Reply::Finished(each_of(answers)?),
+        Wire::Renewed(answers) => Reply::Renewed(each_of(answers)?),
+        Wire::SubmittedAll(answers) => Reply::SubmittedAll(batch_of(answers)?),
         Wire::Bulk(answers) => {
             Reply::Bulk(answers.jobs.into_iter().map(bulk_answer_of).collect::<Decoded<_>>()?)
         }
         Wire::Refusal(no) => return refusal_of(no).map(Err),
     }))
+}
+
+fn each(answers: &[Result<(), Refusal>]) -> pb::FinishAnswers {
+    let refusals = answers.iter().map(|answer| answer.as_ref().err().map(refusal));
+    pb::FinishAnswers { runs: refusals.map(|refusal| pb::FinishAnswer { refusal }).collect() }
+}
+
+fn each_of(answers: pb::FinishAnswers) -> Decoded<Vec<Result<(), Refusal>>> {
+    let one = |answer: pb::FinishAnswer| match answer.refusal {
+        None => Ok(Ok(())),
+        Some(no) => refusal_of(no).map(Err),
+    };
+    answers.runs.into_iter().map(one).collect()
+}
+
+fn batch_of(answers: pb::BatchAnswers) -> Decoded<Vec<Accepted>> {
+    let ids = answers.ids.chunks(size_of::<JobId>());
+    if ids.len() != answers.is_new.len() {
+        return Err(Garbled::new("answer to a batch", "it has not one id for each job"));
+    }
+    ids.zip(answers.is_new).map(|(id, is_new)| Ok(Accepted { id: job_id(id)?, is_new })).collect()
 }
 
 fn bulk_answer(answer: &Result<JobId, Refusal>) -> pb::BulkAnswer {
@@ -124,16 +142,10 @@ fn refusal(no: &Refusal) -> pb::Refusal {
             pb::Refusal { kind: 8, text: what.to_string(), a: *got, b: *limit, ..empty }
         }
         Refusal::LeaseTooShort { got, limit } => numbers(9, *got, *limit),
-        Refusal::StaleLease { job, lease } => {
-            pb::Refusal { kind: 10, job: job_bytes(*job), a: lease.0, ..empty }
-        }
-        Refusal::StaleEpoch { worker, epoch } => {
-            pb::Refusal { kind: 11, worker: worker.get(), a: epoch.0, ..empty }
-        }
-        Refusal::Renewed { worker, renewal } => {
-            pb::Refusal { kind: 12, worker: worker.get(), a: *renewal, ..empty }
-        }
-        Refusal::NotConfirmed(id) => pb::Refusal { kind: 13, worker: id.get(), ..empty },
+        Refusal::StaleLease { job, lease } => pb::Refusal { a: lease.0, ..about_job(10, *job) },
+        Refusal::StaleEpoch { worker, epoch } => about_worker(11, *worker, epoch.0),
+        Refusal::Renewed { worker, renewal } => about_worker(12, *worker, *renewal),
+        Refusal::NotConfirmed(id) => about_worker(13, *id, 0),
         Refusal::TooManyWorkers { limit } => pb::Refusal { kind: 14, a: number(*limit), ..empty },
         Refusal::LineGap { job, expected, got } => {
             pb::Refusal { kind: 15, job: job_bytes(*job), a: *expected, b: *got, ..empty }
@@ -175,6 +187,11 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::NotOver(id) => about_job(81, *id),
         Refusal::TooManyPausedQueues { limit } => limited(82, *limit),
         Refusal::Members(no) => members::refusal(no),
+        Refusal::Machines(no) => machines::refusal(no),
+        Refusal::WorkerInUse(id) => about_worker(500, *id, 0),
+        Refusal::BadLabels(why) => about(501, why),
+        Refusal::NoWorkerFor(action) => about(502, action),
+        Refusal::InBatch { index, refusal: why } => in_batch(*index, why),
     }
 }
 
@@ -200,6 +217,14 @@ fn calendar_of(mut no: pb::Refusal) -> Decoded<(String, CronKey)> {
 
 fn cron_of(no: pb::Refusal) -> CronKey {
     CronKey { action: no.text, name: no.texts.into_iter().next() }
+}
+
+fn in_batch(index: usize, why: &Refusal) -> pb::Refusal {
+    pb::Refusal { why: Some(Box::new(refusal(why))), ..numbers(503, number(index), 0) }
+}
+
+fn about_worker(kind: u32, worker: WorkerId, a: u64) -> pb::Refusal {
+    pb::Refusal { worker: worker.get(), ..numbers(kind, a, 0) }
 }
 
 fn about_job(kind: u32, job: JobId) -> pb::Refusal {
@@ -269,6 +294,14 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
         }
         331 => calendar_of(no).map(|(calendar, cron)| Refusal::CalendarInUse { calendar, cron })?,
         400 => Refusal::Undeclared(rule::key_of(no.rule)?),
+        500 => Refusal::WorkerInUse(worker()?),
+        501 => Refusal::BadLabels(no.text),
+        502 => Refusal::NoWorkerFor(no.text),
+        503 => {
+            let why = no.why.ok_or_else(|| missing("reason of a refusal"))?;
+            Refusal::InBatch { index: size(no.a), refusal: Box::new(refusal_of(*why)?) }
+        }
+        510..=519 => machines::refusal_of(&no)?.into(),
         140..=149 | 225..=229 => members::refusal_of(&no)?.into(),
         other => return Err(Garbled::new("refusal", other)),
     })

@@ -3,6 +3,7 @@
 
 mod configuration;
 mod declared;
+pub(crate) mod machines;
 mod members;
 mod refusals;
 mod replies;
@@ -48,7 +49,12 @@ fn spec() -> JobSpec {
 }
 
 fn exit(cause: ExitCause) -> Finished {
-    Finished { job: JOB, lease: LeaseId(7), exit: Exit { cause, code: -1, signal: Some(9) } }
+    Finished {
+        job: JOB,
+        lease: LeaseId(7),
+        exit: Exit { cause, code: -1, signal: Some(9) },
+        result: None,
+    }
 }
 
 fn traits() -> ActionTraits {
@@ -90,6 +96,7 @@ fn whole_offer() -> ActionOffer {
             parameters: [("in".to_owned(), declared)].into(),
             is_closed: true,
         },
+        placement: None,
     }
 }
 
@@ -134,6 +141,9 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::RunCron { .. } => "run_cron",
         Command::PutActionConfig(_) => "put_action_config",
         Command::DeleteActionConfig { .. } => "delete_action_config",
+        Command::SubmitAll(_) => "submit_all",
+        Command::Renew(_) => "renew",
+        Command::Machines(_) => "machines",
         Command::Declare(_) => "declare",
         Command::Report { .. } => "report",
         Command::SetCheckSecret { .. } => "set_check_secret",
@@ -184,6 +194,7 @@ fn of_the_cluster() -> Vec<Command> {
             job_history_to_keep: Change::To(None),
             job_history_max_age: Change::Keep,
             compaction_cron: None,
+            forget_workers_after: Change::Keep,
         }),
         Command::Close { hash: TokenHash([4; 32]) },
         Command::ResetAdmin { hash: TokenHash([7; 32]) },
@@ -239,6 +250,7 @@ fn policy() -> Policy {
         priority: Priority::new(70).expect("a level"),
         unique_key: Some("nightly".to_owned()),
         expires_at: Some(Timestamp::from_ms(1_700_000_005_000)),
+        placement: None,
     }
 }
 
@@ -267,6 +279,7 @@ fn of_jobs() -> Vec<Command> {
             capacity: capacity(),
             actions: [("encode".to_owned(), traits().into())].into(),
             ttl: Span::from_ms(10_000),
+            profile: None,
         }),
         Command::Offer(Box::new(Offer {
             worker,
@@ -275,6 +288,7 @@ fn of_jobs() -> Vec<Command> {
             capacity: capacity(),
             actions: actions(),
             declared: None,
+            profile: None,
         })),
         Command::Confirm { worker, epoch },
         Command::Heartbeat { worker, epoch },
@@ -390,6 +404,8 @@ pub(crate) fn parts() -> Parts {
             since: Timestamp::from_ms(1_700_000_000_000),
             stops_at: Some(Timestamp::from_ms(1_700_000_060_000)),
         }),
+        machine: None,
+        profile: None,
     };
     let statuses = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
     Parts {

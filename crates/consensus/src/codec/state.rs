@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    Draining, Epoch, Generation, Incarnation, LeaseId, Level, ListKey, Parts, QueuePause, Shared,
-    Span, State, Timestamp, Worker, WorkerStatus,
+    Draining, Epoch, FormerMachine, Generation, Incarnation, LeaseId, Level, ListKey, Parts,
+    QueuePause, Shared, Span, State, Timestamp, Worker, WorkerStatus,
 };
 use stint_proto::log::v1 as pb;
 
@@ -17,8 +17,8 @@ use super::offer::{offers, offers_of};
 use super::rule::{bucket, bucket_of, rule, rule_of};
 use super::token::{token, token_of};
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode_whole, job_bytes, job_id, lease, missing,
-    wire_level, worker_id,
+    Decoded, Garbled, at, capacity, capacity_of, decode_whole, job_bytes, job_id, lease, machines,
+    missing, wire_level, worker_id,
 };
 use crate::limits::CHUNK_BYTES;
 
@@ -28,6 +28,7 @@ pub(crate) fn encode_header(
     applied: Option<pb::LogId>,
     membership: pb::StoredMembership,
 ) -> Vec<u8> {
+    let of_replicas = parts.workers.iter().filter(|worker| worker.machine.is_none());
     pb::Checkpoint {
         now_ms: parts.now.as_ms(),
         sequence: parts.sequence,
@@ -35,7 +36,7 @@ pub(crate) fn encode_header(
         last_job: parts.last_job,
         due_mark_ms: parts.due_mark.scheduled_at.as_ms(),
         due_mark_job: job_bytes(parts.due_mark.id),
-        workers: parts.workers.iter().map(|worker| worker_to_wire(worker)).collect(),
+        workers: of_replicas.map(|worker| worker_to_wire(worker)).collect(),
         recently_ended_floor: parts.recently_ended_floor,
         applied,
         membership: Some(membership),
@@ -131,7 +132,7 @@ impl Restored {
         let chunk: pb::CheckpointChunk = decode_whole("checkpoint chunk", chunk, |_| 0)?;
         for job in chunk.jobs {
             let mut job = from_wire(job)?;
-            self.shared.share(&mut job.spec);
+            self.shared.share(&mut job);
             self.parts.jobs.push(std::sync::Arc::new(job));
         }
         for ended in chunk.recently_ended {
@@ -169,6 +170,21 @@ impl Restored {
         }
         for storm in chunk.storms {
             self.parts.storms.push(storm_of(storm)?);
+        }
+        for invitation in chunk.machine_invitations {
+            self.parts.machine_invitations.push(machines::invitation_of(invitation)?);
+        }
+        for pb::FormerMachine { id, is_revoked } in chunk.former_machines {
+            self.parts.former_machines.push(FormerMachine { id: worker_id(id)?, is_revoked });
+        }
+        for patient in chunk.patient {
+            self.parts.patient.insert(patient.action, at(patient.until_ms));
+        }
+        for last in chunk.last_workers {
+            self.parts.last_workers.insert(last.action, worker_id(last.worker)?);
+        }
+        for machine in chunk.machines {
+            self.parts.workers.push(std::sync::Arc::new(worker_of(machine)?));
         }
         for declared in chunk.declared_offers {
             let id = worker_id(declared.worker)?;
@@ -210,6 +226,17 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let declared = parts.declared.into_iter().map(|record| action(&record, false));
     let mut declared = declared.chain(leaving);
     let mut calendars = parts.calendars.into_iter().map(|record| calendar(&record));
+    let of_machines = parts.workers.clone().into_iter().filter(|worker| worker.machine.is_some());
+    let mut of_machines = of_machines.map(|worker| worker_to_wire(&worker));
+    let mut invitations = parts.machine_invitations.into_iter().map(machines::invitation);
+    let former = parts.former_machines.into_iter();
+    let mut former =
+        former.map(|one| pb::FormerMachine { id: one.id.get(), is_revoked: one.is_revoked });
+    let patient = parts.patient.into_iter();
+    let mut patient =
+        patient.map(|(action, until)| pb::PatientAction { action, until_ms: until.as_ms() });
+    let last = parts.last_workers.into_iter();
+    let mut last = last.map(|(action, worker)| pb::LastWorker { action, worker: worker.get() });
     let mut looked = parts.workers.into_iter().filter_map(|worker| looked_by(&worker));
     let mut rules = parts.rules.into_iter().map(|record| rule(&record.set, &record.rule));
     let mut buckets = parts.buckets.into_iter().map(|record| bucket(&record));
@@ -225,12 +252,18 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
         room.fill(&mut chunk.tokens, &mut tokens);
         room.fill(&mut chunk.paused, &mut paused);
         room.fill(&mut chunk.declared, &mut declared);
+        // Before their offers.
+        room.fill(&mut chunk.machines, &mut of_machines);
         room.fill(&mut chunk.declared_offers, &mut looked);
         room.fill(&mut chunk.calendars, &mut calendars);
         room.fill(&mut chunk.rules, &mut rules);
         room.fill(&mut chunk.buckets, &mut buckets);
         room.fill(&mut chunk.healths, &mut healths);
         room.fill(&mut chunk.storms, &mut storms);
+        room.fill(&mut chunk.machine_invitations, &mut invitations);
+        room.fill(&mut chunk.former_machines, &mut former);
+        room.fill(&mut chunk.patient, &mut patient);
+        room.fill(&mut chunk.last_workers, &mut last);
         (room.bytes > 0).then(|| chunk.encode_to_vec())
     })
 }
@@ -281,6 +314,8 @@ fn worker_to_wire(worker: &Worker) -> pb::Worker {
             .map(|(job, lease)| pb::Run { job: job_bytes(*job), lease: lease.0 })
             .collect(),
         ttl_ms: worker.ttl.as_ms(),
+        profile: worker.profile.as_deref().map(machines::profile),
+        machine: worker.machine.as_deref().map(machines::machine),
         renewal: worker.renewal,
         heartbeat_expiration_ms: worker.heartbeat_expiration.as_ms(),
         draining: worker.draining.map(|draining| pb::Draining {
@@ -315,6 +350,8 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             .map(|run| Ok((job_id(&run.job)?, lease(run.lease))))
             .collect::<Decoded<_>>()?,
         ttl: Span::from_ms(worker.ttl_ms),
+        profile: worker.profile.map(machines::profile_of),
+        machine: worker.machine.map(machines::machine_of).transpose()?,
         renewal: worker.renewal,
         heartbeat_expiration: at(worker.heartbeat_expiration_ms),
         draining: worker.draining.map(|draining| Draining {

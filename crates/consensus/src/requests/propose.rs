@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use openraft::errors::ClientWriteError;
-use stint_core::{Command, Refusal, Reply};
+use stint_core::{Command, MachinesChange, MachinesRefusal, Refusal, Reply};
 use stint_failpoint::failpoint;
 use stint_proto::peer::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
@@ -22,6 +22,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{FORWARD_BYTES_MAX, LEADER_PAUSE};
 use crate::peers::Lane;
+use crate::peers::troubles::unanswered;
 use crate::requests::gather::{PACE, gather};
 use crate::requests::memory::Source;
 use crate::requests::room::Need;
@@ -60,6 +61,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)
+        | Command::SubmitAll(_)
         | Command::Cancel { .. }
         | Command::Delete { .. }
         | Command::Bulk(_)
@@ -73,6 +75,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::Offer(_)
         | Command::Confirm { .. }
         | Command::Heartbeat { .. }
+        | Command::Renew(_)
         | Command::AppendLines { .. }
         | Command::Finish { .. }
         | Command::Leave { .. }
@@ -88,6 +91,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::TestNotifier { .. }
         | Command::PutSettings(_)
         | Command::Members(_)
+        | Command::Machines(_)
         | Command::Close { .. }
         | Command::ResetAdmin { .. }
         | Command::Refound
@@ -122,6 +126,9 @@ impl Inner {
         let need = Need::of(&command, &self.applied.read().state);
         self.room_for(need)?;
         self.is_level_for(&command).await?;
+        if let Some(refusal) = self.id_of_a_member(&command) {
+            return Ok(Err(refusal));
+        }
         let (repeatable, bytes_max) = (may_be_repeated(&command), bytes_max(&command));
         let mut command = encode_command(&command);
         if let Some(origin) = origin {
@@ -166,6 +173,14 @@ impl Inner {
             }
             tokio::time::sleep(LEADER_PAUSE).await;
         }
+    }
+
+    /// Refuses a machine the id of a member. The state knows nothing of a founder without a worker.
+    fn id_of_a_member(&self, command: &Command) -> Option<Refusal> {
+        let Command::Machines(change) = command else { return None };
+        let MachinesChange::Admit { worker, .. } = **change else { return None };
+        let is_member = self.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
+        is_member.then(|| MachinesRefusal::IdInUse(worker).into())
     }
 
     async fn propose_once(&self, command: Bytes) -> Proposed {
@@ -315,7 +330,7 @@ impl Inner {
         match answer {
             Ok(answer) => answer.into_inner().results.into_iter().map(of_wire).collect(),
             Err(status) if was_not_sent(&status) => vec![Proposed::NotLeader; count],
-            Err(status) => vec![Proposed::Unknown(status.to_string()); count],
+            Err(status) => vec![Proposed::Unknown(unanswered(leader, &status)); count],
         }
     }
 }

@@ -43,9 +43,10 @@ impl Need {
                 when(is_compaction(action) || action.starts_with(SENDER_PREFIX))
             }
             Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
-            Command::PutCron(_) | Command::PutActionConfig(_) | Command::Declare(_) => {
-                Self::Memory(Source::Clients)
-            }
+            Command::SubmitAll(_)
+            | Command::PutCron(_)
+            | Command::PutActionConfig(_)
+            | Command::Declare(_) => Self::Memory(Source::Clients),
             Command::GiveToken { .. } | Command::TestNotifier { .. } | Command::CreateToken(_) => {
                 Self::Work
             }
@@ -61,6 +62,7 @@ impl Need {
             | Command::Offer(_)
             | Command::Confirm { .. }
             | Command::Heartbeat { .. }
+            | Command::Renew(_)
             | Command::Claim { .. }
             | Command::Finish { .. }
             | Command::Leave { .. }
@@ -77,6 +79,7 @@ impl Need {
             | Command::ResetAdmin { .. }
             | Command::Refound
             | Command::Members(_)
+            | Command::Machines(_)
             | Command::RevokeToken { .. }
             | Command::RaiseLevel { .. } => Self::Upkeep,
             #[cfg(feature = "next-level")]

@@ -35,7 +35,9 @@ async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
         let runs: Vec<_> = replica.with_state(|state| {
             let leases = ids.iter().filter_map(|id| Some((*id, state.job(*id)?.lease()?)));
             let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-            leases.map(|(job, lease)| Finished { job, lease, exit: exit.clone() }).collect()
+            leases
+                .map(|(job, lease)| Finished { job, lease, exit: exit.clone(), result: None })
+                .collect()
         });
         if runs.is_empty() {
             return ids;

@@ -28,6 +28,7 @@ impl Puppet {
             capacity: [("slots".to_owned(), 1_000)].into_iter().collect(),
             actions: [("say".to_owned(), ActionOffer::default())].into(),
             ttl,
+            profile: None,
         };
         let Reply::Registered { epoch } = propose(replica, Command::Register(registration)).await
         else {
@@ -59,7 +60,7 @@ impl Puppet {
 
     pub(crate) async fn finish(self, replica: &Replica, job: (JobId, LeaseId)) {
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-        let runs = vec![Finished { job: job.0, lease: job.1, exit }];
+        let runs = vec![Finished { job: job.0, lease: job.1, exit, result: None }];
         propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs }).await;
     }
 

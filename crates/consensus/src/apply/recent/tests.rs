@@ -111,6 +111,15 @@ fn output_is_given_in_its_place_to_who_wants_it_and_pushes_out_nothing_else() {
 }
 
 #[test]
+fn a_batch_counts_each_job_once_and_is_heard_of_however_large_it_is() {
+    let mut recent = Recent::after(None);
+    let jobs = (0..100).map(|_| submitted(EVENTS_BYTES_MAX / 100));
+    recent.add(at(0), jobs.flat_map(|job| [job.clone(), job]).collect());
+    assert!(recent.changes.bytes < 2 * EVENTS_BYTES_MAX, "{} bytes", recent.changes.bytes);
+    assert_eq!(recent.from(0, false).map(|(batch, _)| batch.len()), Ok(1));
+}
+
+#[test]
 fn large_jobs_push_out_others_by_their_bytes_but_not_what_has_just_happened() {
     let mut recent = Recent::after(None);
     let large = submitted(200 * 1024);
@@ -155,6 +164,7 @@ fn the_bytes_of_a_worker_grow_with_what_it_says_of_itself() {
             capacity: (0..capacities).map(|i| (format!("capacity {i}"), 1)).collect(),
             actions: [].into(),
             ttl: Span::from_ms(10_000),
+            profile: None,
         };
         let at = Timestamp::from_ms(1_000);
         let outcome = State::default().apply(at, Command::Register(registration));

@@ -77,6 +77,7 @@ fn commands() -> Vec<Command> {
                     job_history_to_keep: to_keep,
                     job_history_max_age: max_age,
                     compaction_cron: None,
+                    forget_workers_after: Change::Keep,
                 }));
             }
         }
@@ -106,6 +107,7 @@ fn state() -> State {
         capacity: CapacityMap::default(),
         actions: [("scan".to_owned(), ActionOffer::default())].into(),
         ttl: Span::from_ms(10_000),
+        profile: None,
     });
     let submit = Command::Submit(NewJob {
         id: JobId::from_bytes([9; 16]),

@@ -63,6 +63,7 @@ pub(crate) fn offer_of_one_that_looked() -> Command {
         capacity: capacity(),
         actions: actions(),
         declared: Some(looked()),
+        profile: None,
     }))
 }
 

@@ -2,7 +2,7 @@
 
 use stint_core::{CronKey, Epoch, LeaseId, Refusal, RuleKey, Timestamp, TokenId};
 
-use super::{JOB, members, worker_id};
+use super::{JOB, machines, members, worker_id};
 
 /// The place of a refusal among the samples.
 pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
@@ -52,10 +52,15 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::CalendarInUse { .. } => 42,
         Refusal::Undeclared(_) => 43,
         Refusal::Members(no) => 44 + members::refusal_number(no),
+        Refusal::WorkerInUse(_) => 53,
+        Refusal::BadLabels(_) => 54,
+        Refusal::NoWorkerFor(_) => 55,
+        Refusal::InBatch { .. } => 56,
+        Refusal::Machines(no) => 57 + machines::refusal_number(no),
     }
 }
 
-pub(crate) const REFUSALS: usize = 53;
+pub(crate) const REFUSALS: usize = 67;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());
@@ -125,6 +130,6 @@ pub(crate) fn refusals() -> Vec<Refusal> {
         },
         Refusal::Undeclared(RuleKey::Pool("database".to_owned())),
     ];
-    all.extend(members::refusals());
+    all.extend(members::refusals().into_iter().chain(machines::refusals()));
     all
 }

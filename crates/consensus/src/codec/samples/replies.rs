@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stint_core::{Epoch, LeaseId, Refusal, Reply};
+use stint_core::{Accepted, Epoch, LeaseId, Refusal, Reply};
 
 use super::{JOB, job};
 
@@ -17,10 +17,12 @@ pub(crate) fn reply_number(reply: &Reply) -> usize {
         Reply::LinesAppended { .. } => 5,
         Reply::Finished(_) => 6,
         Reply::Bulk(_) => 7,
+        Reply::Renewed(_) => 8,
+        Reply::SubmittedAll(_) => 9,
     }
 }
 
-pub(crate) const REPLIES: usize = 8;
+pub(crate) const REPLIES: usize = 10;
 
 pub(crate) fn replies() -> Vec<Reply> {
     vec![
@@ -32,5 +34,7 @@ pub(crate) fn replies() -> Vec<Reply> {
         Reply::LinesAppended { line_count: 99 },
         Reply::Finished(vec![Ok(()), Err(Refusal::StaleLease { job: JOB, lease: LeaseId(7) })]),
         Reply::Bulk(vec![Ok(JOB), Err(Refusal::NoSuchJob(JOB))]),
+        Reply::Renewed(vec![Err(Refusal::ClusterIsOpen), Ok(())]),
+        Reply::SubmittedAll([true, false].map(|is_new| Accepted { id: JOB, is_new }).into()),
     ]
 }

@@ -1,0 +1,146 @@
+//! What came with the fifth level: machines, placement, results and batches.
+
+use std::sync::Arc;
+
+use stint_core::{
+    ActionOffer, Change, Command, Declare, DeclaredChange, DeclaredOffer, Epoch, Fate,
+    FormerMachine, JobResult, JobSpec, Labels, Machine, MachineInvitation, MachinesChange,
+    MachinesRefusal, NewJob, Parts, Placement, Prefer, Profile, Refusal, Skip, SkipReason, State,
+    TickRecord, Timeout, Timestamp, TokenHash,
+};
+
+use super::{JOB, worker_id};
+
+const HASH: TokenHash = TokenHash([8; 32]);
+const TOKEN: TokenHash = TokenHash([9; 32]);
+const AT: Timestamp = Timestamp::from_ms(1_700_000_600_000);
+
+fn labels() -> Labels {
+    [("zone".into(), "eu".into()), ("spot".into(), String::new())].into()
+}
+
+fn placement(prefer: Prefer) -> Arc<Placement> {
+    let worker = (prefer == Prefer::Same).then(worker_id);
+    Arc::new(Placement { selector: "zone != us".parse().ok(), prefer: Some(prefer), worker })
+}
+
+fn profile() -> Arc<Profile> {
+    let (version, warnings) = ("0.2.0".into(), vec!["no cgroups".into()]);
+    Arc::new(Profile { labels: labels(), runs_max: 4, version, warnings, place: 77 })
+}
+
+fn placed(prefer: Prefer) -> NewJob {
+    let mut new = NewJob::new(JOB, 300, JobSpec::of("encode"));
+    new.policy.placement = Some(placement(prefer));
+    new
+}
+
+pub(crate) fn commands() -> Vec<(&'static str, Command)> {
+    let (machines, worker) = (|change| Command::Machines(Box::new(change)), worker_id());
+    let invite = MachinesChange::Invite { hash: HASH, labels: labels(), uses: 3, expires_at: AT };
+    let offer = ActionOffer { placement: Some(placement(Prefer::Pack)), ..ActionOffer::default() };
+    let (name, definition) = ("mix".into(), String::new());
+    let changes = vec![DeclaredChange::PutAction { name, definition, offer: Box::new(offer) }];
+    let mut all = vec![
+        ("invite", machines(invite)),
+        ("admit", machines(MachinesChange::Admit { invitation: HASH, worker, token: TOKEN })),
+        ("revoke", machines(MachinesChange::Revoke { worker })),
+        ("renew", Command::Renew(vec![(worker, Epoch(3)), (worker, Epoch(4))])),
+        ("submit", Command::Submit(placed(Prefer::Spread))),
+        ("submit_all", Command::SubmitAll(Prefer::ALL.map(placed).into())),
+        ("declare", Command::Declare(Box::new(Declare { set: "a".into(), revision: 7, changes }))),
+    ];
+    for mut command in super::commands() {
+        if let Command::Register(new) = &mut command {
+            new.profile = Some(profile());
+        } else if let Command::Offer(new) = &mut command {
+            new.profile = Some(profile());
+        } else if let Command::Finish { runs, .. } = &mut command {
+            runs[0].result = Some(Arc::new(JobResult::Inline("42".into())));
+        } else if let Command::PutCron(new) = &mut command {
+            new.policy.everywhere = true;
+        } else if let Command::PutSettings(change) = &mut command {
+            change.forget_workers_after = Change::To(Timeout::parse("1h").unwrap());
+        } else {
+            continue;
+        }
+        all.push((super::command_name(&command), command));
+    }
+    all
+}
+
+pub(crate) fn parts() -> Parts {
+    let mut job = super::job();
+    let result = JobResult::Reference { location: "/r/1".into(), bytes: 70_000, sha256: [5; 32] };
+    (job.result, job.policy.placement) = (Some(Arc::new(result)), Some(placement(Prefer::Same)));
+    let mut worker = Arc::unwrap_or_clone(super::parts().workers.remove(0));
+    let machine = Machine { token: TOKEN, labels: labels(), joined_at: AT, is_revoked: true };
+    (worker.machine, worker.profile) = (Some(Arc::new(machine)), Some(profile()));
+    worker.declared = Some(DeclaredOffer::default());
+    let invitation =
+        MachineInvitation { hash: HASH, labels: labels(), uses: 3, used: 2, expires_at: AT };
+    let mut parts = Parts {
+        jobs: vec![Arc::new(job)],
+        workers: vec![Arc::new(worker)],
+        crons: vec![Arc::new(cron())],
+        machine_invitations: vec![invitation],
+        former_machines: vec![FormerMachine { id: worker_id(), is_revoked: true }],
+        patient: [("mix".into(), AT)].into(),
+        last_workers: [("mix".into(), worker_id())].into(),
+        ..Parts::default()
+    };
+    parts.settings.forget_workers_after = Timeout::parse("1h").unwrap();
+    parts
+}
+
+/// One that has skipped a worker for each reason.
+fn cron() -> stint_core::Cron {
+    let mut state = State::default();
+    for (_, mut command) in commands() {
+        if let Command::PutCron(new) = &mut command {
+            new.spec = JobSpec::of("noop");
+            state.apply(AT, command).reply.unwrap();
+        }
+    }
+    let mut cron = Arc::unwrap_or_clone(state.parts().crons.remove(0));
+    for reason in [SkipReason::WorkerGone, SkipReason::WorkerDraining, SkipReason::NoWorker] {
+        let (fate, worker) = (Fate::Skipped(Skip { reason, job: None }), Some(worker_id()));
+        let record = TickRecord { first: AT, last: AT, count: 1, at: AT, fate, worker };
+        cron.history.records.push_back(record);
+    }
+    cron
+}
+
+pub(super) const fn refusal_number(refusal: &MachinesRefusal) -> usize {
+    match refusal {
+        MachinesRefusal::NoSuchInvitation => 0,
+        MachinesRefusal::InvitationExpired(_) => 1,
+        MachinesRefusal::InvitationUsedUp { .. } => 2,
+        MachinesRefusal::BadInvitation => 3,
+        MachinesRefusal::OtherInvitation => 4,
+        MachinesRefusal::TooManyInvitations => 5,
+        MachinesRefusal::IdInUse(_) => 6,
+        MachinesRefusal::Revoked(_) => 7,
+        MachinesRefusal::Forgotten(_) => 8,
+        MachinesRefusal::NotAMachine(_) => 9,
+    }
+}
+
+pub(super) fn refusals() -> Vec<Refusal> {
+    vec![
+        Refusal::WorkerInUse(worker_id()),
+        Refusal::BadLabels("too many".into()),
+        Refusal::NoWorkerFor("mix".into()),
+        Refusal::InBatch { index: 7, refusal: Box::new(Refusal::IdTaken(JOB)) },
+        MachinesRefusal::NoSuchInvitation.into(),
+        MachinesRefusal::InvitationExpired(AT).into(),
+        MachinesRefusal::InvitationUsedUp { uses: 3 }.into(),
+        MachinesRefusal::BadInvitation.into(),
+        MachinesRefusal::OtherInvitation.into(),
+        MachinesRefusal::TooManyInvitations.into(),
+        MachinesRefusal::IdInUse(worker_id()).into(),
+        MachinesRefusal::Revoked(worker_id()).into(),
+        MachinesRefusal::Forgotten(worker_id()).into(),
+        MachinesRefusal::NotAMachine(worker_id()).into(),
+    ]
+}
