@@ -63,7 +63,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
         .filter(|entry| entry.file_name().to_string_lossy().contains("before-repair"))
         .collect();
     assert_eq!(copies.len(), 1, "{copies:?}");
-    for name in ["log.redb", "state.redb", "format.toml"] {
+    for name in ["log/0000000001.seg", "state.redb", "format.toml"] {
         assert!(copies[0].path().join(name).is_file(), "{name} in {copies:?}");
     }
     let mode = copies[0].metadata().expect("it is there").permissions().mode();
@@ -140,7 +140,7 @@ fn runs_of_before_a_repair_are_lost_and_no_lease_is_given_twice() {
     assert_eq!(run.code, Some(0), "{run:?}");
     let copies: Vec<_> =
         fs::read_dir(place.path()).expect("the place").filter_map(Result::ok).collect();
-    assert!(copies.len() == 1 && copies[0].path().join("log.redb").is_file(), "{copies:?}");
+    assert!(copies.len() == 1 && copies[0].path().join("log").is_dir(), "{copies:?}");
     cluster.spawn(0);
     cluster.wait_until_whole();
     let job = wait_for("the job to run again", || {

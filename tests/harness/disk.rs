@@ -168,6 +168,9 @@ pub(crate) fn cut_power(disks: &[Disk]) -> Duration {
 
 /// Flips a bit of each place of a file where `mark` stands; how many these are.
 pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
+    if let Ok(files) = fs::read_dir(path) {
+        return files.flatten().map(|file| flip_in_each(&file.path(), mark)).sum();
+    }
     let mut bytes = fs::read(path).expect("the file");
     let places: Vec<_> =
         (0..bytes.len()).filter(|at| bytes[*at..].starts_with(mark.as_bytes())).collect();

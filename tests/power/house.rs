@@ -111,7 +111,7 @@ impl House {
                 }
             }
             Trouble::Damaged(i) => {
-                let log = data_dir(&self.disks[i]).join("log.redb");
+                let log = data_dir(&self.disks[i]).join("log");
                 if flip_in_each(&log, MARK) == 0 {
                     // Nothing was written to it since it was purged.
                     self.trouble = Trouble::None;

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::harness::cluster::path;
 use crate::harness::program::stint;
-use crate::harness::{Cluster, Options};
+use crate::harness::{Cluster, Options, wait_for};
 
 fn one() -> Cluster {
     Cluster::prepare(&Options { replicas: 1, ..Options::default() })
@@ -18,7 +18,7 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
     let text = fs::read_to_string(&file).expect("an identity");
     assert!(text.contains(from), "{text}");
     fs::write(&file, text.replace(from, to)).expect("a file");
-    let log = fs::read(dir.join("log.redb")).expect("a log");
+    let log = fs::read(dir.join("log/0000000001.seg")).expect("a log");
     cluster.spawn(0);
     let code = cluster.wait_until_ended(0);
     let told = cluster.log(0);
@@ -26,18 +26,42 @@ fn is_refused(from: &str, to: &str, said: &[&str]) {
     for said in said {
         assert!(told.contains(said), "{said}: {told}");
     }
-    assert_eq!(fs::read(dir.join("log.redb")).expect("a log"), log, "nothing was touched");
+    assert_eq!(
+        fs::read(dir.join("log/0000000001.seg")).expect("a log"),
+        log,
+        "nothing was touched"
+    );
     let check = stint(&["config", "check", "--config", path(&cluster.replicas[0].config)]);
     assert!(check.code != Some(0) && check.err.contains(said[0]), "{check:?}");
 }
 
 #[test]
 fn a_directory_of_a_later_format_is_refused() {
-    is_refused("format = 1", "format = 2", &["format 2 is newer than 1", "run the version"]);
+    is_refused("format = 2", "format = 3", &["format 3 is newer than 2", "run the version"]);
 }
 
 #[test]
 fn a_directory_of_a_later_feature_level_is_refused() {
-    let level = "format = 1\nlevel = 99";
-    is_refused("format = 1", level, &["feature level 99 is needed", "knows levels up to 4", "run"]);
+    let level = "format = 2\nlevel = 99";
+    let known = format!("knows levels up to {}", stint_core::Level::NEWEST.get());
+    is_refused("format = 2", level, &["feature level 99 is needed", &known, "run"]);
+}
+
+#[test]
+fn a_directory_goes_back_to_the_former_format_until_the_level_has_risen() {
+    let mut cluster = one();
+    let (dir, config) = (cluster.replicas[0].data_dir.clone(), cluster.replicas[0].config.clone());
+    let downgrade = || stint(&["repair", "--downgrade", "--config", path(&config)]);
+    let identity = || fs::read_to_string(dir.join("format.toml")).expect("an identity");
+    let run = downgrade();
+    assert!(run.code == Some(0) && identity().contains("format = 1"), "{run:?}");
+    assert!(dir.join("log.redb").is_file() && !dir.join("log").exists());
+
+    cluster.spawn(0);
+    cluster.wait_until_whole();
+    wait_for("the level", || if identity().contains("level") { Ok(()) } else { Err(identity()) });
+    cluster.stop(0);
+    let run = downgrade();
+    assert!(run.code == Some(1) && run.err.contains("the feature level has risen"), "{run:?}");
+    assert!(identity().contains("format = 2") && !dir.join("log.redb").exists());
 }

@@ -1,5 +1,5 @@
 //! `stint repair`: after the loss of a majority for good, one replica that is left goes on alone; or one
-//! whose state is damaged gets it from the others.
+//! whose state is damaged gets it from the others; or one is made ready for the version before.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -10,7 +10,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail};
 use stint_consensus::{Member, Recovered, Recovering, Survivor};
-use stint_core::Timestamp;
+use stint_core::{Level, Timestamp};
+use stint_storage::Store;
 
 use crate::args::disaster::Repair;
 use crate::certificates::Certificates;
@@ -26,6 +27,9 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     }
     if args.from_peers {
         return from_peers(args, &config);
+    }
+    if args.downgrade {
+        return downgrade(&config);
     }
     let own = stint_consensus::examine(dir)
         .with_context(|| format!("{}: it cannot be repaired", dir.display()))?;
@@ -90,6 +94,28 @@ fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
          entry {last}.{kept} Start it with: stint serve --config {}",
         config.id,
         args.layered.config.display()
+    ));
+    Ok(Exit::Done)
+}
+
+/// Gives a data directory the format of the versions that know no more than feature level 4.
+fn downgrade(config: &Config) -> anyhow::Result<Exit> {
+    let dir = config.data_dir.display();
+    if Store::identity_of(&config.data_dir)?.is_none() {
+        bail!("{dir}: there is no data of a replica");
+    }
+    let level = Level::new(Store::level_of(&config.data_dir)?);
+    if level >= Level::FIFTH {
+        bail!(
+            "{dir}: the feature level has risen to {level}, which no version with format 1 knows; \
+             nothing was changed. To go back, restore a backup from before the upgrade"
+        );
+    }
+    let is_changed = Store::downgrade(&config.data_dir, config.identity())
+        .with_context(|| format!("{dir}: it is not downgraded"))?;
+    let when = if is_changed { "now" } else { "already" };
+    print::note(&format!(
+        "{dir} has format 1 {when}. Start the former version on it; this one would convert it again"
     ));
     Ok(Exit::Done)
 }

@@ -224,14 +224,6 @@ impl Database {
         result.map_err(|fault| self.judge(&engine, fault))
     }
 
-    /// Goes on with another file that has taken the place of this one. Readers that have begun finish on the
-    /// former.
-    pub(crate) fn go_on_with(&self, other: Self) {
-        let other = other.slot.into_inner().unwrap_or_else(PoisonError::into_inner);
-        *self.slot.write().unwrap_or_else(PoisonError::into_inner) = other;
-        self.has_unsynced.store(false, Ordering::Release);
-    }
-
     /// Makes every later call answer [`Error::Failed`], and answers it.
     pub(crate) fn fail(&self, detail: &str) -> Error {
         let mut slot = self.slot.write().unwrap_or_else(PoisonError::into_inner);

@@ -124,7 +124,7 @@ fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// `path` with an extension added: `log.redb` becomes `log.redb.new`.
+/// `path` with an extension added: `state.redb` becomes `state.redb.new`.
 pub(crate) fn beside(path: &Path, extension: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");

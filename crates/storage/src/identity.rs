@@ -11,7 +11,10 @@ use crate::{
 };
 
 /// The format of the directory that this version writes, and the newest that it reads.
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 2;
+
+/// The format whose log is a file of redb.
+pub(crate) const FORMAT_OF_REDB: u32 = 1;
 
 const NAME: &str = "format.toml";
 
@@ -35,6 +38,21 @@ impl Identity {
 
     /// The identity written in `dir`, or `None` if nobody has finished creating it.
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Error> {
+        Ok(Self::with_format(dir)?.map(|(identity, _)| identity))
+    }
+
+    /// The format of `dir`, or `None` if nobody has finished creating it.
+    pub(crate) fn format(dir: &Path) -> Result<Option<u32>, Error> {
+        Ok(Self::with_format(dir)?.map(|(_, format)| format))
+    }
+
+    /// Writes another format, durably, and leaves the rest.
+    pub(crate) fn change_format(dir: &Path, format: u32) -> Result<(), Error> {
+        let identity = Self::read(dir)?.ok_or(Error::Missing { path: Self::path(dir) })?;
+        identity.write_as(format, dir, Self::lineage(dir)?, Self::level(dir)?)
+    }
+
+    fn with_format(dir: &Path) -> Result<Option<(Self, u32)>, Error> {
         let path = Self::path(dir);
         let text = match fs::read(&path) {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
@@ -50,7 +68,7 @@ impl Identity {
         let replica = hex_field::<6>(&text, "replica").ok_or_else(|| bad("no replica id"))?;
         let cluster = hex_field::<16>(&text, "cluster").ok_or_else(|| bad("no cluster id"))?;
         let replica = replica.iter().fold(0, |id, byte| id << 8 | u64::from(*byte));
-        Ok(Some(Self { replica, cluster }))
+        Ok(Some((Self { replica, cluster }, format)))
     }
 
     pub(crate) fn write(
@@ -59,11 +77,21 @@ impl Identity {
         lineage: Option<Lineage>,
         level: u32,
     ) -> Result<(), Error> {
+        self.write_as(FORMAT, dir, lineage, level)
+    }
+
+    fn write_as(
+        self,
+        format: u32,
+        dir: &Path,
+        lineage: Option<Lineage>,
+        level: u32,
+    ) -> Result<(), Error> {
         let level = if level == 0 { String::new() } else { format!("level = {level}\n") };
         let lineage = lineage.map(|id| format!("lineage = \"{}\"\n", digits(id)));
         let text = format!(
             "# Whose data this directory holds. Do not edit.\n\
-             format = {FORMAT}\nreplica = \"{:012x}\"\ncluster = \"{}\"\n{}{level}",
+             format = {format}\nreplica = \"{:012x}\"\ncluster = \"{}\"\n{}{level}",
             self.replica,
             digits(self.cluster),
             lineage.unwrap_or_default(),

@@ -4,8 +4,8 @@
 //! Start at [`Store`]: it holds the directory's lock and gives out three parts, each a cheap handle
 //! that is `Clone`, `Send` and `Sync`, and each synchronous (call them from your own threads).
 //!
-//! - [`Log`] (`log.redb`): numbered entries, and small named values such as the vote. One writer
-//!   thread groups what is queued into one commit and one sync.
+//! - [`Log`] (`log/`): numbered entries, and small named values such as the vote. One writer
+//!   thread groups what is queued into one write and one sync.
 //! - [`StateStore`] (`state.redb`): the checkpoint of the hot state, the history of finished jobs
 //!   with its indexes, and the snapshot stream made of both.
 //! - [`Output`] (`output/`): the lines that jobs printed, in sled, one database per period. What is

@@ -45,11 +45,30 @@ pub(crate) const QUEUE_BYTES_MAX: usize = 64 * MIB;
 /// consensus reads it keeps decoded.
 pub(crate) const RECENT_BYTES_MAX: usize = MIB;
 
-/// Entries removed per transaction while the log is purged, so that appends do not wait for it.
-pub(crate) const PURGE_STEP_ENTRIES: usize = 2048;
+/// Bytes of the first segment of a log, which is made in no time. Each next one has twice as many.
+pub(crate) const SEGMENT_BYTES_MIN: usize = 64 * KIB;
 
-/// Page cache of `log.redb`. Recent entries are in memory already; this holds the tree's branches.
-pub(crate) const LOG_CACHE_BYTES: usize = 4 * MIB;
+/// Bytes of a segment, unless one commit needs more: appends wait some milliseconds while it is filled.
+pub(crate) const SEGMENT_BYTES_MAX: usize = 2 * MIB;
+
+/// Sectors with which a segment is filled at a time: a page. The page cache keeps what is written at once as one
+/// piece, and takes all of that for changed by each commit in it.
+pub(crate) const FILL_SECTORS: usize = 8;
+
+/// Bytes of a segment that are read to find one small entry. Memory has some 40 bytes for each such stretch.
+pub(crate) const STRETCH_BYTES_MAX: usize = 64 * KIB;
+
+/// How often a segment is tried while the process has no file descriptor left: for five minutes, by when idle
+/// connections have been closed.
+pub(crate) const OPEN_TRIES: u32 = 30_000;
+/// See [`OPEN_TRIES`].
+pub(crate) const OPEN_PAUSE: Duration = Duration::from_millis(10);
+
+/// Page cache of `log.redb` while it is copied: the branches of its tree.
+pub(crate) const COPY_CACHE_BYTES: usize = 4 * MIB;
+
+/// Bytes of entries that are copied at a time then: few syncs, and little is left over in a segment.
+pub(crate) const COPY_STEP_BYTES: usize = 256 * KIB;
 
 /// Page cache of `state.redb`: the branches of five trees over a million records, and the leaves
 /// that a batch touches.
@@ -67,12 +86,6 @@ pub(crate) const REMOVAL_BYTES: usize = 4 * KIB;
 /// of some milliseconds, after which it rests for as long.
 pub(crate) const SHRINK_STEP_BYTES: usize = 512 * KIB;
 
-/// Bytes of the log's file up to which it is never written anew: a busy cluster's has more than half of it.
-pub(crate) const LOG_SLACK_BYTES: u64 = 1 << 30;
-
-/// The log's file is written anew once its entries have less than this part of it.
-pub(crate) const LOG_SLACK_PART: u64 = 3;
-
 /// Changes of which the audit log knows who made them; the oldest are forgotten. With about 200
 /// bytes each it takes some 30 MB.
 pub(crate) const AUDIT_RECORDS_MAX: u64 = 100_000;
@@ -89,8 +102,8 @@ pub(crate) const CLEAR_STEP_CHUNKS: usize = 16;
 /// Bytes of received records per transaction while a snapshot comes in.
 pub(crate) const RECEIVE_STEP_BYTES: usize = 2 * MIB;
 
-/// Free bytes below which nothing is written but what frees space, or is a vote: a group and its
-/// copied pages fit, and a purge still works on a disk that is full for everybody else.
+/// Free bytes below which nothing is written but what frees space, or is a vote: a segment of the
+/// log fits, and a purge still works on a disk that is full for everybody else.
 pub(crate) const RESERVE_BYTES: u64 = 16 << 20;
 
 /// Bytes that a replica holds on its disk for when somebody else has filled it: enough to carry on for a while
@@ -154,9 +167,6 @@ pub(crate) const LOCK_TRIES: u32 = 80;
 
 /// Milliseconds between two of those tries.
 pub(crate) const LOCK_WAIT_MS: u64 = 25;
-
-/// Bytes of the log that are read at a time when all of it is looked at.
-pub(crate) const CHECK_BYTES: usize = 4 * MIB;
 
 /// How much later than ours a format may be that is taken for one: a byte that says more is damaged.
 pub(crate) const FORMATS_AHEAD_MAX: u32 = 4;

@@ -1,7 +1,14 @@
 //! The replica's log: numbered entries, and small named values that live beside them.
+//!
+//! `writer` groups what is queued, `segments` keeps it on the disk, `replay` finds it there again.
 
-mod anew;
-mod table;
+mod contents;
+mod record;
+mod redb_file;
+mod replay;
+mod sector;
+mod segment;
+mod segments;
 mod turn;
 mod window;
 mod writer;
@@ -22,15 +29,16 @@ use stint_measure::Distribution;
 
 use crate::{
     Error,
-    database::Database,
     directory::{DirLock, held},
     disk::Tap,
-    limits::{CHECK_BYTES, ENTRY_BYTES_MAX, LOG_CACHE_BYTES, VALUE_BYTES_MAX},
+    limits::{ENTRY_BYTES_MAX, VALUE_BYTES_MAX},
 };
 
+pub(crate) use self::redb_file::RedbFile;
 pub use self::turn::{Pace, Turn};
 use self::{
-    window::Window,
+    segments::Segments,
+    window::Bounds,
     writer::{Done, Shared, Task, Work},
 };
 
@@ -41,7 +49,7 @@ pub enum Durable {
     Now,
     /// With the next commit that takes all that is queued, whatever causes it; so never before an entry
     /// that was queued ahead of it. Readers see it at once. It costs no sync, and is lost if the process
-    /// is killed before, or a commit fails. Refused while the disk that took the last commit is full.
+    /// is killed before, or a commit fails. Refused if the last commit found the disk full.
     Later,
 }
 
@@ -61,17 +69,19 @@ struct Handle {
 }
 
 impl Log {
-    /// Creates an empty log file at a path where none is, closed again and synced.
+    /// Creates an empty log at a path where none is, closed again and synced.
     pub(crate) fn create(path: &Path) -> Result<(), Error> {
-        let database = Database::create(path, LOG_CACHE_BYTES, None)?;
-        table::create(&database)
+        Segments::create(path)
     }
 
-    /// Whether a log file was created and never used.
+    /// Whether a log was created and never used.
     pub(crate) fn is_blank(path: &Path) -> Result<bool, Error> {
-        table::is_blank(&Database::open(path, LOG_CACHE_BYTES, None)?)
+        let segments = Segments::open(path, None)?;
+        let contents = segments.contents();
+        Ok(contents.bounds == Bounds::default() && contents.values.is_empty())
     }
 
+    /// Reads all of it, and finds what is damaged or missing.
     pub(crate) fn open(
         path: &Path,
         lock: Arc<DirLock>,
@@ -106,10 +116,7 @@ impl Log {
         tap: Option<Arc<dyn Tap>>,
         pace: Option<Arc<dyn Pace>>,
     ) -> Result<Arc<Shared>, Error> {
-        anew::clear(path)?;
-        let database = Database::open(path, LOG_CACHE_BYTES, tap.clone())?;
-        let stored = table::bounds(&database)?;
-        Ok(Arc::new(Shared::new((database, tap), Window::new(stored), lock, pace)))
+        Ok(Arc::new(Shared::new(Segments::open(path, tap)?, lock, pace)))
     }
 
     /// The last entry, queued ones included; `None` if there is none (also when all are purged).
@@ -122,18 +129,9 @@ impl Log {
         self.shared().window().first()
     }
 
-    /// Reads all of it, and finds what is damaged or missing. Entries that nobody has read for long are
-    /// those that the next follower who is behind needs.
-    pub fn check(&self) -> Result<(), Error> {
-        let (Some(mut next), Some(last)) = (self.first_index(), self.last_index()) else {
-            return Ok(());
-        };
-        while next <= last {
-            let found = self.read(next, last + 1, CHECK_BYTES)?;
-            // At least one, or an error.
-            next = found.last().map_or(last, |(index, _)| *index) + 1;
-        }
-        Ok(())
+    /// What its files take.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.shared().segments.contents().segments.values().sum()
     }
 
     /// The last purged index and the marker that was given with it.
@@ -168,8 +166,8 @@ impl Log {
     /// at least one. Fewer than asked for if the log ends before; empty if it ends before `from`.
     ///
     /// # Errors
-    /// [`Error::Purged`] if `from` was purged, [`Error::Corrupt`] and [`Error::Hole`] at the first
-    /// entry that is damaged or missing, if no sound one comes before it.
+    /// [`Error::Purged`] if `from` was purged, and one that [is damage](Error::is_damage) if it, or
+    /// what lies near it on the disk, is not as it was written.
     pub fn read(
         &self,
         from: u64,
@@ -207,9 +205,6 @@ impl Log {
     }
 
     /// The value last put, durable or not.
-    ///
-    /// # Errors
-    /// [`Error::Damaged`] if its checksum does not match.
     pub fn get(&self, key: &str) -> Result<Option<Vec<u8>>, Error> {
         self.shared().get(key)
     }

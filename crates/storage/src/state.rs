@@ -180,6 +180,11 @@ impl StateStore {
         self.database().read(|txn| history::body(txn, id))
     }
 
+    /// Whether there is a record of each of these, in one transaction.
+    pub fn has(&self, ids: &[[u8; 16]]) -> Result<Vec<bool>, Error> {
+        self.database().read(|txn| history::has(txn, ids))
+    }
+
     /// The ids of records, listed or not, within these: the first of them, at most `limit`.
     pub fn ids(
         &self,

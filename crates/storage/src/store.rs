@@ -1,6 +1,7 @@
 //! The data directory: opened by one process at a time, new or whole, never half.
 
 mod anew;
+mod format;
 
 use std::{
     fs,
@@ -14,9 +15,11 @@ use stint_failpoint::failpoint;
 use crate::{
     Error, Identity, LevelMark, Lineage, Log, Output, Pace, Room, StateStore, Tap,
     directory::{
-        DirLock, beside, create_dir, free_bytes, held, io_error, names, remove_file, rename, room,
+        DirLock, beside, create_dir, free_bytes, held, io_error, names, remove_dir, remove_file,
+        rename, room,
     },
     limits::{CARRY_ON_BYTES, PLENTY_BYTES, PLENTY_LASTS, ROOM_BYTES},
+    log::RedbFile,
     reserve,
 };
 
@@ -100,23 +103,14 @@ impl Store {
         is_new: bool,
         disk: &Disk,
     ) -> Result<Self, Error> {
-        for name in [LOG, STATE] {
-            let path = dir.join(name);
-            if !path.is_file() {
-                return Err(Error::Missing { path });
-            }
-        }
         reserve::make_room(dir);
-        let tap = || disk.tap.as_ref().map(Arc::clone);
-        let log = match &disk.pace {
-            Some(pace) => {
-                Log::open_paced(&dir.join(LOG), Arc::clone(&lock), tap(), Arc::clone(pace))?
-            }
-            None => Log::open(&dir.join(LOG), Arc::clone(&lock), tap())?,
-        };
+        let log = format::open_log(dir, &lock, disk)?;
+        if !dir.join(STATE).is_file() {
+            return Err(Error::Missing { path: dir.join(STATE) });
+        }
         Ok(Self {
             log,
-            state: StateStore::open(&dir.join(STATE), Arc::clone(&lock), tap())?,
+            state: StateStore::open(&dir.join(STATE), Arc::clone(&lock), disk.tap.clone())?,
             output: Output::open(dir, lock)?,
             level: LevelMark::read(dir)?,
             dir: dir.to_owned(),
@@ -209,7 +203,7 @@ impl Store {
         Ok(Usage {
             free_bytes: self.free_bytes()?,
             total_bytes,
-            log_bytes: size(LOG)?,
+            log_bytes: self.log.bytes(),
             state_bytes: size(STATE)?,
             output_bytes: self.output.bytes(),
         })
@@ -239,7 +233,7 @@ pub struct Usage {
     pub free_bytes: u64,
     /// What there is in all.
     pub total_bytes: u64,
-    /// The file of the log.
+    /// The files of the log.
     pub log_bytes: u64,
     /// The file of the state and the history.
     pub state_bytes: u64,
@@ -247,7 +241,8 @@ pub struct Usage {
     pub output_bytes: u64,
 }
 
-const LOG: &str = "log.redb";
+const LOG: &str = "log";
+const LOG_OF_REDB: &str = "log.redb";
 pub(crate) const STATE: &str = "state.redb";
 
 /// What may be in a directory that is nobody's yet. A disk of its own has a directory of the file system.
@@ -257,7 +252,8 @@ const FREE: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lo
 /// there are files of ours, [`create`] says what they are.
 fn is_free(dir: &Path) -> Result<(), Error> {
     let names = names(dir)?;
-    if names.iter().any(|name| [LOG, STATE, "periods"].contains(&name.as_str())) {
+    // Others have something named `log`, too.
+    if names.iter().any(|name| [LOG_OF_REDB, STATE, "periods"].contains(&name.as_str())) {
         return Ok(());
     }
     match names.into_iter().find(|name| !FREE.contains(&name.as_str())) {
@@ -271,14 +267,21 @@ fn is_free(dir: &Path) -> Result<(), Error> {
 /// identity: only if they are blank is it the former.
 fn create(dir: &Path) -> Result<(), Error> {
     let (log, state) = (dir.join(LOG), dir.join(STATE));
-    let is_blank = (!log.is_file() || Log::is_blank(&log)?)
+    let former = dir.join(LOG_OF_REDB);
+    let is_blank = (!log.exists() || Log::is_blank(&log)?)
+        && (!former.is_file() || RedbFile::open(&former)?.is_blank())
         && (!state.is_file() || StateStore::is_blank(&state)?)
         && Output::is_blank(dir)?;
     if !is_blank {
         return Err(Error::Missing { path: Identity::path(dir) });
     }
-    create_file(&log, Log::create)?;
     create_file(&state, StateStore::create)?;
+    if !log.exists() {
+        let new = beside(&log, "new");
+        remove_dir(&new)?;
+        Log::create(&new)?;
+        rename(&new, &log)?;
+    }
     Output::create(dir)
 }
 

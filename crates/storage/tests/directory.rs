@@ -28,6 +28,18 @@ fn used() -> TempDir {
     dir
 }
 
+/// Copies a file, or a directory of files.
+fn copy(from: &Path, to: &Path) {
+    if from.is_file() {
+        fs::copy(from, to).expect("a copy");
+        return;
+    }
+    fs::create_dir_all(to).expect("a directory");
+    for entry in fs::read_dir(from).expect("a directory").flatten() {
+        copy(&entry.path(), &to.join(entry.file_name()));
+    }
+}
+
 #[test]
 fn a_new_directory_is_created_once_and_then_opened() {
     let parent = TempDir::new().unwrap();
@@ -43,7 +55,7 @@ fn a_new_directory_is_created_once_and_then_opened() {
     assert_eq!(
         fs::read_to_string(dir.join("format.toml")).unwrap(),
         "# Whose data this directory holds. Do not edit.\n\
-         format = 1\n\
+         format = 2\n\
          replica = \"00abcdef0123\"\n\
          cluster = \"5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a\"\n"
     );
@@ -103,9 +115,9 @@ fn a_newer_or_unreadable_identity_is_refused() {
     let dir = used();
     let path = dir.path().join("format.toml");
     let text = fs::read_to_string(&path).unwrap();
-    fs::write(&path, text.replace("format = 1", "format = 2\nunknown = \"field\"")).unwrap();
+    fs::write(&path, text.replace("format = 2", "format = 3\nunknown = \"field\"")).unwrap();
     let error = refused(dir.path(), IDENTITY);
-    assert!(matches!(error, Error::NewerFormat { found: 2, known: 1, .. }), "{error}");
+    assert!(matches!(error, Error::NewerFormat { found: 3, known: 2, .. }), "{error}");
     for damaged in ["", "format = one", "format = 1\nreplica = \"12\"", "\u{0}\u{0}\u{0}"] {
         fs::write(&path, damaged).unwrap();
         let error = refused(dir.path(), IDENTITY);
@@ -115,7 +127,7 @@ fn a_newer_or_unreadable_identity_is_refused() {
 
 #[test]
 fn a_missing_or_emptied_file_is_damage_and_nothing_is_made_anew() {
-    for name in ["log.redb", "state.redb", "periods"] {
+    for name in ["log", "state.redb", "periods"] {
         let dir = used();
         let path = dir.path().join(name);
         if path.is_dir() {
@@ -132,7 +144,7 @@ fn a_missing_or_emptied_file_is_damage_and_nothing_is_made_anew() {
         }
         assert!(!path.exists());
     }
-    for name in ["log.redb", "state.redb"] {
+    for name in ["log/0000000001.seg", "state.redb"] {
         let dir = used();
         fs::write(dir.path().join(name), b"").unwrap();
         let error = refused(dir.path(), IDENTITY);
@@ -145,6 +157,7 @@ fn a_file_of_a_later_version_of_the_engine_is_refused_as_such() {
     // The version is the first byte of both transactions in the head.
     let with_version = |name: &str, version: u8| {
         let dir = used();
+        Store::downgrade(dir.path(), IDENTITY).unwrap();
         let path = dir.path().join(name);
         let mut bytes = fs::read(&path).unwrap();
         for place in [64, 192] {
@@ -188,14 +201,15 @@ fn a_directory_with_files_of_somebody_else_is_refused_and_left_as_it_is() {
 fn a_creation_that_was_interrupted_anywhere_is_finished() {
     let whole = TempDir::new().unwrap();
     drop(Store::open(whole.path(), IDENTITY).unwrap());
-    let steps = ["log.redb.new", "log.redb", "state.redb.new", "state.redb", "periods"];
+    let steps = ["state.redb.new", "state.redb", "log.new", "log", "periods"];
     for done in 0..=steps.len() {
         let dir = TempDir::new().unwrap();
         for step in &steps[..done] {
             let path = dir.path().join(step);
             match *step {
-                "periods" => fs::create_dir(&path).unwrap(),
-                "log.redb.new" | "state.redb.new" => fs::write(&path, b"half").unwrap(),
+                "periods" | "log.new" => fs::create_dir(&path).unwrap(),
+                "log" => copy(&whole.path().join(step), &path),
+                "state.redb.new" => fs::write(&path, b"half").unwrap(),
                 file => drop(fs::copy(whole.path().join(file), &path).unwrap()),
             }
         }
@@ -206,4 +220,75 @@ fn a_creation_that_was_interrupted_anywhere_is_finished() {
         let store = Store::open(dir.path(), IDENTITY).unwrap();
         assert_eq!(store.log.get("vote").unwrap().unwrap(), b"1", "{done} steps done");
     }
+}
+
+fn entries() -> Vec<(u64, Vec<u8>)> {
+    (0..900).map(|index| (index, format!("entry {index};").repeat(70).into_bytes())).collect()
+}
+
+/// The same directory in format 1 and in format 2.
+fn both_formats() -> [TempDir; 2] {
+    let (former, present) = (TempDir::new().expect("a temporary directory"), used());
+    let store = Store::open(present.path(), IDENTITY).expect("it opens");
+    store.log.append(entries(), |result| result.expect("it is written"));
+    store.log.purge_to(99, b"marker").expect("it is purged");
+    store.level().raise(3).and_then(|()| store.begin_lineage([9; 16])).expect("it is noted");
+    assert!(matches!(Store::downgrade(present.path(), IDENTITY), Err(Error::Locked { .. })));
+    drop(store);
+    copy(present.path(), former.path());
+    for was_needed in [true, false] {
+        assert_eq!(Store::downgrade(former.path(), IDENTITY).expect("it goes back"), was_needed);
+    }
+    [former, present]
+}
+
+#[test]
+fn a_change_of_format_that_was_interrupted_anywhere_leaves_the_whole_log() {
+    let [former, present] = both_formats();
+    let (stale, stale_former) = (used(), used());
+    Store::downgrade(stale_former.path(), IDENTITY).unwrap();
+    // What is in force, and what lies beside it: whole, out of date, or half written.
+    let cases = [
+        (&former, "format.toml.new", None),
+        (&former, "log/0000000001.seg.new", None),
+        (&former, "log", Some(&stale)),
+        (&former, "log", Some(&present)),
+        (&present, "log.redb", Some(&former)),
+        (&present, "log.redb", Some(&stale_former)),
+        (&present, "log.redb", None),
+    ];
+    for (in_force, name, from) in cases {
+        let dir = TempDir::new().unwrap();
+        let (dir, path) = (dir.path(), dir.path().join(name));
+        copy(in_force.path(), dir);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        match from {
+            Some(from) => copy(&from.path().join(name), &path),
+            None => fs::write(path, b"half").unwrap(),
+        }
+        let store = Store::open(dir, IDENTITY).unwrap();
+        assert!(store.log.read(100, 1_000, usize::MAX).unwrap() == entries()[100..], "{name}");
+        assert_eq!(store.log.purged(), Some((99, b"marker".to_vec())));
+        assert_eq!(store.log.get("vote").unwrap().unwrap(), b"1");
+        assert_eq!((store.level().get(), store.lineage().unwrap()), (3, Some([9; 16])));
+        assert!(fs::read_to_string(dir.join("format.toml")).unwrap().contains("format = 2"));
+        assert!(!dir.join("log.redb").exists());
+    }
+}
+
+#[test]
+fn a_former_log_that_is_damaged_or_gone_is_not_taken_over() {
+    let [former, present] = both_formats();
+    let path = former.path().join("log.redb");
+    let mut bytes = fs::read(&path).unwrap();
+    let at = bytes.windows(10).position(|found| found == b"entry 800;").unwrap();
+    bytes[at] ^= 1;
+    fs::write(&path, bytes).unwrap();
+    assert!(refused(former.path(), IDENTITY).is_damage());
+    assert!(path.exists() && !former.path().join("log").exists());
+
+    // Somebody has edited the format, to go back.
+    copy(&former.path().join("format.toml"), &present.path().join("format.toml"));
+    assert!(matches!(refused(present.path(), IDENTITY), Error::Missing { .. }));
+    assert!(present.path().join("log/0000000002.seg").exists());
 }

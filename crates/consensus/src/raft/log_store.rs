@@ -259,7 +259,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     /// How far entries are committed is kept so that a replica that starts again need not wait to be told. A
-    /// mark that is a little behind serves that as well, and each costs a page of the next commit.
+    /// mark that is a little behind serves that as well, and each makes the next commit larger.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         {
             let mut marked = self.marked.lock();
@@ -364,7 +364,8 @@ mod tests {
         let vote = Vote { leader_id: LeaderId::new(3, 7), committed: false };
         log_store(&store).save_vote(&vote).await.unwrap();
         // The file as a crash finds it, at this moment.
-        std::fs::copy(live.join("log.redb"), crashed.join("log.redb")).unwrap();
+        let segment = "log/0000000001.seg";
+        std::fs::copy(live.join(segment), crashed.join(segment)).unwrap();
         let found = Store::open(crashed, IDENTITY).unwrap();
         assert_eq!(log_store(&found).read_vote().await.unwrap(), Some(vote));
     }

@@ -111,7 +111,9 @@ fn open(dir: &Path) -> Result<Store, Error> {
     let identity = Store::identity_of(dir)?;
     check_level(dir)?;
     let nobodys = || unfit(format!("{}: there is no data of a replica", dir.display()));
-    Ok(Store::open(dir, identity.ok_or_else(nobodys)?)?)
+    Store::open(dir, identity.ok_or_else(nobodys)?).map_err(|error| {
+        if error.is_damage() && !error.is_of_state() { damaged(&error) } else { error.into() }
+    })
 }
 
 /// What there is, and its last entry.

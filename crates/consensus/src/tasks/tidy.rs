@@ -1,4 +1,4 @@
-//! What a replica's files take, and what need not be taken: looked at now and then, in the background.
+//! What a replica's files take, and the room that it holds: looked at now and then, in the background.
 
 use std::sync::Arc;
 
@@ -25,9 +25,5 @@ fn tidy(applied: &Applied) -> Result<(), StorageError> {
     let store = applied.store();
     store.hold_reserve()?;
     store.output.measure()?;
-    if store.log.has_slack()? {
-        let is_done = store.log.shrink(|| !applied.failure.is_stopping())?;
-        tracing::info!(is_done, "the file of the log was written anew, without what was purged");
-    }
     Ok(())
 }

@@ -108,7 +108,9 @@ async fn where_the_log_is_damaged_too_or_nobody_answers_nothing_is_changed() {
         cluster.start_one(*other).await;
     }
     cluster.leader_among(&others).await;
-    garble(&dir.join("log.redb"));
+    for segment in fs::read_dir(dir.join("log")).expect("the log").flatten() {
+        fs::write(segment.path(), [0xa5; 1 << 16]).expect("a segment");
+    }
     let refused = recovered(&cluster, number).await.expect_err("its log is damaged, too");
     let words = refused.to_string();
     assert!(words.contains("the log: ") && words.contains("stint cluster remove"), "{words}");

@@ -58,7 +58,7 @@ async fn a_replica_whose_disk_fails_is_not_ready_says_why_and_answers_no_read() 
         let said = house.get("/readyz").await;
         said.status == 503
             && said.body.starts_with("this replica has failed: ")
-            && said.body.contains("log.redb")
+            && said.body.contains("/log/")
     })
     .await;
     let read = house.get("/api/v0/crons").await;

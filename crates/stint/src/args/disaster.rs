@@ -47,6 +47,10 @@ pub(crate) struct Repair {
     /// promised is in its log. Stop it first.
     #[arg(long, conflicts_with_all = ["look", "also", "confirm", "copy_to"])]
     pub(crate) from_peers: bool,
+    /// Before you go back to a version that says "format 2 is newer than 1": writes the log as that
+    /// version reads it. Stop the replica first. Possible until the feature level has risen.
+    #[arg(long, conflicts_with_all = ["look", "also", "confirm", "copy_to", "from_peers"])]
+    pub(crate) downgrade: bool,
     /// Another replica, by its id and its address for peers, where neither the configuration nor the
     /// log names one.
     #[arg(long, value_name = "ID=HOST:PORT", requires = "from_peers", value_parser = peer)]

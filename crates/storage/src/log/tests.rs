@@ -1,24 +1,48 @@
 //! The log: bounds, reads, failures of the disk, and power cuts at any write.
 
+mod damage;
 mod faults;
 mod power_cut;
 
-use std::sync::{Arc, mpsc};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::Path,
+    sync::{Arc, mpsc},
+};
 
 use crate::{
     Durable, Error, Log,
+    directory::names,
     testing::{Dice, Place},
 };
 
 fn fresh() -> (Place, Log) {
     let place = Place::new();
-    Log::create(&place.file("log.redb")).unwrap();
+    Log::create(&place.file("log")).unwrap();
     let log = open(&place);
     (place, log)
 }
 
 fn open(place: &Place) -> Log {
-    Log::open(&place.file("log.redb"), Arc::clone(&place.lock), None).unwrap()
+    Log::open(&place.file("log"), Arc::clone(&place.lock), None).unwrap()
+}
+
+/// The files of a log, by their names.
+type Files = BTreeMap<String, Vec<u8>>;
+
+fn files(dir: &Path) -> Files {
+    let read = |name: String| Some((name.clone(), fs::read(dir.join(name)).ok()?));
+    names(dir).unwrap().into_iter().filter_map(read).collect()
+}
+
+fn place_with(files: &Files) -> Place {
+    let place = Place::new();
+    fs::create_dir(place.file("log")).unwrap();
+    for (name, bytes) in files {
+        fs::write(place.file("log").join(name), bytes).unwrap();
+    }
+    place
 }
 
 fn entry(index: u64) -> Vec<u8> {
@@ -231,58 +255,55 @@ fn a_completion_may_append_and_drop_the_last_handle() {
 fn a_file_that_was_never_used_is_blank() {
     let (place, log) = fresh();
     drop(log);
-    assert!(Log::is_blank(&place.file("log.redb")).unwrap());
+    assert!(Log::is_blank(&place.file("log")).unwrap());
     let log = open(&place);
     log.put("vote", b"1", Durable::Now).unwrap();
     drop(log);
-    assert!(!Log::is_blank(&place.file("log.redb")).unwrap());
+    assert!(!Log::is_blank(&place.file("log")).unwrap());
 }
 
 #[test]
-fn a_file_written_anew_has_what_was_there_and_what_came_meanwhile_and_is_small_again() {
+fn the_room_of_purged_entries_comes_back_under_a_reader_and_values_outlive_their_segment() {
     let (place, log) = fresh();
-    let len = || std::fs::metadata(place.file("log.redb")).unwrap().len();
-    let large = |index: u64| (index, Dice::new(index).bytes(100_000));
-    for start in (0..400).step_by(50) {
+    let large = |index: u64| (index, vec![index.to_le_bytes()[0]; 100_000]);
+    log.put("vote", b"7", Durable::Now).unwrap();
+    for start in (0..300).step_by(50) {
         log.append((start..start + 50).map(large).collect(), |result| result.unwrap());
     }
-    log.put("vote", b"7", Durable::Now).unwrap();
-    log.purge_to(389, b"marker").unwrap();
-    let grown = len();
-    assert!(grown > 40_000_000, "{grown}");
-    let other = log.clone();
-    let (sender, receiver) = mpsc::channel();
-    let meanwhile = std::thread::spawn(move || {
-        // Whoever truncates writes others in their places.
-        other.truncate_from(395).unwrap();
-        for index in 395..450 {
-            other.append(vec![(index, entry(index))], |result| result.unwrap());
+    log.purge_to(0, b"marker").unwrap();
+    assert!(log.bytes() > 30_000_000, "{}", log.bytes());
+    std::thread::scope(|scope| {
+        let purges = scope.spawn(|| (1..290).try_for_each(|index| log.purge_to(index, b"marker")));
+        while !purges.is_finished() {
+            let first = log.first_index().unwrap();
+            match log.read(first, 300, 0) {
+                Ok(found) => assert!(found == [large(first)], "entry {first}"),
+                Err(error) => assert!(matches!(error, Error::Purged { .. }), "{error}"),
+            }
         }
-        other.put("committed", b"400", Durable::Later).unwrap();
-        sender.send(()).unwrap();
     });
-    while receiver.try_recv().is_err() {
-        assert!(log.shrink(|| true).unwrap());
-    }
-    meanwhile.join().unwrap();
-    assert!(log.shrink(|| true).unwrap());
-    assert!(!log.shrink(|| false).unwrap(), "it was told to stop");
-    assert!(len() < grown / 4, "{} of {grown}", len());
-
-    let expected: Vec<_> = (390..395).map(large).chain((395..450).map(|i| (i, entry(i)))).collect();
-    let is_whole = |log: &Log| {
-        assert_eq!(log.purged(), Some((389, b"marker".to_vec())));
-        assert_eq!(log.get("vote").unwrap().unwrap(), b"7");
-        assert_eq!(log.get("committed").unwrap().unwrap(), b"400");
-        assert!(log.read(390, 1_000, usize::MAX).unwrap() == expected, "other entries");
-    };
-    is_whole(&log);
-    append(&log, 450..460).unwrap();
-    log.truncate_from(450).unwrap();
     drop(log);
-    is_whole(&open(&place));
-    let files = std::fs::read_dir(place.file("log.redb").parent().unwrap()).unwrap();
-    let names: Vec<_> =
-        files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
-    assert!(!names.iter().any(|name| name.contains("anew")), "{names:?}");
+    let log = open(&place);
+    let left: usize = files(&place.file("log")).values().map(Vec::len).sum();
+    assert!(left < 10_000_000, "{left}");
+    assert_eq!(log.purged(), Some((289, b"marker".to_vec())));
+    assert_eq!(log.get("vote").unwrap().unwrap(), b"7");
+    assert!(log.read(290, 300, usize::MAX).unwrap().into_iter().eq((290..300).map(large)));
+}
+
+#[test]
+fn a_segment_is_written_as_its_golden_file_says() {
+    let (place, log) = fresh();
+    append(&log, 1..5).unwrap();
+    log.truncate_from(4).unwrap();
+    log.purge_to(1, b"marker").unwrap();
+    log.put("vote", b"7", Durable::Now).unwrap();
+    log.append(vec![(4, vec![7; 100_000])], |result| result.unwrap());
+    drop(log);
+    let files = files(&place.file("log"));
+    let line = |sector: &[u8]| sector.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
+    let sectors = files["0000000001.seg"].chunks(512).take(7);
+    let sectors = sectors.chain(files["0000000002.seg"].chunks(512).take(2));
+    let text: String = sectors.map(|sector| line(sector).concat() + "\n").collect();
+    assert_eq!(text, include_str!("tests/segment.hex"));
 }

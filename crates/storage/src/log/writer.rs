@@ -15,17 +15,17 @@ use stint_failpoint::failpoint;
 use stint_measure::{Distribution, Times};
 
 use crate::{
-    Error, Tap,
-    database::{Commit, Database, Fault, WriteTransaction, panic_text},
-    directory::{DirLock, check_reserve, held},
+    Error,
+    database::panic_text,
+    directory::{DirLock, held},
     limits::{GROUP_BYTES_MAX, QUEUE_BYTES_MAX},
 };
 
 use super::{
-    anew::Anew,
-    table,
+    record::Record,
+    segments::{Reserve, Segments},
     turn::{Pace, Turn},
-    window::{Bounds, Entry, Window},
+    window::{Entry, Window},
 };
 
 /// Called once with the outcome of a task.
@@ -37,15 +37,13 @@ pub(super) enum Task {
     Truncate(u64),
     Purge(u64, Vec<u8>),
     Put(&'static str, Vec<u8>),
-    /// Goes on with another file. It is done by itself, and fails nobody.
-    Replace(Box<Anew>),
 }
 
 impl Task {
     fn bytes(&self) -> usize {
         match self {
             Self::Append(entries) => entries.iter().map(|(_, entry)| entry.len()).sum(),
-            Self::Truncate(_) | Self::Purge(..) | Self::Replace(_) => 0,
+            Self::Truncate(_) | Self::Purge(..) => 0,
             Self::Put(_, value) => value.len(),
         }
     }
@@ -59,9 +57,7 @@ pub(super) struct Work {
 
 /// What callers and the writer share.
 pub(super) struct Shared {
-    pub(super) database: Database,
-    /// Sees what becomes of the file.
-    pub(super) tap: Option<Arc<dyn Tap>>,
+    pub(super) segments: Segments,
     queue: Mutex<Queue>,
     /// The queue has grown, or is to be closed.
     grown: Condvar,
@@ -83,44 +79,37 @@ struct Queue {
     bytes: usize,
     /// Values that ride with the next commit.
     later: BTreeMap<&'static str, Vec<u8>>,
-    /// Purged entries may be left in the file.
+    /// Segments may be left that are not needed any more.
     needs_sweep: bool,
-    /// The last commit failed for want of room: what it left in the file is to be found out.
-    is_unsure: bool,
+    /// Why the last commit failed, if it did.
+    refusal: Option<Error>,
     is_closing: bool,
-    /// The first entry that was truncated since somebody has begun to copy them.
-    truncated: Option<u64>,
+    /// The writer waits, and nobody has woken it yet: each waking is a system call.
+    is_asleep: bool,
 }
 
 /// What one commit takes.
 struct Group {
     works: Vec<Work>,
     later: BTreeMap<&'static str, Vec<u8>>,
-    stored: Bounds,
-    is_unsure: bool,
     needs_sweep: bool,
 }
 
 impl Shared {
-    pub(super) fn new(
-        (database, tap): (Database, Option<Arc<dyn Tap>>),
-        window: Window,
-        lock: Arc<DirLock>,
-        pace: Option<Arc<dyn Pace>>,
-    ) -> Self {
+    pub(super) fn new(segments: Segments, lock: Arc<DirLock>, pace: Option<Arc<dyn Pace>>) -> Self {
+        let window = Window::new(segments.contents().bounds.clone());
         let queue = Queue {
-            needs_sweep: window.purged().is_some(),
+            needs_sweep: segments.contents().spent().is_some(),
             window,
             works: VecDeque::new(),
             bytes: 0,
             later: BTreeMap::new(),
-            is_unsure: false,
+            refusal: None,
             is_closing: false,
-            truncated: None,
+            is_asleep: false,
         };
         Self {
-            database,
-            tap,
+            segments,
             queue: Mutex::new(queue),
             grown: Condvar::new(),
             shrunk: Condvar::new(),
@@ -145,10 +134,7 @@ impl Shared {
         }
         let shown = match &work.task {
             Task::Append(entries) => queue.window.push(entries),
-            Task::Truncate(index) => {
-                queue.truncated = Some(queue.truncated.map_or(*index, |first| first.min(*index)));
-                queue.window.truncate_from(*index)
-            }
+            Task::Truncate(index) => queue.window.truncate_from(*index),
             Task::Purge(index, marker) => {
                 queue.window.purge_to(*index, marker);
                 Ok(())
@@ -157,7 +143,6 @@ impl Shared {
                 queue.later.remove(key);
                 Ok(())
             }
-            Task::Replace(_) => Ok(()),
         };
         if let Err(error) = shown {
             drop(queue);
@@ -165,19 +150,20 @@ impl Shared {
         }
         queue.bytes += bytes;
         queue.works.push_back(work);
+        let is_asleep = std::mem::take(&mut queue.is_asleep);
         drop(queue);
-        self.wake();
-    }
-
-    /// Notes from now on what is truncated, for one who copies entries.
-    pub(super) fn watch_truncations(&self) {
-        held(&self.queue).truncated = None;
+        if is_asleep || self.pace.is_some() {
+            self.wake();
+        }
     }
 
     pub(super) fn put_later(&self, key: &'static str, value: &[u8]) -> Result<(), Error> {
-        // A log that has failed says so here too.
-        self.database.read(|_| Ok(()))?;
-        held(&self.queue).later.insert(key, value.to_vec());
+        let mut queue = held(&self.queue);
+        // It may say something of what has failed.
+        if let Some(refusal) = &queue.refusal {
+            return Err(refusal.clone());
+        }
+        queue.later.insert(key, value.to_vec());
         Ok(())
     }
 
@@ -185,7 +171,8 @@ impl Shared {
         if let Some(value) = held(&self.queue).later.get(key) {
             return Ok(Some(value.clone()));
         }
-        self.database.read(|txn| table::value(txn, key))
+        self.segments.check()?;
+        Ok(self.segments.contents().values.get(key).cloned())
     }
 
     pub(super) fn window(&self) -> impl std::ops::Deref<Target = Window> + '_ {
@@ -219,12 +206,12 @@ impl Shared {
             drop(queue);
             let stored_to = to.min(in_memory_from);
             let mut entries = if from < stored_to {
-                match table::read(&self.database, from, stored_to, bytes_max) {
-                    Ok(entries) => entries,
-                    // What was there when we looked has been truncated or purged since.
-                    Err(Error::Hole { .. }) if self.window().version() != version => continue,
-                    Err(error) => return Err(error),
+                let found = self.segments.read(from, stored_to, bytes_max);
+                // What was there when we looked may have been truncated or purged since.
+                if self.window().version() != version {
+                    continue;
                 }
+                found?
             } else {
                 Vec::new()
             };
@@ -244,7 +231,7 @@ impl Shared {
 
     pub(super) fn writer_is_gone(&self) -> Error {
         Error::Failed {
-            path: self.database.path().to_owned(),
+            path: self.segments.path().to_owned(),
             detail: "the log writer has ended".into(),
         }
     }
@@ -296,22 +283,27 @@ impl Shared {
         }
     }
 
-    fn write_group(&self, mut group: Group) {
-        if let Some(Work { task: Task::Replace(anew), done }) =
-            group.works.pop_if(|work| matches!(work.task, Task::Replace(_)))
-        {
-            let truncated = held(&self.queue).truncated;
-            return answer(done, anew.replace(&self.database, &group.stored, truncated));
+    fn write_group(&self, group: Group) {
+        let Group { mut works, later, mut needs_sweep } = group;
+        if !works.is_empty() || !later.is_empty() {
+            let began = Instant::now();
+            let result = self.commit(&works, &later);
+            if result.is_ok() && !works.is_empty() {
+                self.commits.note(began.elapsed());
+            }
+            needs_sweep |= works.iter().any(|work| matches!(work.task, Task::Purge(..)));
+            self.settle(&mut works, later, result.clone().err());
+            for work in works {
+                answer(work.done, result.clone());
+            }
         }
-        let began = Instant::now();
-        let result = self.commit(&group);
-        if result.is_ok() && !group.works.is_empty() {
-            self.commits.note(began.elapsed());
-        }
-        let Group { mut works, later, .. } = group;
-        let result = self.settle(&mut works, later, result);
-        for work in works {
-            answer(work.done, result.clone());
+        if needs_sweep {
+            // One segment at a time, so that no append waits for many. The next purge tries again.
+            let has_more = self.segments.sweep().unwrap_or_else(|error| {
+                tracing::warn!(%error, "a segment of the log that is not needed stays on the disk");
+                false
+            });
+            held(&self.queue).needs_sweep = has_more;
         }
     }
 
@@ -319,6 +311,7 @@ impl Shared {
     fn next_group(&self) -> Option<Group> {
         let mut queue = held(&self.queue);
         while queue.works.is_empty() && !queue.is_closing && !queue.needs_sweep {
+            queue.is_asleep = true;
             queue = self.grown.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
         self.take_group(queue)
@@ -333,68 +326,51 @@ impl Shared {
         let mut bytes = 0;
         while let Some(work) = queue.works.front() {
             bytes += work.task.bytes();
-            let is_alone = matches!(work.task, Task::Replace(_));
-            if (is_alone || bytes > GROUP_BYTES_MAX) && !works.is_empty() {
+            if bytes > GROUP_BYTES_MAX && !works.is_empty() {
                 break;
             }
             works.extend(queue.works.pop_front());
-            if is_alone {
-                break;
-            }
         }
         let taken = works.iter().map(|work| work.task.bytes()).sum::<usize>();
+        if queue.bytes > QUEUE_BYTES_MAX {
+            self.shrunk.notify_all();
+        }
         queue.bytes = queue.bytes.saturating_sub(taken);
-        self.shrunk.notify_all();
         // An idle sweep must not cost a sync, so it takes no value along. Nor does a group that leaves
         // some of the queue for the next one: a value may say something of what was queued before it.
         let is_idle = works.is_empty() && !queue.is_closing;
         let is_all = queue.works.is_empty();
         let later = if is_idle || !is_all { BTreeMap::new() } else { queue.later.clone() };
-        Some(Group {
-            works,
-            later,
-            stored: queue.window.stored().clone(),
-            is_unsure: queue.is_unsure,
-            needs_sweep: queue.needs_sweep,
-        })
+        Some(Group { works, later, needs_sweep: queue.needs_sweep })
     }
 
-    /// Writes a group, all or nothing; the bounds it leads to, and whether more is to be swept.
-    fn commit(&self, group: &Group) -> Result<(Bounds, bool), Error> {
-        failpoint!("storage::log::group").map_err(|why| self.database.fail(&why.to_string()))?;
-        let mut stored = group.stored.clone();
-        if group.is_unsure {
-            stored = self.find_out(&stored)?;
+    /// Writes a group, all or nothing.
+    fn commit(&self, works: &[Work], later: &BTreeMap<&'static str, Vec<u8>>) -> Result<(), Error> {
+        let fail = |why: stint_failpoint::Injected| self.segments.fail(why.to_string());
+        failpoint!("storage::log::group").map_err(fail)?;
+        let (mut records, mut reserve) = (Vec::new(), Reserve::Used);
+        for work in works {
+            match &work.task {
+                Task::Append(entries) => {
+                    reserve = Reserve::Spared;
+                    for (index, entry) in entries {
+                        Record::Entry(*index, entry).put(&mut records);
+                    }
+                }
+                Task::Truncate(index) => Record::Truncate(*index).put(&mut records),
+                Task::Purge(index, marker) => {
+                    failpoint!("storage::log::purge")?;
+                    Record::Purge(*index, marker).put(&mut records);
+                }
+                Task::Put(key, value) => Record::Put(key, value).put(&mut records),
+            }
         }
-        if group.works.iter().any(|work| matches!(work.task, Task::Append(_))) {
-            check_reserve(self.database.path())?;
+        // These are newer than what was queued under the same name.
+        for (key, value) in later {
+            Record::Put(key, value).put(&mut records);
         }
-        let is_idle = group.works.is_empty() && group.later.is_empty();
-        let commit = if is_idle { Commit::Lazy } else { Commit::Durable };
-        let written = self.database.write(commit, |txn| {
-            let mut needs_sweep = group.needs_sweep;
-            for (key, value) in &group.later {
-                table::put(txn, key, value)?;
-            }
-            for work in &group.works {
-                needs_sweep |= write(txn, &work.task, &mut stored)?;
-            }
-            if let Some((index, _)) = stored.purged.as_ref().filter(|_| needs_sweep) {
-                failpoint!("storage::log::sweep")?;
-                needs_sweep = !table::sweep_to(txn, *index)?;
-            }
-            Ok((stored, needs_sweep))
-        })?;
-        failpoint!("storage::log::synced").map_err(|why| self.database.fail(&why.to_string()))?;
-        Ok(written)
-    }
-
-    /// After a full disk: opens the file again, takes away what nobody was told of, and answers
-    /// where the log really ends.
-    fn find_out(&self, told: &Bounds) -> Result<Bounds, Error> {
-        let end = told.next();
-        self.database.write(Commit::Durable, |txn| table::truncate_from(txn, end.unwrap_or(0)))?;
-        table::bounds(&self.database)
+        self.segments.commit(&records, reserve)?;
+        failpoint!("storage::log::synced").map_err(fail)
     }
 
     /// Takes over the outcome of a group. After a failure, all that is queued has failed with it:
@@ -403,68 +379,28 @@ impl Shared {
         &self,
         works: &mut Vec<Work>,
         later: BTreeMap<&'static str, Vec<u8>>,
-        result: Result<(Bounds, bool), Error>,
-    ) -> Result<(), Error> {
+        refusal: Option<Error>,
+    ) {
+        let stored = self.segments.contents().bounds.clone();
         let mut queue = held(&self.queue);
-        match result {
-            Ok((stored, needs_sweep)) => {
-                queue.window.store(stored);
-                queue.needs_sweep = needs_sweep;
-                queue.is_unsure = false;
-                for (key, value) in later {
-                    // Unless a newer one has been put meanwhile.
-                    if queue.later.get(key) == Some(&value) {
-                        queue.later.remove(key);
-                    }
+        if refusal.is_none() {
+            queue.window.store(stored);
+            for (key, value) in later {
+                // Unless a newer one has been put meanwhile.
+                if queue.later.get(key) == Some(&value) {
+                    queue.later.remove(key);
                 }
-                Ok(())
             }
-            Err(error) => {
-                works.extend(queue.works.drain(..));
-                queue.bytes = 0;
-                queue.needs_sweep = false;
-                queue.is_unsure = true;
-                // They may say something of what has just failed.
-                queue.later.clear();
-                let stored = queue.window.stored().clone();
-                queue.window.reset(stored);
-                self.shrunk.notify_all();
-                Err(error)
-            }
+        } else {
+            works.extend(queue.works.drain(..));
+            queue.bytes = 0;
+            // They may say something of what has just failed.
+            queue.later.clear();
+            let stored = queue.window.stored().clone();
+            queue.window.reset(stored);
+            self.shrunk.notify_all();
         }
-    }
-}
-
-/// Writes one change; whether it leaves something to sweep.
-fn write(txn: &WriteTransaction, task: &Task, stored: &mut Bounds) -> Result<bool, Fault> {
-    match task {
-        Task::Append(entries) => {
-            let entries: Vec<(u64, &[u8])> =
-                entries.iter().map(|(index, entry)| (*index, entry.as_slice())).collect();
-            table::insert(txn, &entries)?;
-            for (index, _) in entries {
-                stored.push(index);
-            }
-            Ok(false)
-        }
-        Task::Truncate(index) => {
-            table::truncate_from(txn, *index)?;
-            stored.truncate_from(*index);
-            Ok(false)
-        }
-        Task::Purge(index, marker) => {
-            failpoint!("storage::log::purge")?;
-            let changes = stored.purge_to(*index, marker);
-            if changes {
-                table::mark_purged(txn, *index, marker)?;
-            }
-            Ok(changes)
-        }
-        Task::Put(key, value) => {
-            table::put(txn, key, value)?;
-            Ok(false)
-        }
-        Task::Replace(_) => unreachable!("it is done by itself"),
+        queue.refusal = refusal;
     }
 }
 

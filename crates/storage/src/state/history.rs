@@ -203,6 +203,11 @@ pub(super) fn record(txn: &ReadTransaction, id: &[u8; 16]) -> Result<Option<Reco
     sealed.map(|sealed| decode(*id, sealed.value())).transpose()
 }
 
+pub(super) fn has(txn: &ReadTransaction, ids: &[[u8; 16]]) -> Result<Vec<bool>, Fault> {
+    let table = txn.open_table(RECORDS)?;
+    ids.iter().map(|id| Ok(table.get(id)?.is_some())).collect()
+}
+
 pub(super) fn ids(
     txn: &ReadTransaction,
     within: RangeInclusive<[u8; 16]>,

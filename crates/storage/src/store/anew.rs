@@ -10,7 +10,7 @@ use crate::{
     directory::{DirLock, beside, remove_file, rename},
 };
 
-use super::{LOG, STATE, create_file};
+use super::{Disk, STATE, create_file, format::open_log};
 
 /// The log of a replica, and an empty state that takes the place of its own with
 /// [`StateAnew::finish`]. What is dropped before is removed by the next one.
@@ -34,11 +34,7 @@ impl StateAnew {
         let found = Identity::read(dir)?.ok_or(Error::Missing { path: Identity::path(dir) })?;
         found.check(dir, identity)?;
         let lock = DirLock::take(dir)?;
-        let path = dir.join(LOG);
-        if !path.is_file() {
-            return Err(Error::Missing { path });
-        }
-        let log = Log::open(&path, Arc::clone(&lock), None)?;
+        let log = open_log(dir, &lock, &Disk::default())?;
         let anew = Self::path(dir);
         remove_file(&anew)?;
         create_file(&anew, StateStore::create)?;

@@ -70,9 +70,11 @@ fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
             number += 1;
         }
         store.output.sync().unwrap();
-        let last = store.log.last_index();
 
         fill(&ballast, left);
+        // The log takes what its last segment has room for.
+        assert!((0..10_000).any(|_| append(&store).is_err()));
+        let last = store.log.last_index();
         assert!(!store.has_room().unwrap());
         for _ in 0..3 {
             for result in write_all(&store, number) {
@@ -99,19 +101,20 @@ fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
     }
     store.output.sync().unwrap();
     store.state.make_durable().unwrap();
+    let last = store.log.last_index();
     drop(store);
     disk.unmount();
     disk.mount();
 
     let store = Store::open(&data, IDENTITY).unwrap();
-    assert_eq!(store.log.last_index(), Some(number));
+    assert_eq!(store.log.last_index(), last);
     assert_eq!(store.state.count().unwrap(), number + 1);
     assert_eq!(store.output.losses(), []);
     for line in 0..=number {
         assert!(store.output.read(1, &JOB, line, 1).unwrap()[0].bytes == content(line, 3000));
     }
     let first = store.log.first_index().unwrap();
-    for (index, entry) in store.log.read(first, number + 1, usize::MAX).unwrap() {
+    for (index, entry) in store.log.read(first, u64::MAX, usize::MAX).unwrap() {
         assert!(entry == content(index, 2000), "entry {index}");
     }
     drop(store);

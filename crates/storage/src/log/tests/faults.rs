@@ -1,37 +1,23 @@
-//! The log on a disk that is full, broken or damaged.
+//! The log on a disk that is full or broken.
 
-use std::fs;
 use std::sync::{Arc, Mutex};
 
 use crate::{
     Durable, Error, Log, Pace, Turn,
-    database::Database,
     directory::held,
-    limits::{GROUP_BYTES_MAX, LOG_CACHE_BYTES},
-    log::table::damage,
+    limits::GROUP_BYTES_MAX,
     testing::{Place, Recorder},
 };
 
-use super::{append, entry, fresh, indexes, open};
+use super::{append, entry, files, indexes, open, place_with};
 
 fn on_recorder() -> (Place, Arc<Recorder<()>>, Log) {
     let place = Place::new();
-    let path = place.file("log.redb");
+    let path = place.file("log");
     Log::create(&path).unwrap();
-    let recorder = Recorder::new(&path);
+    let recorder = Recorder::new(&path.join("0000000001.seg"));
     let log = Log::open(&path, Arc::clone(&place.lock), Some(recorder.tap())).unwrap();
     (place, recorder, log)
-}
-
-fn damaged(break_it: impl Fn(&Database)) -> (Place, Log) {
-    let (place, log) = fresh();
-    append(&log, 0..100).unwrap();
-    drop(log);
-    let database = Database::open(&place.file("log.redb"), LOG_CACHE_BYTES, None).unwrap();
-    break_it(&database);
-    drop(database);
-    let log = open(&place);
-    (place, log)
 }
 
 #[test]
@@ -129,8 +115,7 @@ impl Pace for Turns {
 
 /// What the log would be after a kill at this moment.
 fn after_a_kill(place: &Place) -> (Place, Log) {
-    let copy = Place::new();
-    fs::copy(place.file("log.redb"), copy.file("log.redb")).unwrap();
+    let copy = place_with(&files(&place.file("log")));
     let log = open(&copy);
     (copy, log)
 }
@@ -140,7 +125,7 @@ fn after_a_kill(place: &Place) -> (Place, Log) {
 #[test]
 fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
     let (place, turns) = (Place::new(), Arc::new(Turns::default()));
-    let path = place.file("log.redb");
+    let path = place.file("log");
     Log::create(&path).unwrap();
     let held_up: Arc<dyn Pace> = Arc::<Turns>::clone(&turns);
     let log = Log::open_paced(&path, Arc::clone(&place.lock), None, held_up).unwrap();
@@ -163,9 +148,9 @@ fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
 #[test]
 fn a_value_put_for_later_is_not_written_when_what_was_queued_ahead_of_it_has_failed() {
     let (place, turns) = (Place::new(), Arc::new(Turns::default()));
-    let path = place.file("log.redb");
+    let path = place.file("log");
     Log::create(&path).unwrap();
-    let recorder = Recorder::<()>::new(&path);
+    let recorder = Recorder::<()>::new(&path.join("0000000001.seg"));
     let held_up: Arc<dyn Pace> = Arc::<Turns>::clone(&turns);
     let log =
         Log::open_paced(&path, Arc::clone(&place.lock), Some(recorder.tap()), held_up).unwrap();
@@ -195,46 +180,4 @@ fn a_value_put_for_later_is_not_written_when_what_was_queued_ahead_of_it_has_fai
     let log = open(&place);
     assert_eq!(log.last_index(), Some(0));
     assert_eq!(log.get("committed").unwrap().unwrap(), b"0");
-}
-
-#[test]
-fn a_damaged_entry_is_an_error_with_its_index() {
-    let (_place, log) = damaged(|database| damage::flip(database, 42).unwrap());
-    assert_eq!(indexes(&log, 0, 100), (0..42).collect::<Vec<_>>());
-    let error = log.read(42, 100, usize::MAX).unwrap_err();
-    assert!(matches!(error, Error::Corrupt { index: 42 }), "{error}");
-    assert_eq!(error.to_string(), "log entry 42 is damaged: its checksum does not match");
-    assert_eq!(indexes(&log, 43, 100), (43..100).collect::<Vec<_>>());
-}
-
-#[test]
-fn a_missing_entry_is_an_error_with_its_index() {
-    let (_place, log) = damaged(|database| damage::remove(database, 42).unwrap());
-    assert_eq!(indexes(&log, 0, 100), (0..42).collect::<Vec<_>>());
-    let error = log.read(42, 100, usize::MAX).unwrap_err();
-    assert!(matches!(error, Error::Hole { index: 42 }), "{error}");
-}
-
-#[test]
-fn a_log_that_does_not_start_where_it_was_purged_is_not_opened() {
-    let (place, log) = fresh();
-    append(&log, 0..100).unwrap();
-    log.purge_to(49, b"").unwrap();
-    drop(log);
-    let path = place.file("log.redb");
-    let database = Database::open(&path, LOG_CACHE_BYTES, None).unwrap();
-    damage::remove(&database, 50).unwrap();
-    drop(database);
-    let refused = Log::open(&path, Arc::clone(&place.lock), None).map(drop).unwrap_err();
-    assert!(matches!(refused, Error::Hole { index: 50 }), "{refused}");
-}
-
-#[test]
-fn an_empty_file_is_not_taken_for_a_new_log() {
-    let (place, log) = fresh();
-    drop(log);
-    let path = place.file("log.redb");
-    fs::write(&path, b"").unwrap();
-    let refused = Log::open(&path, Arc::clone(&place.lock), None).map(drop).unwrap_err();
-    assert!(matches!(refused, Error::Damaged { .. }), "{refused}");
 }

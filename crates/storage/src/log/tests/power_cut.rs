@@ -1,15 +1,17 @@
-//! Power cuts between any two writes of the log's file, with unsynced writes lost or torn.
+//! Power cuts around every write and sync of the log, also those of a start, on a disk that is full now and then.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
-    fs,
-    sync::Arc,
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, mpsc},
 };
 
-use crate::{
-    Durable, Log,
-    testing::{Dice, Place, Recorder},
-};
+use crate::{Durable, Error, Log, Tap, directory::held, testing::Dice};
+
+use super::{Files, files, fresh, open, place_with};
 
 /// What the log ought to hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,96 +37,154 @@ impl Model {
     }
 }
 
-/// Noted before and after each change.
-#[derive(Debug, Clone, Copy)]
-enum Note {
-    Asked,
-    Acknowledged,
+/// A disk that notes what a power cut could leave of it.
+#[derive(Debug)]
+struct Platter {
+    dir: PathBuf,
+    dice: Dice,
+    /// Each file as of its last sync; those that were removed, too.
+    synced: Files,
+    cuts: Vec<Files>,
+    may_be_full: bool,
 }
 
-/// Random changes of a log on a recorded file, and the model after each of them.
-fn history(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Model>) {
-    let place = Place::new();
-    let path = place.file("log.redb");
-    Log::create(&path).unwrap();
-    let recorder = Recorder::new(&path);
-    let log = Log::open(&path, Arc::clone(&place.lock), Some(recorder.tap())).unwrap();
-    let mut models = VecDeque::from([Model::default()]);
-    for change in 0..changes {
-        let mut model = models.back().unwrap().clone();
-        let next = model.next();
-        let first = model.entries.first_key_value().map_or(next, |(index, _)| *index);
-        recorder.note(Note::Asked);
-        match dice.below(12) {
-            0 => {
-                let vote = change.to_le_bytes();
-                log.put("vote", &vote, Durable::Now).unwrap();
-                recorder.note(Note::Acknowledged);
-                model.vote = Some(vote.to_vec());
-            }
-            1 => {
-                let from = next.saturating_sub(dice.below(5)).max(first);
-                log.truncate_from(from).unwrap();
-                recorder.note(Note::Acknowledged);
-                model.entries.split_off(&from);
-            }
-            2 => {
-                let upto = first + dice.below(next - first + 3);
-                log.purge_to(upto, &upto.to_le_bytes()).unwrap();
-                recorder.note(Note::Acknowledged);
-                model.entries = model.entries.split_off(&(upto + 1));
-                model.purged = Some((upto, upto.to_le_bytes().to_vec()));
-            }
-            _ => {
-                let count = 1 + dice.below(8);
-                let entries: Vec<(u64, Vec<u8>)> = (next..next + count)
-                    .map(|index| {
-                        let len = dice.index(3000);
-                        (index, dice.bytes(len))
-                    })
-                    .collect();
-                model.entries.extend(entries.iter().cloned());
-                let noted = Arc::clone(&recorder);
-                log.append(entries, move |result| {
-                    result.unwrap();
-                    noted.note(Note::Acknowledged);
-                });
-                log.put("committed", &next.to_le_bytes(), Durable::Later).unwrap();
+impl Platter {
+    /// Of what was not synced each sector is there, or not, or in part. What was removed may be back.
+    fn cut(&mut self) {
+        let (mut left, dice) = (files(&self.dir), &mut self.dice);
+        let mood = dice.below(4);
+        for (name, bytes) in &mut left {
+            let mut before = self.synced.get(name).cloned().unwrap_or_default();
+            before.resize(bytes.len(), 0);
+            for (now, before) in bytes.chunks_mut(512).zip(before.chunks(512)) {
+                let kept = match (mood, dice.below(8)) {
+                    (0, _) | (1, 0..4) | (2, 0) => 0,
+                    (2, 1) => dice.index(512),
+                    _ => 512,
+                };
+                let kept = kept.min(now.len());
+                now[kept..].copy_from_slice(&before[kept..]);
             }
         }
-        models.push_back(model);
+        for (name, bytes) in &self.synced {
+            if left.keys().all(|other| name < other) && dice.below(2) == 0 {
+                left.insert(name.clone(), bytes.clone());
+            }
+        }
+        self.cuts.push(left);
     }
-    drop(log);
-    (recorder, models.into())
+}
+
+/// One file on it, by the name that it has in the end.
+#[derive(Debug)]
+struct Watched(Arc<Mutex<Platter>>, String);
+
+impl Watched {
+    fn path(&self, dir: &Path) -> PathBuf {
+        Some(dir.join(format!("{}.new", self.1)))
+            .filter(|new| new.exists())
+            .unwrap_or(dir.join(&self.1))
+    }
+}
+
+impl Tap for Watched {
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let mut platter = held(&self.0);
+        let path = self.path(&platter.dir);
+        let odds = if path.ends_with(&self.1) { 10 } else { 200 };
+        if platter.may_be_full && platter.dice.below(odds) == 0 {
+            let part = &data[..platter.dice.index(data.len())];
+            File::options().write(true).open(path)?.write_all_at(part, offset)?;
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
+    }
+
+    fn set_len(&self, _len: u64) -> io::Result<()> {
+        unreachable!("a segment keeps its length")
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut platter = held(&self.0);
+        platter.cut();
+        let bytes = fs::read(self.path(&platter.dir))?;
+        platter.synced.insert(self.1.clone(), bytes);
+        Ok(())
+    }
+
+    fn of(&self, path: &Path) -> Option<Arc<dyn Tap>> {
+        let name = path.file_name()?.to_str()?.trim_end_matches(".new");
+        Some(Arc::new(Self(Arc::clone(&self.0), name.to_owned())))
+    }
+}
+
+/// One random change of both.
+fn change(log: &Log, model: &mut Model, dice: &mut Dice) -> Result<(), Error> {
+    let next = model.next();
+    let first = model.entries.first_key_value().map_or(next, |(index, _)| *index);
+    match dice.below(8) {
+        0 => log.put("vote", model.vote.insert(dice.bytes(8)), Durable::Now),
+        1 => {
+            let from = next.saturating_sub(dice.below(20)).max(first);
+            model.entries.split_off(&from);
+            log.truncate_from(from)
+        }
+        2 => {
+            let upto = first + dice.below(next - first + 3);
+            model.entries = model.entries.split_off(&(upto + 1));
+            log.purge_to(upto, &model.purged.insert((upto, dice.bytes(8))).1)
+        }
+        _ => {
+            let (last, len) = (next + dice.below(8), [0, 100, 479, 3_000, 9_000][dice.index(5)]);
+            let entries: Vec<_> = (next..=last).map(|index| (index, dice.bytes(len))).collect();
+            model.entries.extend(entries.iter().cloned());
+            let (sender, receiver) = mpsc::channel();
+            log.append(entries, move |result| sender.send(result).unwrap());
+            receiver.recv().unwrap()
+        }
+    }
+}
+
+/// Starts on these files and makes some changes. Tries every cut on the way; one of the last is for the next life.
+fn life(start: Files, dice: &mut Dice, seed: u64) -> Files {
+    let place = place_with(&start);
+    let (dir, own) = (place.file("log"), Dice::new(dice.next()));
+    let platter = Platter { dir, dice: own, synced: start, cuts: Vec::new(), may_be_full: false };
+    let platter = Arc::new(Mutex::new(platter));
+    let tap = Arc::new(Watched(Arc::clone(&platter), String::new()));
+    let log = Log::open(&place.file("log"), Arc::clone(&place.lock), Some(tap)).unwrap();
+    let tried = |models: &[&Model]| {
+        let cuts = std::mem::take(&mut held(&platter).cuts);
+        for cut in &cuts {
+            let found = Model::of(&open(&place_with(cut)));
+            assert!(models.contains(&&found), "seed {seed}: {:?}", found.entries.keys());
+        }
+        cuts
+    };
+    let mut model = Model::of(&log);
+    let mut cuts = tried(&[&model]);
+    held(&platter).may_be_full = true;
+    for _ in 0..5 {
+        let mut changed = model.clone();
+        let result = change(&log, &mut changed, dice);
+        let during = tried(&[&model, &changed]);
+        match result {
+            Ok(()) => model = changed,
+            Err(error) => assert!(matches!(error, Error::DiskFull { .. }), "seed {seed}: {error}"),
+        }
+        assert!(Model::of(&log) == model, "seed {seed}");
+        held(&platter).cut();
+        let after = tried(&[&model]);
+        cuts = if during.is_empty() { after } else { during };
+    }
+    cuts.swap_remove(dice.index(cuts.len()))
 }
 
 #[test]
 fn after_a_power_cut_exactly_a_prefix_with_all_that_was_acknowledged_is_there() {
-    const SEEDS: u64 = 6;
-    const CUTS: usize = 60;
-    for seed in 1..=SEEDS {
-        let mut dice = Dice::new(seed);
-        let (recorder, models) = history(&mut dice, 60);
-        for _ in 0..CUTS {
-            let at = dice.index(recorder.len() + 1);
-            let (image, notes) = recorder.cut(at, &mut dice);
-            let asked = notes.iter().filter(|note| matches!(note, Note::Asked)).count();
-            let acknowledged = notes.len() - asked;
-
-            let place = Place::new();
-            fs::write(place.file("log.redb"), image).unwrap();
-            let log = Log::open(&place.file("log.redb"), Arc::clone(&place.lock), None)
-                .unwrap_or_else(|error| panic!("seed {seed}, cut at {at}: {error}"));
-            let found = Model::of(&log);
-            assert!(
-                models[acknowledged..=asked].contains(&found),
-                "seed {seed}, cut at {at}: {acknowledged} to {asked} changes ought to be there, \
-                 found entries {:?} to {:?}, purged {:?}, vote {:?}",
-                log.first_index(),
-                log.last_index(),
-                found.purged,
-                found.vote
-            );
-        }
+    let seeds = std::env::var("STINT_LOG_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    for seed in 1..=seeds {
+        let (mut dice, (place, _)) = (Dice::new(seed), fresh());
+        (0..8).fold(files(&place.file("log")), |left, _| life(left, &mut dice, seed));
     }
 }

@@ -1,0 +1,153 @@
+//! The log as a directory of format 1 has it, in one file of redb: copied into segments, and back.
+
+use std::{collections::BTreeMap, path::Path};
+
+use crate::{
+    Error,
+    checked::{Fields, seal, unseal},
+    database::{Commit, Database, Fault, ReadableTable as _, TableDefinition},
+    limits::{COPY_CACHE_BYTES, COPY_STEP_BYTES},
+};
+
+use super::{
+    record::Record,
+    segments::{Reserve, Segments},
+    window::Bounds,
+};
+
+/// Index to sealed entry; the index is part of what the seal covers. Purged ones may still be there.
+const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
+
+/// Name to sealed value.
+const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
+
+/// The named value that holds the purged index and its marker.
+const PURGED: &str = "log purged";
+
+/// Such a file, open.
+pub(crate) struct RedbFile {
+    database: Database,
+    bounds: Bounds,
+    values: BTreeMap<String, Vec<u8>>,
+}
+
+impl RedbFile {
+    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
+        let database = Database::open(path, COPY_CACHE_BYTES, None)?;
+        let (bounds, values) = database.read(|txn| {
+            let mut values = BTreeMap::new();
+            for stored in txn.open_table(VALUES)?.iter()? {
+                let (key, sealed) = stored?;
+                let key = key.value();
+                let damaged =
+                    || Fault::damaged(format!("the value {key} does not match its checksum"));
+                let value = unseal(key.as_bytes(), sealed.value()).ok_or_else(damaged)?;
+                values.insert(key.to_owned(), value.to_vec());
+            }
+            let purged = values.remove(PURGED).as_deref().map(decode_purged).transpose()?;
+            let entries = txn.open_table(ENTRIES)?;
+            let first = entries.first()?.map(|(index, _)| index.value());
+            let first = purged.as_ref().map(|(index, _)| index + 1).or(first);
+            let last = entries.last()?.map(|(index, _)| index.value());
+            let span = first.zip(last).filter(|(first, last)| first <= last);
+            Ok((Bounds { span, purged }, values))
+        })?;
+        Ok(Self { database, bounds, values })
+    }
+
+    /// Whether it was created and never used.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.bounds == Bounds::default() && self.values.is_empty()
+    }
+
+    /// Makes segments of it at a path where none are, and reads them back.
+    pub(crate) fn copy_to(&self, path: &Path) -> Result<(), Error> {
+        Segments::create(path)?;
+        let segments = Segments::open(path, None)?;
+        let mut records = Vec::new();
+        if let Some((index, marker)) = &self.bounds.purged {
+            Record::Purge(*index, marker).put(&mut records);
+        }
+        for (key, value) in &self.values {
+            Record::Put(key, value).put(&mut records);
+        }
+        self.each(|index, entry| {
+            Record::Entry(index, entry).put(&mut records);
+            if records.len() >= COPY_STEP_BYTES {
+                segments.commit(&records, Reserve::Spared)?;
+                records.clear();
+            }
+            Ok(())
+        })?;
+        segments.commit(&records, Reserve::Spared)?;
+        self.compare(&Segments::open(path, None)?)
+    }
+
+    /// Makes such a file of the segments in `from`, at a path where none is, and reads it back.
+    pub(crate) fn copy_from(from: &Path, path: &Path) -> Result<(), Error> {
+        let segments = Segments::open(from, None)?;
+        let Bounds { span, purged } = segments.contents().bounds.clone();
+        let mut values = segments.contents().values.clone();
+        if let Some((index, marker)) = purged {
+            values.insert(PURGED.to_owned(), [&index.to_le_bytes(), marker.as_slice()].concat());
+        }
+        let database = Database::create(path, COPY_CACHE_BYTES, None)?;
+        database.write(Commit::Durable, |txn| {
+            let mut table = txn.open_table(VALUES)?;
+            for (key, value) in &values {
+                table.insert(key.as_str(), seal(key.as_bytes(), value).as_slice())?;
+            }
+            let mut table = txn.open_table(ENTRIES)?;
+            let (mut next, last) = span.unwrap_or((1, 0));
+            while next <= last {
+                for (index, entry) in segments.read(next, last + 1, COPY_STEP_BYTES)? {
+                    table.insert(index, seal(&index.to_be_bytes(), &entry).as_slice())?;
+                    next = index + 1;
+                }
+            }
+            Ok(())
+        })?;
+        drop(database);
+        Self::open(path)?.compare(&segments)
+    }
+
+    fn compare(&self, segments: &Segments) -> Result<(), Error> {
+        let differs = || segments.fail("a copy of the log differs from it".into());
+        let is_alike = {
+            let contents = segments.contents();
+            contents.bounds == self.bounds && contents.values == self.values
+        };
+        if !is_alike {
+            return Err(differs());
+        }
+        let mut theirs = Vec::new().into_iter();
+        self.each(|index, entry| {
+            if theirs.as_slice().is_empty() {
+                theirs = segments.read(index, u64::MAX, COPY_STEP_BYTES)?.into_iter();
+            }
+            theirs.next().filter(|(_, other)| other == entry).map(drop).ok_or_else(differs)
+        })
+    }
+
+    /// Shows all entries in order, or ends at one that is missing or damaged.
+    fn each(&self, mut see: impl FnMut(u64, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
+        let Some((first, last)) = self.bounds.span else { return Ok(()) };
+        self.database.read(|txn| {
+            let table = txn.open_table(ENTRIES)?;
+            let mut stored = table.range(first..)?;
+            for index in first..=last {
+                let found = stored.next().transpose()?.filter(|(key, _)| key.value() == index);
+                let (_, sealed) = found.ok_or(Error::Hole { index })?;
+                let entry = unseal(&index.to_be_bytes(), sealed.value());
+                see(index, entry.ok_or(Error::Corrupt { index })?)?;
+            }
+            Ok(())
+        })
+    }
+}
+
+fn decode_purged(bytes: &[u8]) -> Result<(u64, Vec<u8>), Fault> {
+    let mut fields = Fields(bytes);
+    let index = fields.u64().ok_or_else(|| Fault::damaged("the purge mark is too short"))?;
+    Ok((index, fields.rest().to_vec()))
+}

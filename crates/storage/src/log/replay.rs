@@ -1,0 +1,105 @@
+//! A start: every sector of the log is read, and what a crash has left is told from damage.
+//!
+//! A commit is synced before the next is written, so a crash leaves at most one unfinished, at the very end, with
+//! a sector that was never written. All else is damage, and nothing is changed then.
+
+use crate::{
+    Error,
+    directory::{beside, remove_file},
+};
+
+use super::{
+    contents::Contents,
+    sector::{self, BLANK, PAYLOAD_BYTES, Sector},
+    segment::{Folder, Segment},
+    segments::Tail,
+};
+
+/// What the segments hold, and where the next commit goes.
+pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
+    let numbers = folder.numbers()?;
+    // A power cut may bring back any of the segments that were removed last.
+    let Some(&[oldest, .., newest] | &[oldest @ newest]) =
+        numbers.chunk_by(|one, next| one + 1 == *next).next_back()
+    else {
+        return Err(Error::Damaged { path: folder.path.clone(), detail: "it is empty".into() });
+    };
+    let mut contents = Contents::default();
+    let mut number = oldest;
+    let mut tail = loop {
+        let segment = folder.segment(number)?;
+        if number + 1 >= newest {
+            segment.settle()?;
+        }
+        let (tail, _) = follow(segment, &mut contents)?;
+        if !contents.is_sealed {
+            break tail;
+        }
+        number += 1;
+    };
+    if contents.bounds.span.is_some_and(|(first, _)| contents.stretch_of(first).is_none()) {
+        return Err(Error::Missing { path: folder.path_of(oldest.saturating_sub(1)) });
+    }
+    if number < newest {
+        // A segment is made before the one ahead of it is sealed, and used only after that.
+        let (next, commits) = follow(folder.segment(newest)?, &mut Contents::default())?;
+        if number + 1 < newest || commits > 1 || next.soiled > 0 {
+            return Err(tail.segment.damaged("its end is lost"));
+        }
+    }
+    remove_file(&beside(&folder.path_of(number + 1), "new"))?;
+    for unused in numbers.into_iter().filter(|other| !(oldest..=number).contains(other)) {
+        remove_file(&folder.path_of(unused))?;
+        folder.sync()?;
+    }
+    if tail.soiled > 0 {
+        tracing::warn!(
+            path = %tail.segment.path.display(),
+            byte = sector::offset(tail.next),
+            "the log ends in a write that was never finished; it is dropped"
+        );
+        tail.clean()?;
+    }
+    Ok((contents, tail))
+}
+
+/// Follows the whole commits of a segment; where they end, and how many they are.
+fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Error> {
+    let bytes = segment.bytes()?;
+    let count =
+        usize::try_from(bytes).map_err(|_| segment.damaged("it is too long"))? / sector::BYTES;
+    let all = segment.read(0..count)?;
+    let sectors = || all.chunks(sector::BYTES);
+    let mut records = Vec::new();
+    let (mut next, mut commits, mut has_gap) = (0, 0, false);
+    for (at, found) in sectors().enumerate() {
+        match Sector::of(segment.number, at, found) {
+            Sector::Written { commit, .. } if commit.start != next => {
+                let byte = sector::offset(next);
+                return Err(segment.damaged(format!("what was written at byte {byte} is lost")));
+            }
+            Sector::Unwritten => has_gap = true,
+            // Nothing from the gap on was ever acknowledged.
+            Sector::Written { .. } | Sector::Damaged if has_gap => {}
+            Sector::Written { commit, payload } => {
+                records.extend_from_slice(payload);
+                if commit.end == at + 1 {
+                    (next, commits) = (commit.end, commits + 1);
+                }
+            }
+            Sector::Damaged => {
+                let byte = sector::offset(at);
+                return Err(segment.damaged(format!("the checksum at byte {byte} does not match")));
+            }
+        }
+    }
+    records.truncate(next * PAYLOAD_BYTES);
+    contents.follow(segment.number, 0, &records).map_err(|why| segment.damaged(why))?;
+    match contents.segments.get(&segment.number) {
+        Some(made) if *made == bytes => {}
+        Some(made) => return Err(segment.damaged(format!("it has {bytes} bytes, and had {made}"))),
+        None => return Err(segment.damaged("its beginning is lost")),
+    }
+    let soiled = sectors().skip(next).rposition(|found| found != [BLANK; sector::BYTES]);
+    Ok((Tail { segment, count, next, soiled: soiled.map_or(0, |last| last + 1) }, commits))
+}

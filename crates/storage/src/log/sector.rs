@@ -1,0 +1,130 @@
+//! Sectors, each of which says by itself whether it was written, was not, or is damaged.
+//!
+//! A checksum over a whole commit cannot tell a write that a power cut has torn, which nobody was promised,
+//! from damage in the last one that was acknowledged. So a segment is filled with [`BLANK`] before it is used,
+//! and each sector has its own checksum. A write that was torn leaves blank sectors, or one with a blank edge.
+//! Flipped bits, zeros, garbage and a sector in the wrong place leave neither. As redb does, we count on a
+//! disk not to spoil, when its power goes, the bytes beside those that it is changing; if it does, that is damage.
+//!
+//! ```text
+//! edge (4) | checksum (4) | first sector of the commit (4) | the one behind its last (4) | payload | edge (4)
+//! ```
+
+use std::ops::Range;
+
+use crate::checked::Fields;
+
+/// The least that a disk writes. No two commits share one.
+pub(super) const BYTES: usize = 512;
+/// What it holds of records.
+pub(super) const PAYLOAD_BYTES: usize = BYTES - 20;
+
+/// Not what a failing disk or a repaired file system gives, which is all zeros or all ones.
+pub(super) const BLANK: u8 = 0xb4;
+/// Differs from it in every bit.
+const WRITTEN: u8 = !BLANK;
+const EDGE: [u8; 4] = [WRITTEN; 4];
+
+/// What a sector is found to be.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Sector<'a> {
+    Written {
+        commit: Range<usize>,
+        payload: &'a [u8],
+    },
+    /// No write has reached it, or not from edge to edge.
+    Unwritten,
+    Damaged,
+}
+
+impl<'a> Sector<'a> {
+    /// Judges the bytes at this place of this segment.
+    pub(super) fn of(segment: u64, at: usize, bytes: &'a [u8]) -> Self {
+        Self::sound(segment, at, bytes).unwrap_or(Self::Damaged)
+    }
+
+    fn sound(segment: u64, at: usize, bytes: &'a [u8]) -> Option<Self> {
+        let (front, rest) = bytes.split_first_chunk::<4>()?;
+        let (inner, back) = rest.split_last_chunk::<4>()?;
+        if inner == [BLANK; BYTES - 8] {
+            return Some(Self::Unwritten);
+        }
+        if [*front, *back] != [EDGE; 2] {
+            let is_torn = front.iter().chain(back).all(|byte| [BLANK, WRITTEN].contains(byte));
+            return is_torn.then_some(Self::Unwritten);
+        }
+        let mut fields = Fields(inner);
+        if fields.u32()? != checksum(segment, at, fields.0) {
+            return None;
+        }
+        let commit = usize::try_from(fields.u32()?).ok()?..usize::try_from(fields.u32()?).ok()?;
+        commit.contains(&at).then(|| Self::Written { commit, payload: fields.rest() })
+    }
+}
+
+/// The sectors of a commit that begins at sector `first`. Zeros fill the last one.
+pub(super) fn of_commit(segment: u64, first: usize, records: &[u8]) -> Vec<u8> {
+    let count = needed_for(records);
+    let (mut sectors, mut body) = (Vec::with_capacity(count * BYTES), Vec::with_capacity(BYTES));
+    for (at, payload) in (first..).zip(records.chunks(PAYLOAD_BYTES)) {
+        body.clear();
+        body.extend_from_slice(&stored(first));
+        body.extend_from_slice(&stored(first + count));
+        body.extend_from_slice(payload);
+        body.resize(8 + PAYLOAD_BYTES, 0);
+        for part in [&EDGE, &checksum(segment, at, &body).to_le_bytes(), body.as_slice(), &EDGE] {
+            sectors.extend_from_slice(part);
+        }
+    }
+    sectors
+}
+
+/// How many sectors these records take.
+pub(super) fn needed_for(records: &[u8]) -> usize {
+    records.len().div_ceil(PAYLOAD_BYTES)
+}
+
+/// Where a sector begins in its file.
+pub(super) fn offset(at: usize) -> u64 {
+    u64::try_from(at * BYTES).expect("no address has more than 64 bits")
+}
+
+fn stored(at: usize) -> [u8; 4] {
+    u32::try_from(at).expect("a segment fits in memory").to_le_bytes()
+}
+
+fn checksum(segment: u64, at: usize, body: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(&segment.to_le_bytes());
+    hasher.update(&stored(at));
+    hasher.update(body);
+    hasher.finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_flipped_bit_is_damage_and_no_torn_write_is() {
+        for filling in [0, BLANK, WRITTEN] {
+            let whole = of_commit(3, 7, &[filling; PAYLOAD_BYTES]);
+            let payload = &[filling; PAYLOAD_BYTES];
+            assert_eq!(Sector::of(3, 7, &whole), Sector::Written { commit: 7..8, payload });
+            assert_eq!(Sector::of(3, 8, &whole), Sector::Damaged);
+            assert_eq!(Sector::of(4, 7, &whole), Sector::Damaged);
+            for at in 0..BYTES {
+                for bit in 0..8 {
+                    let mut flipped = whole.clone();
+                    flipped[at] ^= 1 << bit;
+                    assert_eq!(Sector::of(3, 7, &flipped), Sector::Damaged, "{at}, {bit}");
+                }
+                for lost in [at..BYTES, 0..at + 1] {
+                    let mut torn = whole.clone();
+                    torn[lost].fill(BLANK);
+                    assert_eq!(Sector::of(3, 7, &torn), Sector::Unwritten, "{at}");
+                }
+            }
+        }
+    }
+}

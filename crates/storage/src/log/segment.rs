@@ -1,0 +1,183 @@
+//! One file of the log. It is written to its full length before it gets its name, so that a commit changes
+//! nothing that the file system has to note, and takes no room.
+
+use std::{
+    fs::{self, File},
+    io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+    thread,
+};
+
+use rustix::{
+    fs::{Advice, fadvise},
+    io::Errno,
+};
+
+use crate::{
+    Error, Tap,
+    database::StorageBackend as _,
+    directory::{beside, io_error, names, remove_file},
+    disk::{DiskFile, Health},
+    error::is_full,
+    limits::{FILL_SECTORS, OPEN_PAUSE, OPEN_TRIES},
+    reserve,
+};
+
+use super::sector::{self, BLANK};
+
+/// The directory with the segments, which lies in the data directory.
+pub(super) struct Folder {
+    pub(super) path: PathBuf,
+    file: File,
+    tap: Option<Arc<dyn Tap>>,
+}
+
+/// An open segment.
+pub(super) struct Segment {
+    pub(super) number: u64,
+    pub(super) path: PathBuf,
+    file: DiskFile,
+}
+
+impl Folder {
+    pub(super) fn open(path: &Path, tap: Option<Arc<dyn Tap>>) -> Result<Self, Error> {
+        Ok(Self { path: path.to_owned(), file: patiently(path, || File::open(path))?, tap })
+    }
+
+    pub(super) fn path_of(&self, number: u64) -> PathBuf {
+        self.path.join(format!("{number:010}.seg"))
+    }
+
+    /// The numbers of the segments, in order.
+    pub(super) fn numbers(&self) -> Result<Vec<u64>, Error> {
+        let number = |name: &String| name.strip_suffix(".seg")?.parse().ok();
+        let mut numbers: Vec<u64> = names(&self.path)?.iter().filter_map(number).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    pub(super) fn segment(&self, number: u64) -> Result<Segment, Error> {
+        self.file_of(number, self.path_of(number), false)
+    }
+
+    /// Makes a segment of so many sectors that begins with these records, durably.
+    pub(super) fn create(&self, number: u64, count: usize, head: &[u8]) -> Result<Segment, Error> {
+        let path = self.path_of(number);
+        let new = beside(&path, "new");
+        remove_file(&new)?;
+        reserve::make_room(self.data_dir());
+        let segment = self.file_of(number, new.clone(), true)?;
+        let filled = segment
+            .write(0, head)
+            .and_then(|()| segment.blank(sector::needed_for(head)..count))
+            // Nothing that was promised is lost if this one finds no room.
+            .and_then(|()| segment.file.sync_data().map_err(|error| refused(&new, &error)));
+        if let Err(error) = filled {
+            // What is left goes at the next try, or the next start.
+            drop(remove_file(&new));
+            return Err(error);
+        }
+        fs::rename(&new, &path).map_err(|error| refused(&new, &error))?;
+        self.sync()?;
+        Ok(Segment { path, ..segment })
+    }
+
+    pub(super) fn sync(&self) -> Result<(), Error> {
+        self.file.sync_all().map_err(|error| failed(&self.path, &error))
+    }
+
+    fn data_dir(&self) -> &Path {
+        self.path.parent().unwrap_or(Path::new("."))
+    }
+
+    fn file_of(&self, number: u64, path: PathBuf, is_new: bool) -> Result<Segment, Error> {
+        let open = || File::options().create_new(is_new).read(true).write(true).open(&path);
+        let file = patiently(&path, open)?;
+        let tap = self.tap.as_ref().map(|tap| tap.of(&path).unwrap_or_else(|| Arc::clone(tap)));
+        // What is read ahead comes into the page cache in large pieces: see `FILL_SECTORS`.
+        let _only_advice = fadvise(&file, 0, None, Advice::Random);
+        let file = DiskFile::new((self.data_dir(), file), Health::default(), tap);
+        Ok(Segment { number, path, file })
+    }
+}
+
+impl Segment {
+    pub(super) fn bytes(&self) -> Result<u64, Error> {
+        self.file.len().map_err(|error| failed(&self.path, &error))
+    }
+
+    pub(super) fn read(&self, sectors: Range<usize>) -> Result<Vec<u8>, Error> {
+        let mut found = vec![0; sectors.len() * sector::BYTES];
+        match self.file.read(sector::offset(sectors.start), &mut found) {
+            Ok(()) => Ok(found),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(self.damaged("it is cut short"))
+            }
+            Err(error) => Err(failed(&self.path, &error)),
+        }
+    }
+
+    /// Writes records as one commit, from this sector on.
+    pub(super) fn write(&self, at: usize, records: &[u8]) -> Result<(), Error> {
+        self.put(at, &sector::of_commit(self.number, at, records))
+    }
+
+    pub(super) fn blank(&self, sectors: Range<usize>) -> Result<(), Error> {
+        let mut at = sectors.start;
+        while at < sectors.end {
+            let end = (at + 1).next_multiple_of(FILL_SECTORS).min(sectors.end);
+            self.put(at, &vec![BLANK; (end - at) * sector::BYTES])?;
+            at = end;
+        }
+        Ok(())
+    }
+
+    pub(super) fn sync(&self) -> Result<(), Error> {
+        self.file.sync_data().map_err(|error| failed(&self.path, &error))
+    }
+
+    /// Sees to it that what is read next is on the disk. The page cache may show what a process had written when it
+    /// was killed, and even what the disk has refused.
+    pub(super) fn settle(&self) -> Result<(), Error> {
+        self.sync()?;
+        let file = patiently(&self.path, || File::open(&self.path))?;
+        let _only_advice = fadvise(&file, 0, None, Advice::DontNeed);
+        Ok(())
+    }
+
+    pub(super) fn damaged(&self, detail: impl Into<String>) -> Error {
+        Error::Damaged { path: self.path.clone(), detail: detail.into() }
+    }
+
+    fn put(&self, at: usize, sectors: &[u8]) -> Result<(), Error> {
+        let written = self.file.write(sector::offset(at), sectors);
+        written.map_err(|error| refused(&self.path, &error))
+    }
+}
+
+/// Opens a file. While the process has no descriptor left, the log is as on a disk that hangs.
+fn patiently(path: &Path, open: impl Fn() -> io::Result<File>) -> Result<File, Error> {
+    let is_crowded = |error: &io::Error| {
+        matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+    };
+    let mut tries = 1..OPEN_TRIES;
+    loop {
+        match open() {
+            Err(error) if is_crowded(&error) && tries.next().is_some() => thread::sleep(OPEN_PAUSE),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(Error::Missing { path: path.to_owned() });
+            }
+            opened => return opened.map_err(|error| io_error("open", path, error)),
+        }
+    }
+}
+
+fn refused(path: &Path, error: &io::Error) -> Error {
+    if is_full(error) { Error::DiskFull { path: path.to_owned() } } else { failed(path, error) }
+}
+
+fn failed(path: &Path, error: &io::Error) -> Error {
+    Error::Failed { path: path.to_owned(), detail: error.to_string() }
+}

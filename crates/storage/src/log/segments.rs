@@ -1,0 +1,228 @@
+//! The log on its disk: numbered files, to the last of which commits are added by one write and one sync.
+//!
+//! Nothing that was acknowledged is ever changed: a truncation and a purge are records, too. A segment goes when
+//! none of its entries is needed. None can vanish unnoticed: the one before it is sealed, and the one behind it says
+//! which entries there were.
+
+use std::{
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, OnceLock},
+};
+
+use stint_failpoint::failpoint;
+
+use crate::{
+    Error, Tap,
+    directory::{check_reserve, create_dir, held, remove_file},
+    limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN},
+};
+
+use super::{
+    contents::{Contents, Stretch},
+    record::Record,
+    replay::replay,
+    sector::{self, PAYLOAD_BYTES, Sector},
+    segment::{Folder, Segment},
+};
+
+/// All segments of a log.
+pub(super) struct Segments {
+    folder: Folder,
+    /// Never held while the disk is waited for.
+    contents: Mutex<Contents>,
+    tail: Mutex<Tail>,
+    /// What every call is answered once the disk has broken a promise.
+    failure: OnceLock<Error>,
+}
+
+/// The last segment.
+pub(super) struct Tail {
+    pub(super) segment: Segment,
+    /// Its sectors.
+    pub(super) count: usize,
+    /// Where the next commit begins.
+    pub(super) next: usize,
+    /// Sectors from there on that may hold parts of a write that was not finished.
+    pub(super) soiled: usize,
+}
+
+/// Whether a commit may take the last room on the disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reserve {
+    Spared,
+    /// For votes, and for what frees room.
+    Used,
+}
+
+impl Segments {
+    /// Creates an empty log at a path where none is.
+    pub(super) fn create(path: &Path) -> Result<(), Error> {
+        create_dir(path)?;
+        let count = SEGMENT_BYTES_MIN / sector::BYTES;
+        let head = Contents::default().head(sector::offset(count));
+        Folder::open(path, None)?.create(1, count, &head).map(drop)
+    }
+
+    pub(super) fn open(path: &Path, tap: Option<Arc<dyn Tap>>) -> Result<Self, Error> {
+        let folder = Folder::open(path, tap)?;
+        let (contents, tail) = replay(&folder)?;
+        Ok(Self { folder, contents: contents.into(), tail: tail.into(), failure: OnceLock::new() })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.folder.path
+    }
+
+    pub(super) fn contents(&self) -> MutexGuard<'_, Contents> {
+        held(&self.contents)
+    }
+
+    /// Makes records durable, all or none. Every error but a full disk is final.
+    pub(super) fn commit(&self, records: &[u8], reserve: Reserve) -> Result<(), Error> {
+        self.check()?;
+        if records.is_empty() {
+            return Ok(());
+        }
+        match self.add(&mut held(&self.tail), records, reserve).map_err(with_cause) {
+            done @ (Ok(()) | Err(Error::DiskFull { .. })) => done,
+            Err(error) => Err(self.failure.get_or_init(|| error).clone()),
+        }
+    }
+
+    /// The entries of `from..to`, as many as fit `bytes_max` but at least one. What is damaged or missing ends the
+    /// list; it is an error when nothing comes before it.
+    pub(super) fn read(
+        &self,
+        from: u64,
+        to: u64,
+        bytes_max: usize,
+    ) -> Result<Vec<(u64, Vec<u8>)>, Error> {
+        self.check()?;
+        let (mut entries, mut bytes, mut next) = (Vec::new(), 0, from);
+        while next < to && (bytes < bytes_max || entries.is_empty()) {
+            let found = match self.read_stretch(next, to) {
+                Ok(found) => found,
+                Err(error) if entries.is_empty() => return Err(error),
+                Err(_) => break,
+            };
+            for (index, entry) in found {
+                bytes += entry.len();
+                if bytes > bytes_max && !entries.is_empty() {
+                    break;
+                }
+                entries.push((index, entry));
+                next = index + 1;
+            }
+        }
+        Ok(entries)
+    }
+
+    /// Removes one segment that is not needed any more, if there is one; whether there is another.
+    pub(super) fn sweep(&self) -> Result<bool, Error> {
+        failpoint!("storage::log::sweep")?;
+        let Some(number) = self.contents().spent() else { return Ok(false) };
+        remove_file(&self.folder.path_of(number))?;
+        let mut contents = self.contents();
+        contents.segments.remove(&number);
+        Ok(contents.spent().is_some())
+    }
+
+    /// Says so if the log has failed.
+    pub(super) fn check(&self) -> Result<(), Error> {
+        self.failure.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Makes every later call answer [`Error::Failed`], and answers it.
+    pub(super) fn fail(&self, detail: String) -> Error {
+        self.failure.get_or_init(|| Error::Failed { path: self.path().to_owned(), detail }).clone()
+    }
+
+    fn add(&self, tail: &mut Tail, records: &[u8], reserve: Reserve) -> Result<(), Error> {
+        tail.clean()?;
+        // One sector is left for the seal.
+        let needed = sector::needed_for(records) + 1;
+        if tail.next + needed > tail.count {
+            self.roll(tail, needed, reserve)?;
+        }
+        let at = tail.write(records)?;
+        self.contents().follow(tail.segment.number, at, records).map_err(|why| self.fail(why))
+    }
+
+    /// Goes on in a new segment that has room for so many sectors.
+    fn roll(&self, tail: &mut Tail, needed: usize, reserve: Reserve) -> Result<(), Error> {
+        let bytes = match check_reserve(self.path()) {
+            Ok(()) => (2 * tail.count * sector::BYTES).min(SEGMENT_BYTES_MAX),
+            Err(Error::DiskFull { .. }) if reserve == Reserve::Used => SEGMENT_BYTES_MIN,
+            Err(error) => return Err(error),
+        };
+        let next = sector::needed_for(&self.contents().head(0));
+        let count = (bytes / sector::BYTES).max(next + needed);
+        let head = self.contents().head(sector::offset(count));
+        let segment = self.folder.create(tail.segment.number + 1, count, &head)?;
+        let mut seal = Vec::new();
+        Record::Seal.put(&mut seal);
+        tail.write(&seal)?;
+        *tail = Tail { segment, count, next, soiled: 0 };
+        self.contents().follow(tail.segment.number, 0, &head).map_err(|why| self.fail(why))
+    }
+
+    /// Entry `from`, and those before `to` that lie together with it.
+    fn read_stretch(&self, from: u64, to: u64) -> Result<Vec<(u64, Vec<u8>)>, Error> {
+        let stretch = self.contents().stretch_of(from);
+        let Stretch { last, segment, place, .. } = stretch.ok_or(Error::Hole { index: from })?;
+        let segment = self.folder.segment(segment).map_err(with_cause)?;
+        let sectors = place.start / PAYLOAD_BYTES..place.end.div_ceil(PAYLOAD_BYTES);
+        let found = segment.read(sectors.clone())?;
+        let mut bytes = Vec::with_capacity(found.len());
+        for (at, found) in sectors.zip(found.chunks(sector::BYTES)) {
+            let Sector::Written { payload, .. } = Sector::of(segment.number, at, found) else {
+                let byte = sector::offset(at);
+                return Err(segment.damaged(format!("the checksum at byte {byte} does not match")));
+            };
+            bytes.extend_from_slice(payload);
+        }
+        let skip = place.start % PAYLOAD_BYTES;
+        let records =
+            bytes.get(skip..skip + place.len()).and_then(|all| Record::all(all, place.start));
+        let (mut entries, mut next) = (Vec::new(), from);
+        for (record, _) in records.unwrap_or_default() {
+            if let Record::Entry(index, entry) = record
+                && index == next
+                && index <= last.min(to - 1)
+            {
+                entries.push((index, entry.to_vec()));
+                next += 1;
+            }
+        }
+        if entries.is_empty() { Err(Error::Hole { index: from }) } else { Ok(entries) }
+    }
+}
+
+impl Tail {
+    /// Takes away what an unfinished write has left, durably: mixed with the next one it might look whole.
+    pub(super) fn clean(&mut self) -> Result<(), Error> {
+        if self.soiled > 0 {
+            self.segment.blank(self.next..self.next + self.soiled)?;
+            self.segment.sync()?;
+            self.soiled = 0;
+        }
+        Ok(())
+    }
+
+    /// Adds a commit, durably; the sector at which it begins.
+    fn write(&mut self, records: &[u8]) -> Result<usize, Error> {
+        let (at, count) = (self.next, sector::needed_for(records));
+        assert!(at + count <= self.count, "{count} sectors at {at} of {}", self.count);
+        self.soiled = count;
+        self.segment.write(at, records)?;
+        self.segment.sync()?;
+        (self.next, self.soiled) = (at + count, 0);
+        Ok(at)
+    }
+}
+
+/// A file that an open log cannot get at is a failure of its disk, which is told in one line.
+fn with_cause(error: Error) -> Error {
+    let Error::Io { what, path, source } = error else { return error };
+    Error::Failed { path, detail: format!("cannot {what} it: {source}") }
+}

@@ -1,0 +1,104 @@
+//! A disk that has not kept what was acknowledged: that is never taken for the end of the log.
+
+use std::{fs, sync::Arc};
+
+use crate::{Durable, Error, Log, log::sector::BLANK};
+
+use super::{Files, append, files, fresh, indexes, open, place_with};
+
+const NAMES: [&str; 3] = ["0000000001.seg", "0000000002.seg", "0000000003.seg"];
+
+/// Three segments, as a kill leaves them. The last commit is a vote.
+fn written() -> Files {
+    let (place, log) = fresh();
+    for start in (0..2_000).step_by(100) {
+        append(&log, start..start + 100).unwrap();
+    }
+    log.put("vote", b"1", Durable::Now).unwrap();
+    let files = files(&place.file("log"));
+    assert!(files.keys().eq(NAMES), "{:?}", files.keys());
+    files
+}
+
+/// How many sectors of a segment are written.
+fn used(segment: &[u8]) -> usize {
+    segment.chunks(512).take_while(|sector| sector[0] != BLANK).count()
+}
+
+fn refused(damaged: &Files, what: &str) -> Error {
+    let place = place_with(damaged);
+    let opened = Log::open(&place.file("log"), Arc::clone(&place.lock), None);
+    let error = opened.map(drop).expect_err(what);
+    assert!(error.is_damage(), "{what}: {error}");
+    assert!(files(&place.file("log")) == *damaged, "{what}: the files were changed");
+    error
+}
+
+#[test]
+fn a_damaged_sector_is_found_wherever_it_is_also_in_the_last_commit() {
+    let whole = written();
+    for name in NAMES {
+        let last = used(&whole[name]) - 1;
+        for at in [0, 1, last / 2, last - 1, last] {
+            for harm in ["flipped", "zeros", "ones", "misplaced", "lost"] {
+                let mut files = whole.clone();
+                let sector = &mut files.get_mut(name).unwrap()[at * 512..][..512];
+                match harm {
+                    "flipped" => sector[20] ^= 1,
+                    "zeros" => sector.fill(0),
+                    "ones" => sector.fill(0xff),
+                    "misplaced" => sector.copy_from_slice(&whole[name][1024..1536]),
+                    // That is a disk that was set back, which only the other replicas can tell.
+                    _ if (name, at) == (NAMES[2], last) => continue,
+                    _ => sector.fill(BLANK),
+                }
+                let error = refused(&files, &format!("{name}, sector {at}: {harm}"));
+                assert!(error.to_string().contains(name), "{error}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_segment_that_is_gone_or_cut_short_is_named() {
+    let whole = written();
+    for name in NAMES {
+        for len in [None, Some(0), Some(512), Some(700), Some((used(&whole[name]) - 1) * 512)] {
+            let mut files = whole.clone();
+            match len {
+                Some(len) => files.get_mut(name).unwrap().truncate(len),
+                None => drop(files.remove(name)),
+            }
+            let error = refused(&files, &format!("{name}: {len:?}"));
+            assert!(error.to_string().contains(name), "{error}");
+        }
+    }
+    refused(&Files::new(), "all are gone");
+}
+
+#[test]
+fn damage_where_nothing_was_written_does_no_harm() {
+    let mut files = written();
+    let last = files.get_mut(NAMES[2]).unwrap();
+    let end = used(last) * 512;
+    last[end] ^= 1;
+    last[end + 1024..end + 4096].fill(0);
+    let place = place_with(&files);
+    append(&open(&place), 2_000..2_001).unwrap();
+    assert!(indexes(&open(&place), 0, 3_000).into_iter().eq(0..2_001));
+}
+
+#[test]
+fn what_is_damaged_under_an_open_log_is_not_given_out() {
+    let mut files = written();
+    let place = place_with(&files);
+    let log = open(&place);
+    files.get_mut(NAMES[1]).unwrap()[2_000] ^= 1;
+    fs::write(place.file("log").join(NAMES[1]), &files[NAMES[1]]).unwrap();
+    let sound = indexes(&log, 0, 2_000);
+    let error = log.read(sound.last().unwrap() + 1, 2_000, usize::MAX).unwrap_err();
+    assert!(
+        error.to_string().ends_with("2.seg: damaged: the checksum at byte 1536 does not match"),
+        "{error}"
+    );
+}
