@@ -1,6 +1,7 @@
 //! Disks that fail, files that are damaged or gone: a replica that cannot keep its promises stops and
 //! says why, and never begins anew by itself.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt as _;
 
@@ -27,9 +28,9 @@ fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
     house.works(0);
 }
 
-/// Clients that submit while the disk fails, and how many jobs each wants.
+/// Clients that submit while the disk fails, and how many jobs each wants: so many that none is done before.
 const CLIENTS: usize = 8;
-const JOBS: usize = 100;
+const JOBS: usize = 100_000;
 
 #[test]
 #[ignore = "needs root and loop devices"]
@@ -38,7 +39,8 @@ fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
     house.make_first_lead();
     let cluster = &house.cluster;
     let submit = |mark: String| {
-        let body = format!(r#"{{"action":"say","parameters":{{"MARK":"{mark}"}}}}"#);
+        let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
+        let body = format!(r#"{{"action":"noop",{later},"parameters":{{"MARK":"{mark}"}}}}"#);
         (mark, cluster.post(0, "/api/v0/jobs", &body))
     };
     let answers = std::thread::scope(|scope| {
@@ -69,11 +71,13 @@ fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
     });
     house.ends(0);
     house.works(1);
-    let listed = house.cluster.get(1, "/api/v0/jobs?limit=1000").expect("an answer").body;
+    let jobs = wait_for("all jobs", || house.cluster.list(1, "action=noop"));
+    let listed: BTreeSet<_> =
+        jobs.iter().filter_map(|job| job["parameters"]["MARK"].as_str()).collect();
     let mut refused = 0;
     for (mark, answer) in answers {
         let Ok(answer) = answer else { continue };
-        let is_there = listed.contains(&format!("\"MARK\":\"{mark}\""));
+        let is_there = listed.contains(mark.as_str());
         match answer.status {
             202 => assert!(is_there, "{mark} was accepted, and is gone"),
             _ if answer.body.contains(r#""outcome":"unknown""#) => {
@@ -129,12 +133,12 @@ fn a_disk_that_turns_read_only_under_a_leader_stops_it_and_it_catches_up_once_it
 #[test]
 #[ignore = "needs root and loop devices"]
 fn a_file_that_is_gone_is_missed_and_not_made_anew() {
-    for name in ["log.redb", "state.redb", "format.toml"] {
+    for name in ["log", "state.redb", "format.toml"] {
         let mut house = House::start(1);
         house.works(0);
         house.cluster.stop(0);
         let path = house.cluster.replicas[0].data_dir.join(name);
-        fs::remove_file(&path).expect("the file");
+        fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)).expect("the file");
         house.cluster.spawn(0);
         let said = house.ends(0);
         let expected = match name {
@@ -160,10 +164,10 @@ fn a_log_that_is_damaged_is_found_and_never_used() {
         house.works(0);
     }
     house.cluster.stop(0);
-    let path = house.cluster.replicas[0].data_dir.join("log.redb");
+    let path = house.cluster.replicas[0].data_dir.join("log/0000000001.seg");
     let file = OpenOptions::new().write(true).open(&path).expect("the log");
     let len = file.metadata().expect("its length").len();
-    // All but the head of the file, whose pages say where the others are.
+    // All but the head of the file.
     let garbage = vec![0xa5; 1 << 12];
     for place in (1 << 13..len).step_by(1 << 12) {
         file.write_all_at(&garbage, place).expect("a page");
@@ -171,7 +175,7 @@ fn a_log_that_is_damaged_is_found_and_never_used() {
     file.sync_all().expect("the disk");
     house.cluster.spawn(0);
     let said = house.ends(0);
-    assert!(said.contains("log.redb") && said.contains("damaged"), "{said}");
+    assert!(said.contains("0000000001.seg") && said.contains("damaged"), "{said}");
     assert!(said.contains("stint cluster remove 000000000001"), "{said}");
     house.works(1);
 }
@@ -190,16 +194,17 @@ fn one_damaged_entry_in_the_middle_of_a_log_is_found_at_the_start_and_a_new_repl
  {
     let mut house = House::start(1);
     house.works(0);
-    marked(&house, "tango-in-the-log");
+    // One of the two may lie across the edge of a sector.
+    marked(&house, "tango-in-the-log, tango-in-the-log");
     for _ in 0..20 {
         house.works(0);
     }
     house.cluster.stop(0);
     let data_dir = house.cluster.replicas[0].data_dir.clone();
-    assert!(flip_in_each(&data_dir.join("log.redb"), "tango-in-the-log") > 0);
+    assert!(flip_in_each(&data_dir.join("log"), "tango-in-the-log") > 0);
     house.cluster.spawn(0);
     let said = house.ends(0);
-    assert!(said.contains("is damaged: its checksum does not match"), "{said}");
+    assert!(said.contains(".seg: damaged: the checksum at byte"), "{said}");
     assert!(said.contains("stint cluster remove 000000000001"), "{said}");
     house.works(1);
 
