@@ -140,7 +140,7 @@ impl Ours {
         let seconds = seconds.to_string();
         let ticks: Vec<_> = (0..CRONS).map(|n| format!("tick{n}")).collect();
         let ticks = ticks.join(",");
-        let runs: [(&str, Vec<&str>); 7] = [
+        let runs: [(&str, Vec<&str>); 8] = [
             ("idle", vec!["idle", "--seconds", "20"]),
             ("latency", vec!["latency", "--count", "300"]),
             (
@@ -151,6 +151,7 @@ impl Ours {
             ("list", vec!["list", "--clients", "16", "--seconds", &seconds]),
             ("lines", vec!["lines", "--action", "lines", "--clients", "3", "--seconds", &seconds]),
             ("crons", vec!["crons", "--actions", &ticks, "--seconds", &seconds]),
+            ("batch", vec!["batch"]),
         ];
         let mut all = Vec::new();
         for (name, args) in runs {
