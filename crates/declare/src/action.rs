@@ -2,23 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use stint_core::{
-    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, Defaults,
+    ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Backoff, Declarations, Defaults, Placement,
     limits as core_limits,
 };
 
 use crate::command_line::CommandLine;
 use crate::confinement::Confinement;
+use crate::container::Container;
 use crate::problem::Problem;
 use crate::wrong::Wrong;
 use crate::{limits, parameters};
 
 mod definition;
+mod placed;
 mod read;
 mod written;
 
 pub(crate) use definition::backoff as write_backoff;
+pub(crate) use placed::{Choice, Placed};
 pub use read::action;
 pub(crate) use read::backoff as read_backoff;
 pub(crate) use written::Backoff as WrittenBackoff;
@@ -50,6 +54,12 @@ pub struct Action {
     pub merges_stderr: bool,
     /// Whom its process runs as, and how much it may use.
     pub confinement: Confinement,
+    /// Which workers may run its jobs, and which of them should.
+    pub placement: Option<Arc<Placement>>,
+    /// How many jobs one process may serve, one after the other; 0 is a new process for each.
+    pub reuse: u32,
+    /// What its command runs in, if not on the worker itself.
+    pub container: Option<Container>,
 }
 
 /// What reads a script if the action does not say it.
@@ -80,6 +90,9 @@ impl Action {
             output: OutputLimits::default(),
             merges_stderr: false,
             confinement: Confinement::default(),
+            placement: None,
+            reuse: 0,
+            container: None,
         }
     }
 
@@ -90,6 +103,7 @@ impl Action {
             description: self.description.clone(),
             defaults: self.defaults.clone(),
             declarations: self.whole_declarations(),
+            placement: self.placement.clone(),
         }
     }
 

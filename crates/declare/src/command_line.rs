@@ -85,6 +85,16 @@ impl CommandLine {
         Self::parse(&[literal(interpreter), "-c".to_owned(), literal(text)])
     }
 
+    /// That of a container without a command: what its image says. It has no program and no arguments.
+    pub const fn of_image() -> Self {
+        Self { program: String::new(), arguments: Vec::new() }
+    }
+
+    /// Whether it is [`of_image`](Self::of_image).
+    pub const fn is_of_image(&self) -> bool {
+        self.program.is_empty()
+    }
+
     /// Its elements as an operator writes them.
     pub(crate) fn elements(&self) -> Vec<String> {
         let literal = |text: &str| text.replace('{', "{{").replace('}', "}}");

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::NaiveDate;
 use stint_core::{
-    CapacityMap, CronKey, CronPolicy, Parameters, Rule, RuleKey, SET_DEFAULT, Timeout,
+    CapacityMap, CronKey, CronPolicy, Level, Parameters, Rule, RuleKey, SET_DEFAULT, Timeout,
 };
 
 use crate::{Action, Sender};
@@ -101,6 +101,19 @@ impl File {
             self.rules.insert(rule.key(), rule);
         }
         Self { set, ..self }
+    }
+
+    /// The feature level at which all replicas can read it.
+    pub fn needs_level(&self) -> Level {
+        let is_of_fifth = |action: &Action| {
+            action.placement.is_some() || action.reuse > 0 || action.container.is_some()
+        };
+        if self.actions.values().any(is_of_fifth)
+            || self.schedules.iter().any(|schedule| schedule.policy.everywhere)
+        {
+            return Level::FIFTH;
+        }
+        if self.rules.is_empty() { Level::THIRD } else { Level::FOURTH }
     }
 
     /// The schedule of this action and name.

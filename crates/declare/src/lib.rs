@@ -8,6 +8,7 @@
 mod action;
 mod command_line;
 mod confinement;
+mod container;
 mod file;
 mod foreign;
 mod limits;
@@ -24,6 +25,7 @@ mod wrong;
 pub use action::{Action, OutputLimits, Written as WrittenAction, action};
 pub use command_line::{BadCommand, CommandLine};
 pub use confinement::Confinement;
+pub use container::{Container, Pull, Volume};
 pub use file::{
     Calendar, Difference, File, OCCASIONS_OF_A_CHECK, Schedule, Subject, differences, misplaced,
     read, write,

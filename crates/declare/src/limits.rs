@@ -54,3 +54,12 @@ pub(crate) const STORM_MAX_DEFAULT: NonZeroU32 = NonZeroU32::new(10).expect("it 
 
 /// The time within which they are counted, and so the longest that one of the others is held back.
 pub(crate) const STORM_WITHIN_DEFAULT: Span = Span::from_ms(10 * 60 * 1_000);
+
+/// Bytes of the name of an image: the 255 that registries take, a tag and a digest.
+pub(crate) const IMAGE_BYTES_MAX: usize = 512;
+
+/// Volumes of one container: each is looked up on the disk for each run.
+pub(crate) const VOLUMES_MAX: usize = 64;
+
+/// Jobs of one warm process: whatever it leaks is given back some time.
+pub(crate) const REUSE_MAX: u32 = 1_000_000;

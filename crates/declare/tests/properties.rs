@@ -168,6 +168,7 @@ fn schedules() -> impl Strategy<Value = BTreeMap<Key, Schedule>> {
                     jitter: jitter.filter(|jitter| jitter.span().as_ms() < 86_400_000),
                     except: if is_free { ["free".to_owned()].into() } else { BTreeSet::new() },
                     only: BTreeSet::new(),
+                    everywhere: retries == Some(1),
                 },
                 paused,
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use stint_core::{Backoff, Declaration, OnWorkerLoss, Span};
 
 use super::{Action, OutputLimits, SHELL};
+use crate::container::Container;
 use crate::toml_text::{self, Keys, line, list, table, text};
 
 impl Action {
@@ -23,15 +24,24 @@ impl Action {
             output,
             merges_stderr,
             confinement,
+            placement,
+            reuse,
+            container,
         } = self;
         let mut keys = Keys::default();
         keys.add_if(!description.is_empty(), "description", || text(description));
         if let Some((interpreter, script)) = command.as_script() {
             keys.add("shell", &text(script));
             keys.add_if(interpreter != SHELL, "interpreter", || line(interpreter));
-        } else {
+        } else if !command.is_of_image() {
             keys.add("command", &list(command.elements().iter().map(String::as_str)));
         }
+        keys.add_some("container", container.as_ref(), Container::definition);
+        if let Some(placement) = placement {
+            keys.add_some("where", placement.selector.as_ref(), |selector| line(selector.text()));
+            keys.add_some("prefer", placement.prefer, |prefer| line(prefer.name()));
+        }
+        keys.add_if(*reuse > 0, "reuse", || reuse.to_string());
         keys.add_some("working_dir", working_dir.as_ref(), |dir| line(&dir.to_string_lossy()));
         for (name, value) in environment {
             keys.add_within("environment", name, &text(value));

@@ -6,13 +6,17 @@ use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use stint_core::{ActionTraits, Backoff, Declaration, Declarations, Defaults, Span, limits};
+use stint_core::{
+    ActionTraits, Backoff, Declaration, Declarations, Defaults, Placement, Span, limits,
+};
 use toml::Spanned;
 
 use super::written::{self, Written};
 use super::{Action, OutputLimits, SHELL};
 use crate::command_line::CommandLine;
 use crate::confinement::Confinement;
+use crate::container::Container;
+use crate::limits::REUSE_MAX;
 use crate::names::{capacity, is_name};
 use crate::parameters;
 use crate::wrong::Wrong;
@@ -61,6 +65,8 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
     let command = command(&mut reading, &written);
     let written = written.into_inner();
     let confinement = confinement(&mut reading, &written);
+    let reuse = reuse(&mut reading, command.as_ref(), &written);
+    let container = container(&mut reading, &written);
     let backoff = written.backoff.map(|written| {
         backoff(*written.get_ref(), |what| reading.wrong(&written, "backoff", what))
     });
@@ -101,12 +107,18 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
         },
         merges_stderr: written.merge_stderr,
         confinement,
+        placement: Placement::of(
+            written.selector.and_then(|choice| choice.0),
+            written.prefer.and_then(|choice| choice.0),
+        ),
+        reuse,
+        container,
     })
 }
 
 /// What it runs: a program with its arguments, or a script.
 fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
-    let Written { command, shell, interpreter, .. } = written.get_ref();
+    let Written { command, shell, interpreter, container, .. } = written.get_ref();
     if let (Some(interpreter), None) = (interpreter, shell) {
         let what = format!(
             "actions.{}.interpreter: it reads the script in `shell`, and there is none",
@@ -130,6 +142,7 @@ fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<Comm
             reading.wrong(script, "shell", what);
             None
         }
+        (None, None) if container.is_some() => Some(CommandLine::of_image()),
         (None, None) => {
             let what = format!(
                 "actions.{}: missing key \"command\", or \"shell\": one of them says what it runs",
@@ -139,6 +152,47 @@ fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<Comm
             None
         }
     }
+}
+
+/// How many jobs a process serves. What is fixed at its start cannot be each job's own.
+fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
+    let Some(reuse) = written.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
+    if written.container.is_some() {
+        reading.wrong(reuse, "reuse", "each job has a container of its own: leave it out");
+    }
+    if written.cpu_time.is_some() {
+        let what = "`cpu_time` would count all jobs of a process together: use `deadline` instead";
+        reading.wrong(reuse, "reuse", what);
+    }
+    if let Some(name) = command.and_then(|command| command.parameters().next()) {
+        let what = format!(
+            "the command has {{param:{name}}}, which would stay that of the first job: read \
+             parameters from the STINT_PARAM_ variables"
+        );
+        reading.wrong(reuse, "reuse", &what);
+    }
+    reading.in_range("reuse", Some(reuse), 0..=REUSE_MAX).unwrap_or(0)
+}
+
+/// Keys that an engine cannot honour are refused.
+fn container(reading: &mut Reading<'_>, written: &Written) -> Option<Container> {
+    let container = written.container.as_ref()?;
+    for (key, is_said) in [
+        ("umask", written.umask.is_some()),
+        ("nice", written.nice.is_some()),
+        ("private_pids", written.private_pids.is_some()),
+    ] {
+        if is_said {
+            reading.wrong(container, key, "it cannot be set for a container: leave it out");
+        }
+    }
+    if let (Some(group), None) = (&written.group, &written.user) {
+        reading.wrong(group, "group", "in a container it needs `user` as well");
+    }
+    if let Some(dir) = written.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
+        reading.wrong(dir, "working_dir", "write it from /: it is a path in the container");
+    }
+    Some(container.get_ref().clone())
 }
 
 fn environment(

@@ -9,9 +9,11 @@ use std::time::Duration;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use stint_core::OnWorkerLoss;
+use stint_core::{OnWorkerLoss, Prefer, Selector};
 use toml::Spanned;
 
+use super::Choice;
+use crate::container::Container;
 use crate::text::{Length, Size, Time, Umask};
 
 /// One `[actions.NAME]`, word for word.
@@ -54,6 +56,11 @@ pub struct Written {
     pub(super) output_bytes_max: Option<Spanned<u64>>,
     #[serde(default)]
     pub(super) merge_stderr: bool,
+    #[serde(rename = "where")]
+    pub(super) selector: Option<Choice<Selector>>,
+    pub(super) prefer: Option<Choice<Prefer>>,
+    pub(super) reuse: Option<Spanned<u32>>,
+    pub container: Option<Spanned<Container>>,
 }
 
 /// A command: its program and arguments. Whoever has written a line for a shell is told where it belongs.

@@ -7,8 +7,8 @@ use std::ops::Range;
 use serde::Deserialize;
 use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{
-    Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Rule, RuleKey,
-    SET_DEFAULT, Subject, can_be_told, offers_within_limits,
+    Alerts, BUILT_IN_ACTIONS, CapacityMap, Mismatch, Notify, Parameters, Prefer, Rule, RuleKey,
+    SET_DEFAULT, Selector, Subject, can_be_told, offers_within_limits,
 };
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -17,7 +17,7 @@ use super::rules::{KEYS_OF_AN_ACTION, Told};
 use super::schedule::{self, Value};
 use super::tables::{Read, split_off, table};
 use super::{File, Schedule, calendar};
-use crate::action::Written;
+use crate::action::{Choice, Placed, Written};
 use crate::foreign::foreign;
 use crate::limits::PROBLEMS_MAX;
 use crate::names::{is_label, is_name};
@@ -50,6 +50,8 @@ type Place = (usize, Range<usize>);
 struct Reading {
     /// Which text it is.
     number: usize,
+    /// Where its actions run by default.
+    placed: Placed,
     /// Some text has a key.
     has_something: bool,
     set: Option<String>,
@@ -74,6 +76,9 @@ struct Reading {
 struct Defaults {
     time_zone: Option<Spanned<String>>,
     notify: Option<Spanned<Told>>,
+    #[serde(rename = "where")]
+    selector: Option<Choice<Selector>>,
+    prefer: Option<Choice<Prefer>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -89,7 +94,7 @@ const KEYS: &[&str] =
 
 /// Those of a replica's own file, which may have actions as well.
 const KEYS_OF_A_REPLICA: &[&str] =
-    &["replica", "cluster", "tls", "raft", "worker", "webhook", "log", "traces"];
+    &["replica", "cluster", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
 
 impl Reading {
     fn source(&mut self, source: &Source) {
@@ -106,8 +111,9 @@ impl Reading {
         if errors.is_empty() {
             let defaults =
                 root.remove("defaults").and_then(|value| table("defaults", value, &mut wrongs));
-            let Defaults { time_zone, notify } =
+            let Defaults { time_zone, notify, selector, prefer } =
                 defaults.map(|read| read.value).unwrap_or_default();
+            self.placed = Placed { selector, prefer };
             let zone = time_zone.and_then(|name| zone(name, &mut wrongs));
             if let Some(notify) = notify {
                 self.notify(notify, &mut wrongs);
@@ -181,7 +187,8 @@ impl Reading {
         let has_keys = value.get_ref().as_table().is_none_or(|table| !table.is_empty());
         if has_keys || schedules.is_none() && rules.is_none() {
             let before = wrongs.len();
-            let action = action(name, &path, value, wrongs).filter(|_| wrongs.len() == before);
+            let action =
+                action(name, &path, value, &self.placed, wrongs).filter(|_| wrongs.len() == before);
             let place = (self.number, name.span());
             if let Some(action) = action {
                 match self.actions.entry(name.get_ref().clone()) {
@@ -408,6 +415,7 @@ fn action(
     name: &Spanned<String>,
     path: &str,
     value: Spanned<DeValue<'_>>,
+    placed: &Placed,
     wrongs: &mut Vec<Wrong>,
 ) -> Option<Action> {
     let place = name.span();
@@ -422,9 +430,11 @@ fn action(
     let before = wrongs.len();
     let read = table::<Spanned<Written>>(path, value, wrongs);
     wrongs.iter_mut().skip(before).for_each(expect_rules_too);
-    let Read { value, is_partial } = read?;
+    let Read { mut value, is_partial } = read?;
+    placed.fill(value.get_mut());
     if let Some(dir) =
         value.get_ref().working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute())
+        && value.get_ref().container.is_none()
     {
         let what =
             format!("{path}.working_dir: write it from /: no worker knows this file's place");

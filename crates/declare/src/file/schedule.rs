@@ -36,6 +36,8 @@ pub(super) struct Written {
     jitter: Option<Spanned<Time>>,
     paused: Option<bool>,
     #[serde(default)]
+    everywhere: bool,
+    #[serde(default)]
     except: BTreeSet<String>,
     #[serde(default)]
     only: BTreeSet<String>,
@@ -174,6 +176,7 @@ pub(super) fn schedule(
             jitter,
             except: written.except,
             only: written.only,
+            everywhere: written.everywhere,
         },
         paused: written.paused,
     };

@@ -122,6 +122,7 @@ impl Schedule {
         for (name, calendars) in [("except", &policy.except), ("only", &policy.only)] {
             keys.add_if(!calendars.is_empty(), name, || list(calendars.iter().map(String::as_str)));
         }
+        keys.add_if(policy.everywhere, "everywhere", || true.to_string());
         keys.add_if(!told.is_empty(), "parameters", || parameters(told));
         keys.add_some("capacity", capacity.as_ref(), amounts);
         keys.add_some("retries", *retries, |count| count.to_string());

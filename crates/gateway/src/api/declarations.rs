@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
-use stint_core::{Command, Declare, Level, Refusal};
+use stint_core::{Command, Declare, Refusal};
 use stint_declare::{File, Problem, Source};
 
 use super::jobs::done;
@@ -112,7 +112,7 @@ impl Api {
         let read = Arc::clone(&source);
         let wanted = Arc::new(self.work(caller, move || wanted(&read, set)).await?);
         let prune = Arc::new(prune);
-        let needs = if wanted.rules.is_empty() { Level::THIRD } else { Level::FOURTH };
+        let needs = wanted.needs_level();
         let mut refusal = None;
         for _ in 0..limits::DECLARE_TRIES_MAX {
             self.barrier().await?;

@@ -141,6 +141,13 @@ fn what_is_wrong_between_parts_is_told_with_its_place() {
         ("[replica]\nid = '1'", "replica's own configuration"),
         ("[actions]\na = 1", "actions.a: this is to be a table"),
         ("actions = 1", "write a [actions.NAME]"),
+        ("[actions.a]\nshell = 'a'\nwhere = 'zone = eu'", "3:9: actions.a.where: at character 6"),
+        ("[defaults]\nprefer = 'near'", "defaults.prefer: expected \"spread\""),
+        ("[actions.a]\nshell = 'a'\nreuse = 1000000000", "actions.a.reuse: 1000000000 is out of"),
+        ("[actions.a]\ncommand = ['a', '{param:b}']\nreuse = 9", "stay that of the first job"),
+        ("[actions.a]\ncontainer.image = 'a'\nreuse = 9", "a container of its own"),
+        ("[actions.a]\ncontainer.image = 'a'\nnice = 9", "actions.a.nice: it cannot be set"),
+        ("[actions.a]\ncontainer = { image = 'a b' }", "is not an image"),
         ("set = 'a b'", "set: "),
         ("# [actions.a]\n", "nothing is declared"),
     ] {
@@ -165,6 +172,28 @@ fn a_text_that_is_no_toml_is_told_with_its_line_and_one_of_another_tool_with_its
             found.len() == 1 && found[0].contains(&format!("stint import {import}")),
             "{found:?}"
         );
+    }
+}
+
+#[test]
+fn where_and_how_it_runs_is_exported_and_is_a_difference() {
+    let text = "defaults = { where = 'zone == eu', prefer = 'pack' }\n[actions]\n\
+        a = { shell = 'a', reuse = 100, schedules = [{ schedule = '@daily', everywhere = true }] }\n\
+        b = { container.image = 'alpine', where = 'gpu' }\n\
+        c = { shell = 'c', where = '', prefer = '' }";
+    let other = Source::of_text("other.toml", "actions.d.shell = 'd'");
+    let file = read(&[Source::of_text("jobs.toml", text), other]).unwrap();
+    let places = file.actions.values().map(|action| {
+        let placement = action.offer().placement?;
+        Some(format!("{} {}", placement.selector.as_ref()?, placement.prefer?))
+    });
+    let places: Vec<_> = places.map(Option::unwrap_or_default).collect();
+    assert_eq!(places, ["zone == eu pack", "gpu pack", "", ""]);
+    assert_eq!(file.needs_level(), stint_core::Level::FIFTH);
+    assert_eq!(read_one(&write(&file)).as_ref(), Ok(&file), "{}", write(&file));
+    for (from, to) in [("== eu", "== us"), ("100", "5"), ("true", "false"), ("alpine", "debian")] {
+        let changed = read_one(&text.replace(from, to)).unwrap();
+        assert_eq!(crate::differences(&file, &changed, false).len(), 1, "{from}");
     }
 }
 

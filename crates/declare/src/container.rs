@@ -1,0 +1,208 @@
+//! The container in which the jobs of an action run. Whether a worker allows it is that worker's to say.
+
+use std::fmt;
+use std::path::{Component, Path};
+
+use serde::Deserialize;
+
+use crate::limits::{IMAGE_BYTES_MAX, VOLUMES_MAX};
+use crate::toml_text::{line, list, table};
+
+/// The container in which the jobs of an action run.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Written")]
+pub struct Container {
+    /// The image, as `docker pull` takes it.
+    pub image: String,
+    /// What it sees of the machine's files.
+    pub volumes: Vec<Volume>,
+    /// The engine's network that it is in; `None` is no network.
+    pub network: Option<String>,
+    /// When the image is pulled.
+    pub pull: Pull,
+    /// The name of the secret that holds `USER:PASSWORD` for the image's registry.
+    pub credentials: Option<String>,
+}
+
+/// Files of the machine in a container.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Volume {
+    /// An absolute path of the machine, or the name of a volume of the engine.
+    pub source: String,
+    /// Where it is in the container.
+    pub target: String,
+    /// The container cannot write to it.
+    pub is_read_only: bool,
+}
+
+/// When an image is pulled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Pull {
+    /// If the engine does not have it.
+    #[default]
+    Missing,
+    /// Before each run.
+    Always,
+    /// Somebody else puts it there.
+    Never,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table like { image = \"alpine:3\" }")]
+struct Written {
+    image: String,
+    #[serde(default)]
+    volumes: Vec<Volume>,
+    network: Option<String>,
+    #[serde(default)]
+    pull: Pull,
+    credentials: Option<String>,
+}
+
+impl TryFrom<Written> for Container {
+    type Error = String;
+
+    fn try_from(written: Written) -> Result<Self, String> {
+        let Written { image, volumes, network, pull, credentials } = written;
+        if image.len() > IMAGE_BYTES_MAX || !image.split(['/', ':', '@']).all(is_name) {
+            return Err(format!(
+                "{image:?} is not an image: write it like \"alpine:3\" or \
+                 \"registry.example.org/team/app:1.2\", without placeholders"
+            ));
+        }
+        if volumes.len() > VOLUMES_MAX {
+            return Err(format!("it has {} volumes, more than {VOLUMES_MAX}", volumes.len()));
+        }
+        for (index, Volume { target, .. }) in volumes.iter().enumerate() {
+            if volumes.iter().take(index).any(|other| Path::new(&other.target) == Path::new(target))
+            {
+                return Err(format!("two volumes are mounted at {target}: leave one out"));
+            }
+        }
+        if let Some(network) = network.as_ref().filter(|network| !is_name(network)) {
+            return Err(format!(
+                "{network:?} is not a network: write \"none\", \"bridge\" or another name that the \
+                 engine knows"
+            ));
+        }
+        let network = network.filter(|network| network != "none");
+        let credentials = credentials.as_deref().map(secret).transpose()?;
+        Ok(Self { image, volumes, network, pull, credentials })
+    }
+}
+
+impl Container {
+    /// The value of the key `container`, on one line.
+    pub fn definition(&self) -> String {
+        let Self { image, volumes, network, pull, credentials } = self;
+        let volumes: Vec<_> = volumes.iter().map(Volume::to_string).collect();
+        let pull = match pull {
+            Pull::Missing => None,
+            Pull::Always => Some("always"),
+            Pull::Never => Some("never"),
+        };
+        let entries = [
+            ("image", Some(line(image))),
+            ("volumes", (!volumes.is_empty()).then(|| list(volumes.iter().map(String::as_str)))),
+            ("network", network.as_deref().map(line)),
+            ("pull", pull.map(line)),
+            ("credentials", credentials.as_ref().map(|name| line(&format!("{{secret:{name}}}")))),
+        ];
+        table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
+    }
+}
+
+impl TryFrom<String> for Volume {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let wrong = |what: &str| Err(format!("the volume {text:?}: {what}"));
+        let parts: Vec<_> = text.split(':').collect();
+        let (source, target, is_read_only) = match *parts.as_slice() {
+            [source, target] | [source, target, "rw"] => (source, target, false),
+            [source, target, "ro"] => (source, target, true),
+            _ => return wrong("write it like \"/srv/data:/data\" or \"/srv/data:/data:ro\""),
+        };
+        if text.contains("{param") || text.contains("{secret") {
+            return wrong("a volume takes no placeholders");
+        }
+        if !is_plain_path(source) && !is_name(source) {
+            return wrong("its source must be an absolute path without \"..\", or a volume's name");
+        }
+        if !is_plain_path(target) || Path::new(target).parent().is_none() {
+            return wrong("its target must be an absolute path below /, without \"..\"");
+        }
+        Ok(Self { source: source.to_owned(), target: target.to_owned(), is_read_only })
+    }
+}
+
+impl fmt::Display for Volume {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mode = if self.is_read_only { ":ro" } else { "" };
+        write!(f, "{}:{}{mode}", self.source, self.target)
+    }
+}
+
+/// What engines take as a name. It can stand in a URL as it is.
+fn is_name(text: &str) -> bool {
+    let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    text.starts_with(is_word) && text.chars().all(|c| is_word(c) || c == '.' || c == '-')
+}
+
+fn is_plain_path(text: &str) -> bool {
+    text.starts_with('/')
+        && !text.contains(char::is_control)
+        && Path::new(text).components().all(|part| part != Component::ParentDir)
+}
+
+/// What was written is not repeated: it may be the password.
+fn secret(text: &str) -> Result<String, String> {
+    let name = text.strip_prefix("{secret:").and_then(|rest| rest.strip_suffix('}'));
+    let name = name.filter(|name| !name.is_empty() && !name.contains(['{', '}']));
+    name.map(str::to_owned).ok_or_else(|| {
+        "credentials must be \"{secret:NAME}\": a secret of the worker that holds USER:PASSWORD"
+            .to_owned()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    fn read(value: &str) -> Result<Container, String> {
+        let read = toml::from_str::<BTreeMap<String, Container>>(&format!("c = {value}"));
+        read.map(|mut all| all.remove("c").unwrap()).map_err(|error| error.message().to_owned())
+    }
+
+    #[test]
+    fn a_container_is_written_as_it_was_read() {
+        let full = r#"{ image = "r.example.org:5000/a/b@sha256:0f", volumes = ["/a b:/a:ro", "cache:/c"], network = "jobs", pull = "always", credentials = "{secret:r}" }"#;
+        assert_eq!(read(full).unwrap().definition(), full);
+        assert_eq!(read("{ image = 'a', network = 'none' }"), read("{ image = 'a' }"));
+    }
+
+    #[test]
+    fn a_mistake_is_told_with_what_would_be_right() {
+        for (value, expected) in [
+            ("'alpine'", "a table like"),
+            ("{ image = '' }", "not an image"),
+            ("{ image = 'a/../b' }", "not an image"),
+            ("{ image = 'a:{param:tag}' }", "without placeholders"),
+            ("{ image = 'a', volumes = ['/a'] }", "write it like"),
+            ("{ image = 'a', volumes = ['./a:/a'] }", "its source"),
+            ("{ image = 'a', volumes = ['/a/../b:/a'] }", "its source"),
+            ("{ image = 'a', volumes = ['/a:/'] }", "its target"),
+            ("{ image = 'a', volumes = ['/a:/c', '/b:/c/'] }", "two volumes"),
+            ("{ image = 'a', network = 'container:b' }", "not a network"),
+            ("{ image = 'a', credentials = 'me:hunter2' }", "{secret:NAME}"),
+            ("{ image = 'a', privileged = true }", "unknown field"),
+        ] {
+            let error = read(value).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{value}: {error}");
+        }
+    }
+}
