@@ -5,8 +5,8 @@ use crate::node::{self, Node};
 use crate::options::{Options, Source};
 use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
 use crate::shared::Mail;
-use crate::shell;
 use crate::timing::{self, Dialect};
+use crate::{selector, shell};
 
 /// Reads jobs.
 ///
@@ -79,6 +79,7 @@ fn action(
     }
     schedule(&mut job, &id, &mut action, source, options)?;
     restrain(&mut job, &mut action, source);
+    tags(&mut job, &mut action);
     for (name, value) in job.into_pairs() {
         let owner = value.as_text().filter(|_| name.text == "owner_email");
         match owner.and_then(|to| Mail::new(to, None)) {
@@ -99,7 +100,7 @@ fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut L
             return;
         }
         "owner" | "owner_email" => "only a mail address in owner_email is told of failures",
-        "tags" => "a job runs where workers offer its action",
+        "tags" => "give workers labels, and the action a `where`",
         "metadata" => "an action has a description and no other marks",
         "processors" => "output is kept, and `stint job logs` prints it",
         "dependent_jobs" => "the last command of this one can submit them, by `stint job submit`",
@@ -152,6 +153,34 @@ fn schedule(
     }
     action.schedules.push(schedule);
     Ok(())
+}
+
+/// Where it runs: on all nodes with its tags, or with `VALUE:COUNT` on so many of them.
+fn tags(job: &mut Node, action: &mut Action) {
+    let Some(mut labels) = job.texts_of("tags") else { return };
+    let mut counts = Vec::new();
+    for (_, value) in &mut labels {
+        if let Some((plain, count)) = value.split_once(':')
+            && let Ok(count) = count.parse::<u32>()
+        {
+            counts.push(count);
+            *value = plain;
+        }
+    }
+    let Some(selector) = selector::all_of(&labels) else { return };
+    job.take("tags");
+    action.keys.set("where", selector);
+    match (counts.into_iter().min(), action.schedules.first_mut()) {
+        (Some(1), _) => {}
+        (None, Some(schedule)) => schedule.keys.set("everywhere", Value::True),
+        (count, _) => {
+            let count = count.map_or_else(|| "all".to_owned(), |count| count.to_string());
+            action.remarks.push(format!(
+                "It ran on {count} of the nodes with its tags, and now runs on one. A schedule with \
+                 `everywhere = true` runs on all."
+            ));
+        }
+    }
 }
 
 /// Whether it may run at all, and twice at a time.

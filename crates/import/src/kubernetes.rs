@@ -9,8 +9,8 @@ use crate::{duration, names::Names};
 mod container;
 
 /// What holds for all of them.
-const CONTAINERS: &str = "These jobs ran in containers, and `docker run` starts them here: workers need docker and the right to \
-     use it. Where a program is on the workers themselves, name it in `command` instead.";
+const CONTAINERS: &str = "These jobs run in containers: workers need `[worker.containers]` in their configuration, with `bridge` \
+     among its `networks`. Where a program is on the workers themselves, leave `container` out.";
 
 /// What Kubernetes does where a job does not say how often it is tried again.
 const RETRIES_DEFAULT: i64 = 6;
@@ -256,14 +256,16 @@ fn reason(name: &str) -> &'static str {
         "successfulJobsHistoryLimit" | "failedJobsHistoryLimit" | "ttlSecondsAfterFinished" => {
             "how long finished jobs are kept is a setting of the cluster"
         }
-        "volumes" | "volumeMounts" => "give docker what it needs of them by `--volume`",
-        "imagePullPolicy" | "imagePullSecrets" => "docker pulls an image that it does not have",
-        "resources" => "limits are `memory`, `pids` and `capacity`, or options of docker",
-        "securityContext" => "docker has `--user` and other options for it",
+        "volumes" | "volumeMounts" => "put what it needs of them into `container.volumes`",
+        "imagePullPolicy" | "imagePullSecrets" => {
+            "see `container.pull` and `container.credentials`"
+        }
+        "resources" => "limits are `memory`, `pids` and `capacity`",
+        "securityContext" => "`user` and `group` say whom it runs as",
         "initContainers" => "they ran before it: begin its command with what they did",
         "parallelism" | "completions" | "completionMode" => "a job is one run",
         "nodeSelector" | "affinity" | "tolerations" | "topologySpreadConstraints" => {
-            "a job runs where workers offer its action"
+            "give workers labels, and the action a `where`"
         }
         "namespace" | "labels" | "annotations" | "serviceAccountName" | "serviceAccount" => {
             "these are for Kubernetes alone"

@@ -24,6 +24,7 @@ mod names;
 mod node;
 mod options;
 mod plan;
+mod selector;
 mod shared;
 mod shell;
 mod systemd;

@@ -62,6 +62,14 @@ impl Node {
         node.into_text().map(|text| (text, line))
     }
 
+    /// The table of this name, which stays where it is, if all its values are texts.
+    pub(crate) fn texts_of(&self, name: &str) -> Option<Vec<(&str, &str)>> {
+        let Content::Map(all) = &self.content else { return None };
+        let (_, table) = all.iter().find(|(found, _)| found.text == name)?;
+        let Content::Map(pairs) = &table.content else { return None };
+        pairs.iter().map(|(name, value)| Some((name.text.as_str(), value.as_text()?))).collect()
+    }
+
     pub(crate) fn into_text(self) -> Option<String> {
         match self.content {
             Content::Text(text) => Some(text),

@@ -122,6 +122,35 @@ fn who_got_mail_is_told_of_failures_once_the_server_is_known() {
 }
 
 #[test]
+fn images_node_selectors_and_tags_say_where_it_runs() {
+    let pod = |container: &str| {
+        format!(
+            "kind: CronJob\nmetadata: {{name: a}}\nspec:\n  schedule: '@daily'\n  jobTemplate: {{spec: \
+             {{template: {{spec: {{nodeSelector: {{kubernetes.io/arch: arm64, disk: ''}}, containers: \
+             [{{image: 'b:1', {container}}}]}}}}}}}}"
+        )
+    };
+    let job = |tag: &str| {
+        format!(
+            r#"{{"name": "a", "command": "a", "schedule": "@daily", "tags": {{"role": "{tag}"}}}}"#
+        )
+    };
+    for (tool, text, said) in [
+        (Tool::Kubernetes, pod("name: a"), "where = \"arch == aarch64 && disk == ''\""),
+        (Tool::Kubernetes, pod("imagePullPolicy: Always"), "\"bridge\", pull = \"always\" }"),
+        (Tool::Kubernetes, pod("command: [jq], args: ['{}']"), "[\"jq\", \"{{}}\"]\ncontainer = "),
+        (Tool::Kubernetes, pod("args: [c]"), r#"["docker", "run", "--rm", "b:1", "c"]"#),
+        (Tool::Dkron, job("web:1"), "where = \"role == web\""),
+        (Tool::Dkron, job("web"), "everywhere = true"),
+    ] {
+        let file = declared(tool, &text, None);
+        assert!(file.contains(said), "{said}: {file}");
+    }
+    assert!(!declared(Tool::Dkron, &job("web:1"), None).contains("everywhere"));
+    assert!(imported(Tool::Dkron, &job("web:2")).text.contains("It ran on 2 of the nodes"));
+}
+
+#[test]
 fn locks_become_limits() {
     let crontab =
         "@daily flock -n /own /bin/a\n@daily flock -n /db /bin/b\n@daily flock /db /bin/c";

@@ -1,8 +1,8 @@
-//! What a pod runs, as a command line of docker.
+//! What a pod runs, and where.
 
-use crate::duration;
 use crate::node::Node;
 use crate::plan::{Action, Keys, LeftOut, Value};
+use crate::{duration, selector};
 
 use super::Reader;
 
@@ -19,6 +19,12 @@ impl Reader<'_> {
         left: &mut LeftOut,
     ) -> Result<(), String> {
         pod.take("restartPolicy");
+        let labels = pod.texts_of("nodeSelector").unwrap_or_default();
+        let labels: Vec<_> = labels.into_iter().map(label).collect();
+        if let Some(selector) = selector::all_of(&labels) {
+            pod.take("nodeSelector");
+            action.keys.set("where", selector);
+        }
         if let Some((seconds, line)) = pod.take_text("terminationGracePeriodSeconds")
             && let Ok(seconds) = seconds.parse()
         {
@@ -50,38 +56,41 @@ impl Reader<'_> {
         container.take("name");
         let (image, _) =
             container.take_text("image").ok_or_else(|| self.lacks(first, last, "image"))?;
-        let variables = self.environment(&mut container, keys, left);
-        let filled = |text: String| filled(&text, &variables);
         let command = container.take("command").map(Node::into_texts).unwrap_or_default();
         let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
-        let mut words: Vec<String> = ["docker", "run", "--rm"].map(str::to_owned).to_vec();
-        for Variable { name, value, is_given } in &variables {
-            words.push("--env".to_owned());
-            words.push(match value {
-                Some(value) if !is_given => format!("{name}={value}"),
-                Some(_) | None => name.clone(),
-            });
+        // A `command` replaces the entry point of the image, and only the image knows which that is.
+        let is_by_docker = command.is_empty() && !arguments.is_empty();
+        let variables = self.environment(&mut container, is_by_docker, keys, left);
+        let words = command.iter().chain(&arguments).map(|word| filled(word, &variables));
+        let dir = container.take_text("workingDir").map(|(dir, _)| dir);
+        if is_by_docker {
+            keys.run(docker_run(image, &variables, dir).into_iter().chain(words).collect());
+            left.add(
+                format!("args without a command ({})", self.source.lines(first, last)),
+                "`docker run` starts it, which needs docker on the workers. For `container`, begin \
+                 `command` with the entry point of the image",
+            );
+        } else {
+            let mut pairs = vec![("image".to_owned(), image), ("network".into(), "bridge".into())];
+            let pull = container.take_text("imagePullPolicy").map(|(text, _)| text.to_lowercase());
+            pairs.extend(
+                pull.filter(|pull| pull != "ifnotpresent").map(|pull| ("pull".into(), pull)),
+            );
+            keys.set("container", Value::Pairs(pairs));
+            run_inside(keys, &words.collect::<Vec<_>>());
+            if let Some(dir) = dir {
+                keys.set("working_dir", dir);
+            }
         }
-        if let Some((dir, _)) = container.take_text("workingDir") {
-            words.extend(["--workdir".to_owned(), dir]);
-        }
-        let mut command = command.into_iter().map(filled);
-        if let Some(program) = command.next() {
-            words.extend(["--entrypoint".to_owned(), program]);
-        }
-        words.push(image);
-        words.extend(command);
-        words.extend(arguments.into_iter().map(filled));
-        keys.run(words);
         self.left_out(container, left);
         Ok(())
     }
 
-    /// The variables of a container. Their values stand in the environment of the action, where docker finds
-    /// them.
+    /// The variables of a container. Their values stand in the environment of the action.
     fn environment(
         &mut self,
         container: &mut Node,
+        is_by_docker: bool,
         keys: &mut Keys,
         left: &mut LeftOut,
     ) -> Vec<Variable> {
@@ -98,9 +107,10 @@ impl Reader<'_> {
                 variables.push(Variable { name, value: None, is_given: false });
                 continue;
             }
-            let is_given = !OF_DOCKER.contains(&name.as_str())
-                && !name.starts_with("DOCKER_")
-                && !name.starts_with("STINT_");
+            let is_given = !is_by_docker
+                || !OF_DOCKER.contains(&name.as_str())
+                    && !name.starts_with("DOCKER_")
+                    && !name.starts_with("STINT_");
             variables.push(Variable { name, value: Some(value.unwrap_or_default()), is_given });
         }
         let given = variables.iter().filter(|variable| variable.is_given);
@@ -115,6 +125,48 @@ impl Reader<'_> {
         }
         variables
     }
+}
+
+/// A label of a node, by the name and value that workers give themselves.
+fn label<'a>(label: (&'a str, &'a str)) -> (&'a str, &'a str) {
+    match label {
+        ("kubernetes.io/os", os) => ("os", os),
+        ("kubernetes.io/hostname", host) => ("host", host),
+        ("kubernetes.io/arch", "amd64") => ("arch", "x86_64"),
+        ("kubernetes.io/arch", "arm64") => ("arch", "aarch64"),
+        other => other,
+    }
+}
+
+/// Sets what runs in an image, which may have no shell.
+fn run_inside(keys: &mut Keys, words: &[String]) {
+    match words {
+        [] => {}
+        [shell, flag, script] if ["sh", "/bin/sh"].contains(&shell.as_str()) && flag == "-c" => {
+            keys.set("shell", script.as_str());
+        }
+        _ => {
+            let literal = words.iter().map(|word| word.replace('{', "{{").replace('}', "}}"));
+            keys.set("command", Value::Words(literal.collect()));
+        }
+    }
+}
+
+/// The command line of docker, up to the arguments.
+fn docker_run(image: String, variables: &[Variable], dir: Option<String>) -> Vec<String> {
+    let mut words: Vec<String> = ["docker", "run", "--rm"].map(str::to_owned).to_vec();
+    for Variable { name, value, is_given } in variables {
+        words.push("--env".to_owned());
+        words.push(match value {
+            Some(value) if !is_given => format!("{name}={value}"),
+            Some(_) | None => name.clone(),
+        });
+    }
+    if let Some(dir) = dir {
+        words.extend(["--workdir".to_owned(), dir]);
+    }
+    words.push(image);
+    words
 }
 
 /// A variable of a container.
