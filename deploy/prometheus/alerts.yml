@@ -66,7 +66,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} workers have lost their leases and are not back"
-          action: "Their jobs run elsewhere, if others offer the actions. Bring the replicas back."
+          action: "Their jobs run elsewhere, if others offer the actions. `stint status` names them: bring them back, or `stint worker revoke` machines that are gone for good."
+
+      - alert: StintWorkerWarns
+        expr: max(stint_workers_warning{job="stint"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Workers with warnings: {{ $value }}"
+          action: "`stint worker list` has the warnings."
+
+      - alert: StintActionUnoffered
+        expr: max by (action) (stint_jobs_stuck{job="stint"} or stint_action_unoffered{job="stint"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No live worker can run jobs of {{ $labels.action }}"
+          action: "`stint status` says what is missing: the action, a label or capacity."
 
       - alert: StintQueueStuck
         expr: max by (action) (stint_jobs_due_age_seconds{job="stint"}) > 900
@@ -141,9 +157,9 @@ groups:
       - alert: StintTicksSkipped
         expr: >
           sum by (action, reason) (
-            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar"}
+            (stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining"}
               unless stint_cron_ticks_skipped_total{job="stint"} offset 15m)
-            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar"}[15m])) > 0
+            or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining"}[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Ticks of the cron of {{ $labels.action }} became no job: {{ $labels.reason }}, {{ $value | humanize }} times"

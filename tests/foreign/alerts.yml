@@ -125,3 +125,28 @@ tests:
       - { eval_time: 11m, alertname: StintSuccessMissing }
       - { eval_time: 11m, alertname: StintJobsLate }
       - { eval_time: 11m, alertname: StintJobsSlow }
+  - name: the only machine for an action dies, another warns, and both are mended
+    interval: 1m
+    input_series:
+      - { series: 'stint_workers{job="stint",instance="a",status="dead"}', values: "0 1x9 0x5" }
+      - { series: 'stint_workers_warning{job="stint",instance="a"}', values: "0 1x9 0x5" }
+      - { series: 'stint_action_unoffered{job="stint",instance="a",action="backup"}', values: "_ 1x9 stale" }
+      - { series: 'stint_jobs_stuck{job="stint",instance="b",action="backup"}', values: "_x4 2x6 stale" }
+    alert_rule_test:
+      - { eval_time: 3m, alertname: StintActionUnoffered }
+      - eval_time: 7m
+        alertname: StintActionUnoffered
+        exp_alerts: [{ exp_labels: { severity: warning, action: backup }, exp_annotations: {
+          summary: "No live worker can run jobs of backup",
+          action: "`stint status` says what is missing: the action, a label or capacity." } }]
+      - eval_time: 7m
+        alertname: StintWorkerLost
+        exp_alerts: [{ exp_labels: { severity: warning }, exp_annotations: {
+          summary: "1 workers have lost their leases and are not back",
+          action: "Their jobs run elsewhere, if others offer the actions. `stint status` names them: bring them back, or `stint worker revoke` machines that are gone for good." } }]
+      - eval_time: 7m
+        alertname: StintWorkerWarns
+        exp_alerts: [{ exp_labels: { severity: warning }, exp_annotations: {
+          summary: "Workers with warnings: 1", action: "`stint worker list` has the warnings." } }]
+      - { eval_time: 12m, alertname: StintActionUnoffered }
+      - { eval_time: 12m, alertname: StintWorkerLost }

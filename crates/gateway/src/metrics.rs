@@ -1,8 +1,8 @@
 //! What this replica counts, and how it shows that: the page that Prometheus reads.
 //!
 //! Counters add up over the replicas: what happens in the log is counted by one of them, the run of
-//! a job by the replica whose worker has it, all else by the leader. Gauges of the cluster's state
-//! are the same on all replicas. Every set of labels is bounded.
+//! a job by the replica whose worker has it, runs on machines and all else by the leader. Gauges of
+//! the cluster's state are the same on all replicas. Every set of labels is bounded.
 
 mod health;
 mod jobs;
@@ -11,17 +11,19 @@ mod process;
 mod requests;
 mod samples;
 mod scrape;
+mod workers;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stint_consensus::{Error, Replica};
-use stint_core::{State, Timestamp};
+use stint_core::{State, Timestamp, WorkerId};
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use crate::admission::Connections;
 use crate::limits;
+use crate::offers::Offers;
 use crate::stopping::stopped;
 pub(crate) use page::CONTENT_TYPE;
 pub(crate) use requests::{Code, Route};
@@ -36,6 +38,7 @@ pub(crate) struct Metrics {
     replica: Replica,
     pub(crate) requests: Requests,
     pub(crate) connections: Arc<Connections>,
+    pub(crate) offers: Offers,
     /// Only who follows the log and who reads the page take it.
     jobs: Mutex<Jobs>,
     samples: Mutex<Samples>,
@@ -47,6 +50,7 @@ impl Metrics {
             replica,
             requests: Requests::default(),
             connections,
+            offers: Offers::default(),
             jobs: Mutex::default(),
             samples: Mutex::default(),
         }
@@ -71,9 +75,10 @@ impl Metrics {
             match happenings {
                 Ok(happenings) => {
                     let leads = self.replica.is_leader();
+                    let counts = |worker| worker == me || leads && self.is_machine(worker);
                     let (mut jobs, mut samples) = (self.jobs.lock(), self.samples.lock());
                     for event in happenings.iter().flat_map(|happening| happening.events.iter()) {
-                        jobs.note(event, me, leads);
+                        jobs.note(event, counts, leads);
                         samples.note(event);
                     }
                 }
@@ -82,6 +87,11 @@ impl Metrics {
                 Err(error) => return tracing::debug!(%error, "nothing is counted any more"),
             }
         }
+    }
+
+    /// Whether a worker has no replica that counts for it. A revoked one goes with its last runs.
+    fn is_machine(&self, id: WorkerId) -> bool {
+        self.replica.with_state(|state| state.worker(id).is_none_or(|one| one.machine.is_some()))
     }
 
     /// What happened lately, in the steps that ended after `since`, oldest first.

@@ -13,8 +13,10 @@ use stint_core::{
     WorkerStatus,
 };
 
+use super::warnings::workers;
 use super::{Api, ApiError, Caller, ClusterView, health, issues, notifiers, warnings};
 use crate::limits::{ATTENTION_EACH_MAX, SHAPES_LOOKED_AT};
+use crate::offers::{self, Offers};
 use crate::overdue::{Group, Overdue};
 
 /// What needs somebody.
@@ -70,7 +72,7 @@ impl Api {
         let _turn = self.turn_to_page(caller).await?;
         let (status, mut all) = (self.replica.status(), Attention::new(self.replica.now()));
         if is_current {
-            self.replica.with_state(|state| all.add_state(state, &status));
+            self.replica.with_state(|state| all.add_state(state, &status, &self.metrics.offers));
             self.forget_jobs_not_kept(&mut all).await?;
         } else if health::no_leader(&status).is_none() {
             return Err(ApiError::NoLeader("a leader has just been elected; try again".to_owned()));
@@ -97,25 +99,29 @@ impl Attention {
 
     /// Adds an item, or only counts it.
     fn add(&mut self, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
+        self.add_up_to(ATTENTION_EACH_MAX, trouble, item);
+    }
+
+    fn add_up_to(&mut self, most: usize, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
         let items = self.items.entry(trouble).or_default();
-        if items.len() < ATTENTION_EACH_MAX {
+        if items.len() < most {
             items.push(item());
         } else {
             *self.left_out.entry(trouble).or_default() += 1;
         }
     }
 
-    fn add_state(&mut self, state: &State, status: &ClusterStatus) {
+    fn add_state(&mut self, state: &State, status: &ClusterStatus, offers: &Offers) {
         let mut overdue = Overdue::of(state);
         self.add_runs(state);
-        self.add_stuck(state, &mut overdue);
+        self.add_stuck(state, &mut overdue, &offers.missing(state));
         self.add_overdue(state, &overdue);
         self.add_paused(state, &overdue);
         self.add_workers(state, status);
     }
 
     /// What no worker runs. Its late jobs are taken out of the others.
-    fn add_stuck(&mut self, state: &State, overdue: &mut Overdue) {
+    fn add_stuck(&mut self, state: &State, overdue: &mut Overdue, unoffered: &[String]) {
         let mut told = BTreeSet::new();
         for stuck in state.stuck(SHAPES_LOOKED_AT) {
             let late = overdue.late.remove(&stuck.action);
@@ -132,8 +138,8 @@ impl Attention {
         }
         // These have no job yet, and the first one would wait when it matters.
         let of_notifiers = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
-        let of_notifiers = of_notifiers.filter(|action| !warnings::is_offered(state, action));
-        for action in of_notifiers.chain(warnings::unoffered_actions(state)) {
+        let of_notifiers = of_notifiers.filter(|action| !offers::is_offered(state, action));
+        for action in of_notifiers.chain(unoffered) {
             if told.insert(action.clone()) {
                 self.add(Trouble::Stuck, || {
                     let why = notifiers::why_nobody_runs(state, action).unwrap_or_default();
@@ -194,21 +200,26 @@ impl Attention {
             let id = worker.id;
             let item = |says: &str, since| AttentionItem {
                 subject: "worker",
-                description: format!("worker {id} {says}"),
-                since: Some(since),
+                description: format!("worker {} {says}", workers::name(worker)),
+                since,
                 worker: Some(id),
                 ..AttentionItem::default()
             };
-            match (worker.status, worker.draining) {
-                (WorkerStatus::Running, Some(drain)) => {
-                    let says = "is draining and takes no jobs";
-                    self.add(Trouble::Draining, || item(says, drain.since));
-                }
-                (WorkerStatus::Dead, _) if status.members.iter().any(|one| one.id == id) => {
-                    let says = "is dead: bring its replica back, or remove it from the cluster";
-                    self.add(Trouble::Dead, || item(says, worker.heartbeat_expiration));
-                }
-                (WorkerStatus::Running | WorkerStatus::Dead | WorkerStatus::Shutdown, _) => {}
+            if workers::is_missed(status, worker) {
+                let says = if worker.machine.is_some() {
+                    "is dead: bring the machine back, or revoke it"
+                } else {
+                    "is dead: bring its replica back, or remove it from the cluster"
+                };
+                self.add(Trouble::Dead, || item(says, Some(worker.heartbeat_expiration)));
+            }
+            if let (WorkerStatus::Running, Some(drain)) = (worker.status, worker.draining) {
+                let says = "is draining and takes no jobs";
+                self.add(Trouble::Draining, || item(says, Some(drain.since)));
+            }
+            if let Some(says) = workers::complaint(worker) {
+                // The replicas' own warnings come later, and must find room.
+                self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, || item(&says, None));
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_consensus::{ClusterStatus, MemberStatus};
+use stint_core::WORKER_REFUSED;
 
 /// What v0 says of a replica that is well.
 const WELL: &str = "OK";
@@ -16,12 +17,13 @@ pub(crate) fn of_all(status: &ClusterStatus) -> BTreeMap<String, String> {
 }
 
 fn of_this(status: &ClusterStatus) -> String {
-    let no_leader = no_leader(status);
-    let wrong: Vec<_> = no_leader
-        .as_deref()
-        .into_iter()
-        .chain(status.warnings.iter().map(String::as_str))
-        .collect();
+    words(no_leader(status).iter().chain(&status.warnings))
+}
+
+/// To have turned a machine away is no fault of a replica, and any stranger can bring it about.
+fn words<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
+    let wrong = warnings.filter(|warning| !warning.starts_with(WORKER_REFUSED));
+    let wrong: Vec<_> = wrong.map(String::as_str).collect();
     if wrong.is_empty() { WELL.to_owned() } else { wrong.join("; ") }
 }
 
@@ -37,10 +39,7 @@ pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
 fn of_member(member: &MemberStatus) -> String {
     match member.is_reachable {
         Some(false) => "it has not been heard of lately".to_owned(),
-        Some(true) => match &member.condition {
-            Some(own) if !own.warnings.is_empty() => own.warnings.join("; "),
-            Some(_) | None => WELL.to_owned(),
-        },
+        Some(true) => words(member.condition.iter().flat_map(|own| &own.warnings)),
         None => "unknown: ask the leader".to_owned(),
     }
 }
@@ -62,7 +61,7 @@ mod tests {
 
     #[test]
     fn each_replica_is_ok_or_says_what_is_wrong() {
-        let all = of_all(&status(Some(2), &[]));
+        let all = of_all(&status(Some(2), &[WORKER_REFUSED]));
         assert_eq!(all["000000000001"], "OK", "of itself a replica knows better");
         assert_eq!(all["000000000002"], "OK");
         assert_eq!(all["000000000003"], "it has not been heard of lately");

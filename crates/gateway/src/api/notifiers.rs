@@ -14,6 +14,7 @@ use uuid::Uuid;
 
 use super::{Api, ApiError, Caller, JobView, warnings};
 use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
+use crate::offers;
 use crate::parse::shown_action;
 
 /// A notifier as clients see it. Where it sends is the administrator's, and not told.
@@ -106,9 +107,7 @@ pub(super) fn declared(state: &State) -> impl Iterator<Item = (&str, &str, &Noti
 fn view(state: &State, (name, set, notifier): (&str, &str, &Notifier)) -> NotifierView {
     let action = &notifier.action;
     let queue = state.queue_of(action);
-    let able = state.workers().filter(|worker| {
-        worker.status == WorkerStatus::Running && state.offer_by(worker, action).is_some()
-    });
+    let able = state.workers().filter(|worker| offers::runs(state, worker, action));
     let able: Vec<_> = able.collect();
     let paused = queue.pause.as_ref().map(|pause| warnings::paused(action, pause));
     let draining = able.iter().all(|worker| worker.draining.is_some());
@@ -136,7 +135,7 @@ fn kind(state: &State, name: &str, action: &str) -> &'static str {
 
 /// Why no live worker runs an action, in the workers' own words; `None` if one does.
 pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
-    if warnings::is_offered(state, action) {
+    if offers::is_offered(state, action) {
         return None;
     }
     let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
@@ -146,6 +145,10 @@ pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
     let reasons: BTreeSet<_> = reasons.take(WAIT_NAMES_MAX).collect();
     Some(if !reasons.is_empty() {
         format!("workers refuse it: {}", Vec::from_iter(reasons).join("; "))
+    } else if let Some(selector) = warnings::unmet(state, action) {
+        format!("no live worker that offers it has labels that match `{selector}`")
+    } else if !state.workers().any(|worker| worker.status == WorkerStatus::Running) {
+        "no worker is live; `stint worker invite` adds one".to_owned()
     } else if state.declared_action(action).is_some() {
         "no live worker accepts it; see `declared_actions` in their configuration".to_owned()
     } else {

@@ -7,22 +7,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stint_consensus::{ClusterStatus, MemberStatus};
-use stint_core::{QueuePause, State, WorkerStatus};
+use stint_core::{QueuePause, Selector, State};
 
 use crate::api::health;
 use crate::limits::{LAG_WARNED, LEARNER_PATIENCE, SHAPES_LOOKED_AT, WARNINGS_EACH_MAX};
+use crate::offers::Offers;
+
+pub(super) mod workers;
 
 /// What is said of a cluster of one.
 pub(super) const ALONE: &str =
     "one replica votes: without it nothing works, and what is on its disk is nowhere else. Add two";
 
 /// All of it, the worst first.
-pub(crate) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
+pub(crate) fn of(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
     let mut all = of_replicas(status);
-    some(&mut all, workers(status, state));
+    all.extend(workers::of(status, state));
     some(&mut all, queues(state));
     some(&mut all, stuck(state));
-    some(&mut all, unoffered(state));
+    some(&mut all, offers.missing(state).iter().map(|action| unoffered(state, action)));
     all
 }
 
@@ -152,23 +155,6 @@ fn voters(status: &ClusterStatus) -> Option<String> {
     stint_consensus::even_voters(status.members.iter().filter(|member| member.is_voter).count())
 }
 
-/// Workers that take nothing: because somebody wants that, or because their leases are over.
-fn workers(status: &ClusterStatus, state: &State) -> impl Iterator<Item = String> {
-    state.workers().filter_map(|worker| match (worker.status, worker.draining) {
-        (WorkerStatus::Running, Some(_)) => Some(format!(
-            "worker {} is draining and takes no jobs; it has {} left. `stint worker resume {}` \
-             ends that",
-            worker.id,
-            worker.runs.len(),
-            worker.id
-        )),
-        (WorkerStatus::Dead, _) if status.members.iter().any(|member| member.id == worker.id) => {
-            Some(format!("worker {} is dead: its lease is over, and it runs nothing", worker.id))
-        }
-        (WorkerStatus::Running | WorkerStatus::Dead | WorkerStatus::Shutdown, _) => None,
-    })
-}
-
 fn queues(state: &State) -> impl Iterator<Item = String> {
     state.paused().map(|(action, pause)| paused(action, pause))
 }
@@ -187,32 +173,26 @@ fn stuck(state: &State) -> impl Iterator<Item = String> {
     })
 }
 
-/// Actions whose crons make jobs that nobody runs.
-pub(super) fn unoffered_actions(state: &State) -> impl Iterator<Item = &String> {
-    let crons = state.crons().filter(|cron| cron.due().is_some());
-    // An action may have several, which come one after the other.
-    let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
-    actions.dedup();
-    actions.into_iter().filter(move |action| !is_offered(state, action))
+/// The `where` of an action that no live worker runs, if that is what keeps one of them from it.
+pub(super) fn unmet<'a>(state: &'a State, action: &str) -> Option<&'a Selector> {
+    let mut live = state.workers().filter(|worker| worker.is_ready());
+    live.find_map(|worker| state.offer_by(worker, action)?.placement.as_ref()?.selector.as_ref())
 }
 
-/// Whether a live worker runs the jobs of an action.
-pub(super) fn is_offered(state: &State, action: &str) -> bool {
-    let mut live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
-    live.any(|worker| state.offer_by(worker, action).is_some())
-}
-
-fn unoffered(state: &State) -> impl Iterator<Item = String> {
-    unoffered_actions(state).map(move |action| {
-        let advice = if state.declared_action(action).is_some() {
-            "Let workers run declared actions (declared_actions), or delete the cron"
-        } else {
-            "Add it to the configuration of a replica, or delete the cron"
-        };
-        format!(
-            "no live worker offers the action \"{action}\", which has a cron: the jobs of its ticks wait. {advice}"
-        )
-    })
+fn unoffered(state: &State, action: &str) -> String {
+    let advice = if let Some(selector) = unmet(state, action) {
+        &format!("Start a worker whose labels match `{selector}`")
+    } else if !state.workers().any(|worker| worker.is_ready()) {
+        "Start a worker"
+    } else if state.declared_action(action).is_some() {
+        "Let workers run declared actions (declared_actions)"
+    } else {
+        "Add it to the configuration of a worker"
+    };
+    format!(
+        "no live worker offers the action \"{action}\", which has a cron: the jobs of its ticks wait. {advice}, \
+         or delete the cron"
+    )
 }
 
 /// A length of time as people say it.

@@ -92,7 +92,7 @@ impl Jobs {
     /// Begins to count what can happen in this cluster.
     pub(super) fn expect(&mut self, state: &State) {
         for action in state.workers().flat_map(|worker| worker.actions.keys()) {
-            if self.by_action.len() < METRICS_ACTIONS_MAX {
+            if self.by_action.len() < METRICS_ACTIONS_MAX && !self.by_action.contains_key(action) {
                 self.of(action);
             }
         }
@@ -104,12 +104,12 @@ impl Jobs {
         }
     }
 
-    /// Counts one event, if it is for this replica to count.
+    /// Counts one event, if it is for this replica to count. `counts` says of which workers runs are.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others are nothing to it")]
-    pub(super) fn note(&mut self, event: &Event, me: WorkerId, leads: bool) {
+    pub(super) fn note(&mut self, event: &Event, counts: impl Fn(WorkerId) -> bool, leads: bool) {
         if let Some((job, (run, (at, end)))) = event.job().zip(event.ended_run()) {
             // That of a dead worker has nobody else to count it than the leader.
-            let is_ours = if *end == AttemptEnd::WorkerDead { leads } else { run.worker == me };
+            let is_ours = if *end == AttemptEnd::WorkerDead { leads } else { counts(run.worker) };
             if is_ours {
                 let of = self.of(&job.spec.action);
                 *of.runs.entry(reason::name(end)).or_default() += 1;
@@ -119,13 +119,13 @@ impl Jobs {
         match event {
             Event::Submitted(job) if leads => self.submitted(job),
             Event::CronTicked(ticked) if leads => self.ticked(ticked),
-            Event::Claimed(job) if job.worker == Some(me) => self.claimed(job),
+            Event::Claimed(job) if job.worker.is_some_and(&counts) => self.claimed(job),
             Event::Ended(job) if leads => {
                 let of = self.of(&job.spec.action);
                 *of.ended.entry(job.status.name()).or_default() += 1;
                 of.failed += u64::from(job.has_failed_for_good());
             }
-            Event::LinesAppended { job, first, .. } if job.worker == Some(me) => {
+            Event::LinesAppended { job, first, .. } if job.worker.is_some_and(&counts) => {
                 self.of(&job.spec.action).lines += job.line_count - first;
             }
             Event::Compacted(ids) if leads => {

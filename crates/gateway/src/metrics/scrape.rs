@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use stint_consensus::{ClusterStatus, Measures};
-use stint_core::{CapacityMap, State, Timestamp, WorkerId, WorkerStatus};
+use stint_core::{State, Timestamp, WORKER_REFUSED};
 use stint_measure::Times;
 
-use super::Metrics;
 use super::health::Healths;
 use super::jobs::{Jobs, OfAction};
 use super::page::Page;
 use super::process::{Process, number};
+use super::{Metrics, workers};
 use crate::VERSION;
 
 impl Metrics {
@@ -28,7 +28,9 @@ impl Metrics {
         self.replica.with_state(|state| {
             jobs.expect(state);
             cluster(&mut page, state, now, &mut jobs);
-            worker(&mut page, state, me, now);
+            workers::all(&mut page, state);
+            workers::lacking(&mut page, state, &self.offers);
+            workers::own(&mut page, state, me, now);
         });
         counted(&mut page, &jobs);
         drop(jobs);
@@ -93,7 +95,8 @@ fn disk(page: &mut Page, status: &ClusterStatus) {
     let disk = status.disk;
     let own = status.members.iter().find(|member| member.id == status.id);
     let memory = own.and_then(|own| own.condition.as_ref()?.memory);
-    page.one("stint_warnings", number(status.warnings.len()));
+    let refused = status.warnings.iter().filter(|one| one.starts_with(WORKER_REFUSED)).count();
+    page.one("stint_warnings", number(status.warnings.len() - refused));
     page.one("stint_memory_used_bytes", memory.map(|memory| number(memory.used_bytes)));
     page.one("stint_memory_limit_bytes", memory.map(|memory| number(memory.limit_bytes)));
     page.one("stint_disk_free_bytes", disk.map(|disk| number(disk.free_bytes)));
@@ -120,30 +123,11 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     }
     let ages = due.iter().map(|(action, (_, age))| (action.clone(), *age));
     let counts = due.iter().map(|(action, (count, _))| (action.clone(), *count));
-    let workers = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown].map(|is| {
-        let count = state.workers().filter(|worker| worker.status == is).count();
-        (is.name().to_owned(), number(count))
-    });
     page.by("stint_jobs_due", "action", counts);
     page.by("stint_jobs_due_age_seconds", "action", ages);
     page.one("stint_jobs_scheduled", number(state.later_count()));
     page.one("stint_jobs_live", number(state.jobs().len()));
-    page.by("stint_workers", "status", workers);
     page.one("stint_crons", number(state.crons().len()));
-}
-
-/// The worker of this replica, while it lives.
-fn worker(page: &mut Page, state: &State, me: WorkerId, now: Timestamp) {
-    let own = state.worker(me).filter(|worker| worker.status == WorkerStatus::Running);
-    let lease = own.map(|own| seconds_between(now, own.heartbeat_expiration));
-    let amounts = |map: Option<&CapacityMap>| {
-        let amounts = map.into_iter().flat_map(CapacityMap::iter);
-        amounts.map(|(name, amount)| (name.to_owned(), number(amount))).collect::<Vec<_>>()
-    };
-    page.one("stint_worker_runs", own.map(|own| number(own.runs.len())));
-    page.one("stint_worker_lease_seconds", lease);
-    page.by("stint_worker_capacity", "name", amounts(own.map(|own| own.capacity())));
-    page.by("stint_worker_capacity_in_use", "name", amounts(own.map(|own| &own.capacity_in_use)));
 }
 
 /// What was counted of jobs.
@@ -190,6 +174,6 @@ fn process(page: &mut Page) {
     page.one("process_max_fds", process.open_files_max);
 }
 
-fn seconds_between(from: Timestamp, to: Timestamp) -> f64 {
+pub(super) fn seconds_between(from: Timestamp, to: Timestamp) -> f64 {
     std::time::Duration::from_millis(to.as_ms().saturating_sub(from.as_ms())).as_secs_f64()
 }

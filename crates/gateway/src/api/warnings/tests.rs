@@ -54,6 +54,10 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     }
 }
 
+fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
+    super::of(status, state, &Offers::default())
+}
+
 /// What is said of this cluster, in which no work is.
 fn said(of_what: &ClusterStatus) -> Vec<String> {
     of(of_what, &State::default())
@@ -159,6 +163,7 @@ fn work() -> State {
         capacity: [("scan".to_owned(), 1)].into_iter().collect(),
         actions: [("scan".to_owned(), ActionTraits::default().into())].into(),
         ttl: Span::from_ms(10_000),
+        profile: None,
     };
     apply(&mut state, Command::Register(registration));
     apply(&mut state, Command::Confirm { worker: id(1), epoch: Epoch(1) });

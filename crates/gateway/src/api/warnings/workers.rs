@@ -1,0 +1,59 @@
+//! What is wrong with workers, those of replicas and machines alike.
+//!
+//! One that was stopped is not missed: build runners come and go, and a replica need not have a worker.
+
+use stint_consensus::ClusterStatus;
+use stint_core::{State, Worker, WorkerStatus};
+
+use crate::limits::WORKERS_WARNED_MAX;
+
+/// Those that are dead, are draining, or warn of something themselves.
+pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
+    let dead = each(state, "are dead", |worker| {
+        let says = "is dead: its lease is over, and it runs nothing";
+        is_missed(status, worker).then(|| says.to_owned())
+    });
+    let draining = each(state, "are draining", |worker| {
+        (worker.status == WorkerStatus::Running && worker.draining.is_some()).then(|| {
+            let (id, left) = (worker.id, worker.runs.len());
+            format!(
+                "is draining and takes no jobs; it has {left} left. `stint worker resume {id}` ends that"
+            )
+        })
+    });
+    [dead, draining, each(state, "have warnings", complaint)].concat()
+}
+
+/// A sentence for each worker of which something is said, or one for all of them.
+fn each(state: &State, of_many: &str, says: impl Fn(&Worker) -> Option<String>) -> Vec<String> {
+    let all: Vec<_> = state.workers().filter_map(|one| Some((one, says(one)?))).collect();
+    if all.len() <= WORKERS_WARNED_MAX {
+        return all.iter().map(|(one, says)| format!("worker {} {says}", name(one))).collect();
+    }
+    let names: Vec<_> = all.iter().take(WORKERS_WARNED_MAX).map(|(one, _)| name(one)).collect();
+    let (count, names) = (all.len(), names.join(", "));
+    vec![format!("{count} workers {of_many}, such as {names}: see `stint worker list`")]
+}
+
+/// Whether it is dead and expected back: that of a replica that was removed is not.
+pub(in crate::api) fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
+    worker.status == WorkerStatus::Dead
+        && (worker.machine.is_some() || status.members.iter().any(|member| member.id == worker.id))
+}
+
+/// What a live worker warns of.
+pub(in crate::api) fn complaint(worker: &Worker) -> Option<String> {
+    let profile = worker.profile.as_ref().filter(|_| worker.status == WorkerStatus::Running)?;
+    Some(match profile.warnings.split_first()? {
+        (only, []) => format!("warns: {only}"),
+        (first, others) => format!("warns: {first} (and {} more)", others.len()),
+    })
+}
+
+/// Its id, and the host of a machine, whose id nobody has chosen.
+pub(in crate::api) fn name(worker: &Worker) -> String {
+    match worker.label("host").filter(|_| worker.machine.is_some()) {
+        Some(host) => format!("{} ({host})", worker.id),
+        None => worker.id.to_string(),
+    }
+}

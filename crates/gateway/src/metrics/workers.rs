@@ -1,0 +1,57 @@
+//! Gauges of workers. Nobody scrapes a machine, and a series for each would be thousands: replicas show the
+//! sums over all workers, and the details of their own.
+
+use std::collections::BTreeMap;
+
+use stint_core::{CapacityMap, State, Timestamp, Worker, WorkerId, WorkerStatus};
+
+use super::page::Page;
+use super::process::number;
+use super::scrape::seconds_between;
+use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_LOOKED_AT};
+use crate::offers::Offers;
+
+/// All workers together.
+pub(super) fn all(page: &mut Page, state: &State) {
+    let with = |status| state.workers().filter(move |worker| worker.status == status);
+    let statuses = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
+    let counts = statuses.map(|status| (status.name().to_owned(), number(with(status).count())));
+    let live = || with(WorkerStatus::Running);
+    let draining = live().filter(|worker| worker.draining.is_some());
+    let profiles = live().filter_map(|worker| worker.profile.as_ref());
+    let warning = profiles.filter(|profile| !profile.warnings.is_empty());
+    page.by("stint_workers", "status", counts);
+    page.one("stint_workers_draining", number(draining.count()));
+    page.one("stint_workers_warning", number(warning.count()));
+    page.one("stint_jobs_running", number(live().map(|worker| worker.runs.len()).sum::<usize>()));
+    page.by("stint_capacity", "name", sums(live().map(|worker| worker.capacity())));
+    page.by("stint_capacity_in_use", "name", sums(live().map(|worker| &worker.capacity_in_use)));
+}
+
+/// The work that none of them can do.
+pub(super) fn lacking(page: &mut Page, state: &State, offers: &Offers) {
+    let stuck = state.stuck(SHAPES_LOOKED_AT).into_iter().take(METRICS_ACTIONS_MAX);
+    let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
+    page.by("stint_jobs_stuck", "action", stuck.map(|stuck| (stuck.action, number(stuck.count))));
+    page.by("stint_action_unoffered", "action", unoffered.map(|action| (action, 1.0)));
+}
+
+/// The worker of this replica, while it lives.
+pub(super) fn own(page: &mut Page, state: &State, me: WorkerId, now: Timestamp) {
+    let own = state.worker(me).filter(|worker| worker.status == WorkerStatus::Running);
+    let own: Option<&Worker> = own.map(AsRef::as_ref);
+    let lease = own.map(|own| seconds_between(now, own.heartbeat_expiration));
+    page.one("stint_worker_runs", own.map(|own| number(own.runs.len())));
+    page.one("stint_worker_lease_seconds", lease);
+    page.by("stint_worker_capacity", "name", sums(own.map(Worker::capacity)));
+    page.by("stint_worker_capacity_in_use", "name", sums(own.map(|own| &own.capacity_in_use)));
+}
+
+fn sums<'a>(maps: impl IntoIterator<Item = &'a CapacityMap>) -> Vec<(String, f64)> {
+    let mut sums = BTreeMap::<&str, f64>::new();
+    for (name, amount) in maps.into_iter().flat_map(CapacityMap::iter) {
+        *sums.entry(name).or_default() += number(amount);
+    }
+    let first = sums.into_iter().take(METRICS_CAPACITIES_MAX);
+    first.map(|(name, sum)| (name.to_owned(), sum)).collect()
+}

@@ -1,0 +1,50 @@
+//! Which actions have crons and no worker to run their jobs.
+//!
+//! Every page, `stint top` and Prometheus ask this every few seconds, under the lock of the state. With an
+//! action for each of a thousand hosts a search would compare a million pairs, so the worker that was found
+//! last time is tried first.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+use stint_core::{State, Worker, WorkerId, WorkerStatus};
+
+use crate::limits::OFFERS_COMPARED_MAX;
+
+/// For each action a worker that has offered it. It is a hint, and checked at each use.
+#[derive(Debug, Default)]
+pub(crate) struct Offers(Mutex<HashMap<String, WorkerId>>);
+
+impl Offers {
+    /// Actions whose crons make jobs that nobody runs; of very many the first.
+    pub(crate) fn missing(&self, state: &State) -> Vec<String> {
+        let crons = state.crons().filter(|cron| cron.due().is_some());
+        // An action may have several, which come one after the other.
+        let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
+        actions.dedup();
+        let mut hints = self.0.lock();
+        if hints.len() > actions.len() {
+            hints.retain(|action, _| actions.binary_search(&action).is_ok());
+        }
+        let missing = actions.into_iter().filter(|action| {
+            let hinted = hints.get(*action).and_then(|id| state.worker(*id));
+            if hinted.is_some_and(|worker| runs(state, worker, action)) {
+                return false;
+            }
+            let found = state.workers().find(|worker| runs(state, worker, action));
+            hints.extend(found.map(|worker| ((*action).clone(), worker.id)));
+            found.is_none()
+        });
+        missing.take(OFFERS_COMPARED_MAX / state.workers().count().max(1)).cloned().collect()
+    }
+}
+
+/// Whether a live worker runs the jobs of an action.
+pub(crate) fn is_offered(state: &State, action: &str) -> bool {
+    state.workers().any(|worker| runs(state, worker, action))
+}
+
+/// Whether this one lives, offers the action and has the labels for it.
+pub(crate) fn runs(state: &State, worker: &Worker, action: &str) -> bool {
+    worker.status == WorkerStatus::Running && !worker.is_revoked() && state.may_run(worker, action)
+}
