@@ -5,10 +5,11 @@ import { declare, declareAsShown, get, may } from "./api.js";
 import { called, declaredBy, edit, nextRun, outcome, place } from "./cron.js";
 import { differences, outdated } from "./diff.js";
 import { searchField } from "./form.js";
-import { amounts, counted, number, parameters, shownZone } from "./format.js";
+import { amounts, counted, number, parameters, shownZone, selector } from "./format.js";
 import { submit } from "./submit.js";
 import { follow } from "./watch.js";
 
+const WORKERS_NAMED = 12;
 const ROWS = 200;
 // Of one action the others are on its own page.
 const CRONS_SHOWN = 4;
@@ -28,7 +29,7 @@ function sayer(action) {
   return action.set ? declaredBy(action) : h("span.faint", "workers' own files");
 }
 
-const runners = ({ workers, set }) => (workers.length ? counted(workers.length, "worker") : h("span.pill.warn", { title: set && "The configuration of a worker says with declared_actions whether it does" }, "no worker"));
+const runners = ({ workerCount, set }) => (workerCount ? counted(workerCount, "worker") : h("span.pill.warn", { title: set && "The configuration of a worker says with declared_actions whether it does, and its labels must match" }, "no worker"));
 
 function all() {
   const rows = h("tbody");
@@ -110,7 +111,8 @@ function one() {
     const { first, factorPercent, max } = action.backoff;
     fill(facts, h("h2", "The action"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)),
-      row("Offered by", action.workers.length > 0 && action.workers.map((it) => [h("a", { href: `/workers#${it}` }, h("code", it)), " "])),
+      row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it) => [h("a", { href: `/workers?id=${it}` }, h("code", it)), " "])),
+      row("Where", selector(action.where)), row("Prefer", action.prefer),
       row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "all of them")),
       row("May run for", action.deadline || "as long as it takes"), row("Time to stop", action.stopTimeout),
       row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? ` and longer each time, up to ${max}` : ""}` : "none"),

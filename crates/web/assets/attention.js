@@ -66,7 +66,7 @@ function row(item) {
 function pageOf(item) {
   if (item.cronID) return place(item);
   const action = `/actions/${encode(item.action)}`;
-  return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/workers", worker: `/workers#${item.workerID}` }[item.subject] ?? "/cluster";
+  return { action, schedule: action, check: "/alarms", notifier: "/alarms", queue: "/workers", worker: `/workers?id=${item.workerID}` }[item.subject] ?? "/cluster";
 }
 
 function links({ kind, action, count, jobID, retryID }) {

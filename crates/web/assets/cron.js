@@ -53,7 +53,7 @@ function written(it) {
   const keys = {
     schedule: it.schedule, time_zone: it.timeZone, capacity: it.capacityMap, retries: it.retries, deadline: it.deadline, stop_timeout: it.stopTimeout,
     missed: it.missed, missed_window: it.missedWindow ?? "10s", overlap: it.overlap, jitter: it.jitter, paused: it.paused || undefined,
-    except: it.except?.length ? it.except : undefined, only: it.only?.length ? it.only : undefined,
+    except: it.except?.length ? it.except : undefined, only: it.only?.length ? it.only : undefined, everywhere: it.everywhere || undefined,
   };
   const said = Object.entries(keys).filter(([, value]) => value !== undefined && value !== null && value !== "");
   const told = Object.entries(it.parameters ?? {}).map(([name, value]) => [`parameters.${name}`, value]);
@@ -90,6 +90,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     h("p.faint", "(seconds) minutes hours day-of-month month day-of-week, or @daily, @every 10m and the like"),
     field("timeZone", "Time zone (empty: UTC)", cron?.timeZone, { list: "zones" }), h("datalist", { id: "zones" }, zones.map((it) => h("option", { value: it }))),
     h("label.check", h("input", { type: "checkbox", name: "paused", checked: cron?.isPaused }), " Paused: its ticks wait until it is resumed"),
+    h("label.check", h("input", { type: "checkbox", name: "everywhere", checked: cron?.everywhere }), " Everywhere: a job for each worker that may run the action"),
     h("fieldset", h("legend", "Its next ten ticks"), preview),
     h("details", h("summary", "More: parameters, what is missed, overlaps"), h("div.grid",
       select("missed", "What was missed", cron?.missed ?? "one", [["one", "one job for all of it"], ["skip", "nothing"], ["all", "a job for each"]]),
@@ -113,6 +114,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     const value = { action: data.get("action"), schedule: data.get("schedule").trim(), missed: data.get("missed"), overlap: data.get("overlap") };
     for (const name of ["name", "timeZone", "missedWindow", "jitter", "deadline", "stopTimeout"]) if (data.get(name).trim()) value[name] = data.get(name).trim();
     for (const name of ["except", "only"]) if (calendars(name).length) value[name] = calendars(name);
+    if (data.has("everywhere")) value.everywhere = true;
     value.retries = whole(form.elements.retries);
     if (data.get("capacityMap").trim()) value.capacityMap = parseAmounts(data.get("capacityMap"));
     value.parameters = parametersOf([...lines(form.elements.parameters), ...long.read()]);

@@ -17,6 +17,7 @@ const REASONS = {
   missed: "came too late to matter", paused: "the cron was paused", too_many: "too many were missed at once", overlap: "the job before it was not over",
   queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs wait", too_many_parameters: "its parameters are too many",
   bad_parameters: "its parameters are not as declared", calendar: "its calendars leave the day out", replaced: "another cron took its place", deleted: "the cron was deleted",
+  worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and its labels",
 };
 
 const chosen = decodeURIComponent(location.pathname.split("/")[2] ?? "");
@@ -50,7 +51,7 @@ function all() {
   const row = (cron) => h("tr",
     h("td", h("a", { href: place(cron), "data-name": "open" }, h("b", cron.action), cron.name && ` ${cron.name}`), h("span.why", parameters(cron.parameters))),
     h("td.outcome", outcome(cron)),
-    h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone))),
+    h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone), cron.everywhere && ", everywhere")),
     h("td", nextRun(cron)),
     h("td.num.wide-only", number(cron.fired)), h("td.wide-only", skipped(cron)),
     h("td", declaredBy(cron), h("span.why", h("a", { href: `/actions/${encodeURIComponent(cron.action)}`, "data-name": "action" }, "its action"))),
@@ -173,15 +174,21 @@ function one() {
       row("Last run", outcome(cron)), row("Last success", cron.health?.lastSuccess && time(cron.health.lastSuccess)),
       row("Success expected by", cron.health?.expectedBy && time(cron.health.expectedBy)),
       row("Schedule", h("code", cron.schedule)), row("Time zone", cron.timeZone || "UTC"),
+      row("Everywhere", cron.everywhere && "a job for each worker that may run the action"),
       row("When missed", { one: "one job for all that were missed", skip: "nothing", all: "a job for each" }[cron.missed]), row("Late after", cron.missedWindow),
       row("While a job is not over", { allow: "the next one starts all the same", skip: "the tick is skipped", replace: "the job is canceled for the next one" }[cron.overlap]), row("Spread over", cron.jitter),
       row("Not on the days of", cron.except?.join(", ")), row("Only on the days of", cron.only?.join(", ")),
       row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "as the action says"),
       row("Became jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, number(cron.fired))), row("Skipped", skipped(cron))));
     fill(next, h("h2", "Its next ticks"), cron.isPaused && h("p.warn", "It is paused: none of these becomes a job before it is resumed."), ticksOf(ahead));
-    none.hidden = history.length > 0;
+    none.hidden = history.length > 0 && history.length <= ROWS;
+    if (history.length > ROWS) {
+      // One tick of a thousand workers: those that got no job matter most.
+      fill(none, `${ROWS} of ${number(history.length)} are shown, skipped ones first. `, h("code", "stint cron history"), " has all.");
+      history.sort((a, b) => !a.skipReason - !b.skipReason).splice(ROWS);
+    }
     const ids = history.map((it) => it.jobID).filter(Boolean);
-    keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids) })), (it) => `${it.first} ${it.decidedAt}`, historyRow);
+    keyed(rows, history.map((it) => ({ ...it, shortID: it.jobID && short(it.jobID, ids) })), (it) => `${it.first} ${it.decidedAt} ${it.workerID}`, historyRow);
   }
   const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
 }
@@ -190,7 +197,8 @@ function historyRow(it) {
   const late = Date.parse(it.decidedAt) - Date.parse(it.last ?? it.first);
   return h("tr",
     h("td.num", time(it.first), it.count > 1 && [" – ", time(it.last)]), h("td.num", number(it.count)),
-    h("td", it.skipReason ? h("span.pill.warn", "nothing") : h("a", { href: `/jobs/${it.jobID}` }, "job ", h("code", it.shortID))),
+    h("td", it.skipReason ? h("span.pill.warn", "nothing") : h("a", { href: `/jobs/${it.jobID}` }, "job ", h("code", it.shortID)),
+      it.workerID && [" on ", h("a", { href: `/workers?id=${it.workerID}` }, h("code", it.workerID))]),
     h("td.num", late >= 0 ? span(late) : h("span.faint", "–")),
     h("td", it.skipReason ? [REASONS[it.skipReason] ?? it.skipReason, it.detail && h("span.why", it.detail), it.jobID && h("a", { href: `/jobs/${it.jobID}` }, h("code", it.shortID))] : ""));
 }

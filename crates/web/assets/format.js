@@ -139,3 +139,6 @@ export function ending(attempt) {
   if (attempt.end === "signaled" && attempt.signal !== undefined) return `signal ${attempt.signal}`;
   return ENDS[attempt.end] ?? attempt.end;
 }
+
+// A `where`, which leads to the workers that match it.
+export const selector = (where) => where && h("a", { href: `/workers?where=${encodeURIComponent(where)}` }, h("code", where));

@@ -16,7 +16,8 @@ bus.addEventListener("problem", (event) => toast(event.detail.message, "bad"));
 function show() {
   if (status.isSignedOut && me.user) return location.reload();
   const { replica, leader, cluster } = status;
-  const warnings = [...(cluster?.warnings ?? []), ...(cluster?.clusterWarnings ?? [])];
+  // Refused joins are on the page of the workers.
+  const warnings = [...(cluster?.warnings ?? []).filter((it) => !it.startsWith("a worker was refused: ")), ...(cluster?.clusterWarnings ?? [])];
   const state = JSON.stringify([replica, leader, status.why, warnings, cluster?.leaderID, replica || cluster?.members]);
   if (state === shown) return;
   shown = state;

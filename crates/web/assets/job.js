@@ -2,7 +2,7 @@
 
 import { act, confirm, fill, h, keyed, toast } from "./dom.js";
 import { get, may, post, query, remove } from "./api.js";
-import { amounts, clock, ending, pill, short, span, statusName, time } from "./format.js";
+import { amounts, bytes, clock, ending, pill, selector, short, span, statusName, time } from "./format.js";
 import { ago } from "./time.js";
 import { RARE_LOOK_MS, follow } from "./watch.js";
 import { logView } from "./log.js";
@@ -19,13 +19,14 @@ const runs = h("section.card", { "aria-label": "Attempts" });
 const family = h("section.card", { "aria-label": "Children", hidden: true });
 const messages = h("ul.family");
 const told = h("section.card", { "aria-label": "Notifications", hidden: true }, h("h2", "Notifications"), messages);
+const result = h("section.card", { id: "result", "aria-label": "Result", hidden: true });
 const output = h("div");
 let job;
 let drawn = "";
 // Its notifications, and how the job was when they were asked for.
 let notifications = { jobs: [], of: "" };
 
-fill(main, title, h("div.stack", h("div.halves", facts, h("div.stack", runs, family, told)), output));
+fill(main, title, h("div.stack", h("div.halves", facts, h("div.stack", runs, family, told)), result, output));
 fill(title, h("h1", "Job ", h("code", id)));
 
 const isLive = (it) => ["waiting", "running", "cancel_request", "worker_resurrection"].includes(it.status) || (it.status.startsWith("worker_") && !it.retriedByID);
@@ -71,7 +72,9 @@ function draw() {
     row("Last change", time(job.lastUpdated)),
     row("To be claimed until", job.expiresAt && time(job.expiresAt)),
     row("Ended", job.endReason === "expired" && "nobody claimed it in time"),
-    row("Worker", job.workerID && h("a", { href: `/workers#${job.workerID}` }, h("code", job.workerID))),
+    row("Worker", job.workerID && h("a", { href: `/workers?id=${job.workerID}` }, h("code", job.workerID))),
+    row("Where", selector(job.where)), row("Prefer", job.prefer),
+    row("Only on", job.pinnedWorkerID && h("a", { href: `/workers?id=${job.pinnedWorkerID}` }, h("code", job.pinnedWorkerID))),
     row("Capacity", job.capacityMap && amounts(job.capacityMap)),
     row("May run for", job.deadline), row("Time to stop", job.stopTimeout),
     row("Priority", String(job.priority)), row("Unique key", job.uniqueKey && h("code", job.uniqueKey)),
@@ -85,10 +88,16 @@ function draw() {
     ? h("dl.facts.params", Object.entries(job.parameters).map(([name, value]) => [h("dt", name), h("dd", h("code", value))]))
     : h("p.faint", "It has none."));
   drawRuns(job.attempts, job.attempt);
+  const large = job.resultReference;
+  result.hidden = !job.result && !large;
+  fill(result, h("h2", job.status === "error" ? "Why it failed" : "Result"), large
+    ? h("dl.facts", row("File", h("code", large.location)), row("Size", bytes(large.bytes)), row("SHA-256", h("code", large.sha256)))
+    : h("pre.text", { tabindex: "0" }, job.result));
 }
 
 // What has to end or come before it can start.
-function waitsFor({ kind, jobIDs, until, limit }) {
+function waitsFor({ kind, jobIDs, until, limit, where }) {
+  if (kind === "label") return [": ", selector(where)];
   if (kind === "rate") return ["; the next job may start at ", time(until)];
   // The jobs of any action may hold a limit that has a name.
   if (kind === "limit" || kind === "concurrency_key") return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : job.action, status: "running,cancel_request" })}` }, "what is running")];
@@ -126,7 +135,7 @@ function drawRuns(attempts, total) {
     const until = it.endedAt ? at(it.endedAt) : 100;
     bar.style.left = `${at(it.startedAt)}%`;
     bar.style.width = `${Math.max(until - at(it.startedAt), 0.6)}%`;
-    return h("tr", h("td.num", it.number), h("td", h("a.plain", { href: `/workers#${it.workerID}` }, h("code", it.workerID.replace(/^0+(?=.)/, "")))),
+    return h("tr", h("td.num", it.number), h("td", h("a.plain", { href: `/workers?id=${it.workerID}` }, h("code", it.workerID.replace(/^0+(?=.)/, "")))),
       h("td.num", time(it.startedAt)), h("td.num", it.endedAt ? span(Date.parse(it.endedAt) - Date.parse(it.startedAt)) : ago(it.startedAt)),
       h("td", h("span", { title: `lease ${it.lease}` }, ending(it)), it.reason && h("span.why", it.reason)),
       h("td.track", { "aria-hidden": "true" }, h("span.rail", bar)));

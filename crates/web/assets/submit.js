@@ -32,6 +32,8 @@ export async function submit(like) {
       (declared.length > 0 || !isDeclared) && h("fieldset", h("legend", "Parameters"), declared, others.rows, !isDeclared && others.add),
       h("details", h("summary", "More: when, where, how long"), h("div.grid",
         field("capacityMap", "Capacity", { placeholder: action.capacityMap ? amounts(action.capacityMap) : "scan=1, memory=4", value: pairs(like?.capacityMap) }),
+        field("where", "Only on workers with these labels", { placeholder: "gpu && zone != us", spellcheck: "false", value: like?.where }),
+        h("label.field", h("span", "Prefer"), h("select", { name: "prefer" }, ["", "spread", "pack", "same"].map((it) => h("option", { value: it, selected: it === like?.prefer }, it || "as the action says")))),
         field("retries", "Retries", { type: "number", min: 0, max: 1000, placeholder: action.retries, value: like?.retriesTotal }),
         field("scheduledAt", "Not before", { type: "datetime-local", step: 1 }),
         field("expiresAt", "To be claimed until", { type: "datetime-local", step: 1 }),
@@ -69,7 +71,7 @@ export async function submit(like) {
     job.parameters = parametersOf([...declared.filter(([, value]) => value !== undefined), ...others.read()]);
     if (value("capacityMap")) job.capacityMap = parseAmounts(value("capacityMap"));
     for (const name of ["retries", "priority"]) job[name] = whole(form.elements[name]);
-    for (const name of ["deadline", "stopTimeout", "uniqueKey"]) if (value(name)) job[name] = value(name);
+    for (const name of ["deadline", "stopTimeout", "uniqueKey", "where", "prefer"]) if (value(name)) job[name] = value(name);
     for (const name of ["scheduledAt", "expiresAt"]) job[name] = instant(form.elements[name]);
     return job;
   }

@@ -1,11 +1,13 @@
 // Workers: what they have, what they hold, what runs where; and the queues that wait for them.
 
-import { act, dialog, fill, h, keyed, toast } from "./dom.js";
-import { get, may, post } from "./api.js";
+import { act, confirm, dialog, fill, h, keyed, toast } from "./dom.js";
+import { get, may, post, query } from "./api.js";
 import { counted, number, parameters, parseAmounts, short, time } from "./format.js";
 import { ago } from "./time.js";
 import { follow } from "./watch.js";
 
+// Fills rows of two, three and four cards.
+const PAGE = 24;
 const RUNS_SHOWN = 12;
 const LEASE_LOOK_MS = 3000;
 
@@ -13,9 +15,18 @@ const main = document.getElementById("main");
 const cards = h("div.cards");
 const queues = h("tbody");
 const summary = h("p.faint", { role: "status" });
+const refusals = h("div", { id: "refused" });
+const mistake = h("p.problem", { role: "alert", hidden: true });
+const pages = h("nav.buttons.under", { "aria-label": "Pages of workers" });
+// The filter and the page are in the address, and the browser's history leads back.
+const { where = "", status = "", id: only, after } = Object.fromEntries(new URLSearchParams(location.search));
+const filters = h("form.filters", { role: "search", "aria-label": "Filter the workers", action: "/workers" },
+  h("label.field.grow", h("span", "Labels"), h("input", { name: "where", type: "search", value: where, placeholder: "gpu && zone != us", spellcheck: "false", "data-search": "" })),
+  h("label.field", h("span", "Status"), h("select", { name: "status" }, [["", "any"], ["running", "live"], ["dead", "dead"], ["shutdown", "stopped"]].map(([value, text]) => h("option", { value, selected: value === status }, text)))),
+  h("button", "Filter"));
 
 fill(main,
-  h("div.title", h("h1", "Workers"), summary), cards,
+  h("div.title", h("h1", "Workers"), summary), refusals, filters, mistake, cards, pages,
   h("section", { "aria-labelledby": "queues-title" }, h("h2.apart", { id: "queues-title" }, "Queues"),
     h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Queues" }, h("table",
       h("thead", h("tr", ["Action", "Due", "Running"].map((it) => h("th", { scope: "col" }, it)), ["For later", "Waits longest"].map((it) => h("th.wide-only", { scope: "col" }, it)),
@@ -23,25 +34,40 @@ fill(main,
 
 let seen;
 
+async function loadPage() {
+  try {
+    return await get("/workers", { where: where.trim(), status, id: only, after, limit: PAGE });
+  } catch (error) {
+    if (error.status !== 400) throw error;
+    if (mistake.hidden) fill(mistake, error.message).hidden = false;
+    return { workers: [] };
+  }
+}
+
 async function load() {
-  const [{ workers }, { jobs }, { queues: all }] = await Promise.all([
-    get("/workers"), get("/jobs", { running: true, limit: 200 }), get("/queues")]);
-  seen = { workers, jobs, all };
+  const [page, { jobs }, { queues: all }] = await Promise.all([
+    loadPage(), get("/jobs", { running: true, worker: only, limit: 200 }), get("/queues")]);
+  seen = { page, jobs, all };
   draw(seen);
 }
 
 // Renewals are no events, since they come all the time; what runs and what waits does not change without.
 async function lookAtLeases() {
   if (document.hidden || !seen) return;
-  const { workers } = await get("/workers");
-  seen = { ...seen, workers };
+  const page = await loadPage();
+  seen = { ...seen, page };
   draw(seen);
 }
 
-function draw({ workers, jobs, all }) {
-  const live = workers.filter((it) => it.status === "running").length;
+function draw({ page: { workers, next, refused = [], total, live }, jobs, all }) {
   const ids = jobs.map((job) => job.id);
-  fill(summary, `${live} of ${workers.length} live, ${counted(workers.reduce((sum, it) => sum + it.running, 0), "job runs", "jobs run")}`);
+  const isFiltered = where || status || only;
+  const running = counted(all.reduce((sum, it) => sum + it.running, 0), "job runs", "jobs run");
+  fill(summary, total ? `${number(live)} of ${number(total)} live${isFiltered ? "" : `, ${running}`}`
+    : isFiltered ? "No worker matches." : ["There is none yet: ", h("code", "stint worker invite"), " adds one."]);
+  keyed(refusals, [...new Set(refused)], String, (it) => h("p.warn", it));
+  const links = [isFiltered && ["All workers", {}], after && ["First page", { where, status }], next && ["Next page", { where, status, after: next }]];
+  keyed(pages, links.filter(Boolean), ([text]) => text, ([text, values]) => h("a", { href: `/workers${query(values)}` }, text));
   keyed(cards, workers.map((worker) => ({ ...worker, runs: jobs.filter((job) => job.workerID === worker.id).map(({ id, action, parameters: map, attempts, status }) => ({ id, shortID: short(id, ids), action, map, status, since: attempts.at(-1)?.startedAt })) })), (it) => it.id, card);
   keyed(queues, all, (it) => it.action, queueRow);
 }
@@ -49,14 +75,16 @@ function draw({ workers, jobs, all }) {
 function card(worker) {
   const isLive = worker.status === "running";
   const names = [...new Set([...Object.keys(worker.capacityMap), ...Object.keys(worker.capacityInUse)])].sort();
-  const state = !isLive ? (worker.status === "dead" ? "dead" : "stopped") : worker.draining ? "draining" : "live";
+  const state = worker.revoked ? "revoked" : !isLive ? (worker.status === "dead" ? "dead" : "stopped") : worker.draining ? "draining" : "live";
   return h("section.card.worker", { id: worker.id, "aria-labelledby": `w-${worker.id}` },
     h("div.card-head", h("h2", { id: `w-${worker.id}` }, h("code", worker.id)),
-      h(`span.pill.${{ live: "good", draining: "warn", dead: "bad", stopped: "calm" }[state]}`, state),
-      h("span.push.faint", "epoch ", worker.epoch)),
-    h("p.faint", isLive ? ago(worker.heartbeatExpiration, { before: "its lease holds for " }) : ["its lease ended at ", time(worker.heartbeatExpiration)],
+      h(`span.pill.${{ live: "good", draining: "warn", dead: "bad", revoked: "bad", stopped: "calm" }[state]}`, state),
+      h("span.push.faint", [worker.kind, worker.version].filter(Boolean).join(" "))),
+    h("p.labels", Object.entries(worker.labels ?? {}).map(label)),
+    worker.warnings?.map((it) => h("p.warn", it)),
+    h("p.faint", "epoch ", worker.epoch, ", ", !worker.epoch ? "it has joined and not started yet" : isLive ? ago(worker.heartbeatExpiration, { before: "its lease holds for " }) : ["its lease ended at ", time(worker.heartbeatExpiration)],
       worker.drainStopsAt && [", what still runs is stopped at ", time(worker.drainStopsAt)]),
-    h("div.meters", names.length === 0 ? h("p.faint", "It has no named capacity: only jobs that need none run here.") : names.map((name) => meter(name, worker.capacityInUse[name] ?? 0, worker.capacityMap[name] ?? 0))),
+    names.length > 0 && h("div.meters", names.map((name) => meter(name, worker.capacityInUse[name] ?? 0, worker.capacityMap[name] ?? 0))),
     h("ul.runs", worker.runs.slice(0, RUNS_SHOWN).map((job) => h("li", h("a", { href: `/jobs/${job.id}`, "data-name": job.id }, h("b", job.action), " ", h("code", job.shortID)), " ", h("span.words", parameters(job.map)), h("span.push.num", job.since && ago(job.since))))),
     worker.running > worker.runs.slice(0, RUNS_SHOWN).length
       ? h("p", h("a", { href: `/jobs?worker=${worker.id}&status=running,cancel_request` }, `all ${number(worker.running)} that run here`))
@@ -65,7 +93,21 @@ function card(worker) {
     h("div.buttons",
       may("SetWorkerCapacity") && h("button.small", { type: "button", "data-name": "capacity", onclick: () => edit(worker) }, "Capacity"),
       may("DrainWorker") && !worker.draining && isLive && h("button.small", { type: "button", "data-name": "drain", onclick: () => drain(worker) }, "Drain"),
-      may("ResumeWorker") && worker.draining && act("Resume", { kind: "small", "data-name": "resume" }, async () => { await post(`/workers/${worker.id}/resume`); refresh(); })));
+      may("ResumeWorker") && worker.draining && act("Resume", { kind: "small", "data-name": "resume" }, async () => { await post(`/workers/${worker.id}/resume`); refresh(); }),
+      may("RevokeWorker") && worker.kind === "machine" && !worker.revoked && act("Revoke", { kind: "danger.small", "data-name": "revoke" }, () => revoke(worker))));
+}
+
+// It leads to all workers that have it.
+function label([name, value]) {
+  const quote = /^[\w./-]+$/.test(value) ? "" : value.includes('"') ? "'" : '"';
+  return h("a", { href: `/workers${query({ where: value ? `${name} == ${quote}${value}${quote}` : name })}`, "data-name": `label ${name}` }, value ? `${name}=${value}` : name);
+}
+
+async function revoke({ id, labels }) {
+  const text = "It is shut out at once, and its jobs count as lost with their worker. To come back it needs a new invitation.";
+  if (!await confirm(`Revoke ${id}${labels?.host ? ` (${labels.host})` : ""}?`, text, "Revoke it")) return;
+  await post(`/workers/${id}/revoke`);
+  refresh();
 }
 
 function meter(name, used, all) {

@@ -13,12 +13,13 @@ import forms
 import lists
 import logs
 import loss
+import machines
 import places
 import weight
 from browser import Browser, Chromium
 from cluster import Cluster, until
 
-TESTS = [*attention.FIRST, *places.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *deeds.TESTS, *logs.TESTS, *forgery.TESTS, *weight.TESTS, *loss.TESTS, *deeds.LAST]
+TESTS = [*attention.FIRST, *places.TESTS, *lists.TESTS, *forms.TESTS, *declarations.TESTS, *deeds.TESTS, *logs.TESTS, *forgery.TESTS, *weight.TESTS, *loss.TESTS, *machines.TESTS, *deeds.LAST]
 
 
 def main():

@@ -1,0 +1,91 @@
+"""Workers without a vote: they are found among many, counted, missed and revoked like those of replicas."""
+
+import re
+import subprocess
+import urllib.request
+
+from cluster import until
+
+# With the workers of the replicas they are more than a page.
+MACHINES = 22
+DECLARED = """
+set = "machines"
+[actions.train]
+shell = 'echo "<b>loss</b> 0.1" > "$STINT_RESULT"'
+where = "gpu"
+schedules = [{ schedule = "@yearly", everywhere = true }]
+"""
+
+
+def start(cluster, name, invitation):
+    command = [cluster.stint, "worker", "run", "--invitation", invitation, "--ca", cluster.work / "files/ca.pem"]
+    with open(cluster.work / f"{name}.log", "a") as log:
+        return subprocess.Popen([*command, "--data-dir", cluster.work / name, "--set", "worker.lease_ttl=8s"], stdout=log, stderr=log)
+
+
+def metric(cluster, name):
+    """What each replica that has it says of the action."""
+    headers = {"Authorization": f"Bearer {cluster.admin}"}
+    asked = (urllib.request.Request(f"{cluster.url(i)}/metrics", headers=headers) for i in range(3))
+    text = "".join(urllib.request.urlopen(it, context=cluster.context).read().decode() for it in asked)
+    return [float(it) for it in re.findall(rf'^{name}{{action="train"}} (.*)', text, re.MULTILINE)]
+
+
+def machines_are_paged_filtered_missed_and_revoked(cluster, browser):
+    cluster.call("POST", "/declarations", {"text": DECLARED})
+    browser.sign_in(cluster.url(0), cluster.admin)
+    browser.until_text("Start a worker whose labels match `gpu`", "#banners")
+    gpu, plain = (
+        cluster.call("POST", "/workers/invitations", it)["invitation"]
+        for it in ({"labels": {"gpu": "a100 80G"}}, {"uses": MACHINES - 1})
+    )
+    processes = [start(cluster, f"machine{n}", plain if n else gpu) for n in range(MACHINES)]
+    try:
+        browser.go(f"{cluster.url(0)}/workers")
+        browser.until_text("of 25 live", ".title")
+        assert start(cluster, "late", gpu).wait(60) != 0
+        browser.until_text("invitation", "#refused")
+        assert len(browser.all(".worker")) == 24
+        browser.shot("machines")
+        browser.click("nav a", "Next page")
+        until("the last one", lambda: len(browser.all(".worker")) == 1)
+        browser.fill("[name=where]", "zone = eu\n")
+        browser.until_text("at character 6", "main")
+        browser.fill("[name=where]", "gpu\n")
+        browser.until_text("1 of 1 live", ".title")
+        browser.click(".labels a", "gpu=a100 80G")
+        until("those with the label", lambda: "80G" in browser.path() and len(browser.all(".worker")) == 1)
+        browser.axe("a machine")
+        its_jobs_are_shown_and_counted(cluster, browser)
+    finally:
+        for process in processes:
+            process.kill()
+            process.wait()
+    browser.until_text(f"{MACHINES} workers are dead", "#banners")
+    until("that nobody offers it", lambda: metric(cluster, "stint_action_unoffered") == [1, 1, 1])
+    browser.go(cluster.url(0))
+    browser.click(".needs a", "bring the machine back, or revoke it")
+    browser.click(".worker button", "Revoke")
+    browser.click("dialog button", "Revoke it")
+    browser.until_text("No worker matches", ".title")
+    for worker in cluster.call("GET", "/workers")["workers"]:
+        if worker["kind"] == "machine":
+            cluster.call("POST", f"/workers/{worker['id']}/revoke")
+    cluster.call("POST", "/declarations", {"text": 'set = "machines"', "prune": True})
+
+
+def its_jobs_are_shown_and_counted(cluster, browser):
+    browser.go(f"{cluster.url(0)}/crons/train")
+    browser.click("button", "Edit")
+    browser.until_text("Nothing yet", "#changes")
+    assert browser.find("[name=everywhere]").is_selected()
+    job = cluster.submit("train", where="os == linux")
+    browser.go(f"{cluster.url(0)}/jobs/{job}")
+    browser.until_text("<b>loss</b> 0.1", "#result")
+    browser.until_text("os == linux", ".facts")
+    browser.shot("result")
+    claims = len(cluster.call("GET", f"/jobs/{job}")["attempts"])
+    until("that each claim is counted once", lambda: sum(metric(cluster, "stint_claims_total")) == claims)
+
+
+TESTS = [machines_are_paged_filtered_missed_and_revoked]
