@@ -92,6 +92,8 @@ pub(crate) struct App {
     pub(crate) picture: Picture,
     pub(crate) tab: Tab,
     pub(crate) views: BTreeMap<Tab, View>,
+    /// How many workers are asked for.
+    workers_limit: usize,
     pub(crate) limit: u32,
     /// The job whose details are shown, and the first line of them that is.
     pub(crate) job: Option<(String, usize)>,
@@ -116,6 +118,7 @@ impl App {
             picture: Picture::default(),
             tab: Tab::Jobs,
             views: Tab::ALL.into_iter().map(|tab| (tab, View::default())).collect(),
+            workers_limit: limits::WORKERS_STEP,
             limit: limits::JOBS_STEP,
             job: None,
             output: None,
@@ -189,11 +192,19 @@ impl App {
 
     /// What has to be found out now.
     pub(crate) fn wanted(&self) -> Wanted {
-        let filter = self.views.get(&Tab::Jobs).map(|view| view.filter.clone());
+        let view = self.view();
+        let limit = if self.tab != Tab::Workers {
+            self.limit
+        } else if view.sort.is_some() || view.is_reversed || !view.filter.words().is_empty() {
+            // That is done here, and takes all of them.
+            0
+        } else {
+            u32::try_from(self.workers_limit).unwrap_or(0)
+        };
         Wanted {
             tab: self.tab,
-            filter: filter.unwrap_or_default(),
-            limit: self.limit,
+            filter: view.filter,
+            limit,
             job: self.job.as_ref().map(|(id, _)| id.clone()),
             output: self.output.as_ref().map(|output| output.job.clone()),
         }
@@ -282,7 +293,7 @@ impl App {
                 Some(if cron.is_paused { Deed::ResumeCron(name) } else { Deed::PauseCron(name) })
             }
             Tab::Workers => {
-                let worker = picture.workers.iter().find(|worker| worker.id == name)?;
+                let worker = picture.workers.workers.iter().find(|worker| worker.id == name)?;
                 Some(if worker.draining { Deed::ResumeWorker(name) } else { Deed::Drain(name) })
             }
             Tab::Jobs | Tab::Cluster => None,

@@ -118,7 +118,7 @@ pub(crate) const ENTRIES: [Entry; 26] = [
         &[Key::Char('/')],
         "/",
         "filter",
-        "only rows with these words; of jobs action=A status=S too",
+        "words, status=S; of jobs action=A, of workers where=gpu",
     ),
     entry(Command::NextMatch, &[Key::Char('n')], "n", "next", "the next line with the words"),
     entry(Command::Cancel, &[Key::Char('c')], "c", "cancel", "cancel the job"),

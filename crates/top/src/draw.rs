@@ -91,8 +91,7 @@ fn tabs(app: &App, buffer: &mut Buffer, area: Rect) {
 }
 
 fn list(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
-    let below =
-        if app.tab == Tab::Cluster { screen::cluster_lines(&app.picture) } else { Vec::new() };
+    let below = below(app);
     let below_height =
         u16::try_from(below.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(4));
     let area_of_rows = Rect { height: area.height - below_height, ..area };
@@ -127,6 +126,15 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
     }
 }
 
+/// The lines below a list.
+fn below(app: &App) -> Vec<(String, Tone)> {
+    match app.tab {
+        Tab::Cluster => screen::cluster_lines(&app.picture),
+        Tab::Workers => screen::worker_lines(&app.picture),
+        Tab::Jobs | Tab::Queues | Tab::Crons => Vec::new(),
+    }
+}
+
 fn nothing(app: &App) -> &'static str {
     match app.tab {
         _ if app.picture.heard_at.is_none() => "asking ...",
@@ -135,7 +143,7 @@ fn nothing(app: &App) -> &'static str {
         Tab::Workers | Tab::Queues | Tab::Crons | Tab::Cluster if !app.view().filter.is_empty() => {
             "none; esc shows all"
         }
-        Tab::Workers => "no workers",
+        Tab::Workers => "no workers; `stint worker invite` adds one",
         Tab::Queues => "no queues",
         Tab::Crons => "no crons",
         Tab::Cluster => "nothing is known yet",
@@ -282,8 +290,7 @@ pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
     let mut text = vec![screen::head::cluster(app).0, screen::head::state(app).0];
     for tab in Tab::ALL {
         app.tab = tab;
-        let below = if tab == Tab::Cluster { screen::cluster_lines(&app.picture).len() } else { 0 };
-        let rows = app.rows().len().max(1) + 1 + below;
+        let rows = app.rows().len().max(3) + 1 + below(app).len();
         let height = u16::try_from(rows).unwrap_or(u16::MAX).max(5);
         let mut buffer = Buffer::empty(Rect { x: 0, y: 0, width: columns, height });
         let area = buffer.area;

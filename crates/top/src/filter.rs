@@ -1,6 +1,6 @@
 //! What is typed after `/`: which rows are shown.
 
-use stint_client::v0::ListJobsRequest;
+use stint_client::v0::{ListJobsRequest, ListWorkersRequest};
 
 use crate::limits;
 
@@ -25,8 +25,31 @@ impl Filter {
 
     /// The words that are looked for in the rows themselves, in lower case.
     pub(crate) fn words(&self) -> Vec<String> {
-        let words = self.text.split_whitespace().filter(|word| condition(word).is_none());
+        let words = self.parts().0.split_whitespace().filter(|word| condition(word).is_none());
         words.map(str::to_lowercase).collect()
+    }
+
+    /// What stands before `where=`, and the condition on labels behind it.
+    fn parts(&self) -> (&str, &str) {
+        let parts = self.text.split_once("where=");
+        let parts = parts.filter(|(before, _)| before.is_empty() || before.ends_with(' '));
+        parts.unwrap_or((&self.text, ""))
+    }
+
+    /// Which workers the cluster is asked for; 0 is all.
+    pub(crate) fn workers(&self, limit: u32) -> ListWorkersRequest {
+        let (words, selector) = self.parts();
+        let value = |wanted| {
+            let mut all = words.split_whitespace().filter_map(condition);
+            all.find(|(name, _)| *name == wanted).unwrap_or_default().1.to_owned()
+        };
+        ListWorkersRequest {
+            r#where: selector.to_owned(),
+            status: value("status"),
+            id: value("worker"),
+            limit: limit.into(),
+            ..Default::default()
+        }
     }
 
     /// What the cluster is asked for.

@@ -7,6 +7,12 @@ pub(crate) const JOBS_STEP: u32 = 200;
 /// How many it has at most: one page of the API.
 pub(crate) const JOBS_MAX: u32 = 1_000;
 
+/// How many workers a list has at first, and how many more at its end. It is asked for twice a second.
+pub(crate) const WORKERS_STEP: usize = 100;
+
+/// Refused workers that stand below the list, which needs the room more.
+pub(crate) const REFUSED_MAX: usize = 3;
+
 /// Children that a job's details show: a screen is no longer.
 pub(crate) const CHILDREN_MAX: u32 = 20;
 

@@ -22,7 +22,7 @@ pub async fn once(options: &Options, columns: u16) -> Result<String, Error> {
         let wanted = Wanted {
             tab,
             filter: Filter::default(),
-            limit: limits::JOBS_STEP,
+            limit: if tab == Tab::Workers { 0 } else { limits::JOBS_STEP },
             job: None,
             output: None,
         };

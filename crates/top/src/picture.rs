@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use stint_client::v0::{
-    Cron, GetClusterStatusResponse, GetStatisticsResponse, Job, LogLine, Queue, Sample, Worker,
+    Cron, GetClusterStatusResponse, GetStatisticsResponse, Job, ListWorkersResponse, LogLine,
+    Queue, Sample,
 };
 
 /// What is asked for by itself, and can fail by itself.
@@ -44,7 +45,7 @@ pub(crate) struct Detail {
 pub(crate) enum News {
     /// The jobs that were asked for, and whether there are more.
     Jobs(Vec<Job>, bool),
-    Workers(Vec<Worker>),
+    Workers(ListWorkersResponse),
     /// And why jobs of them wait, by action.
     Queues(Vec<Queue>, Option<BTreeMap<String, String>>),
     Crons(Vec<Cron>),
@@ -68,7 +69,7 @@ pub(crate) enum News {
 pub(crate) struct Picture {
     pub(crate) jobs: Vec<Job>,
     pub(crate) has_more_jobs: bool,
-    pub(crate) workers: Vec<Worker>,
+    pub(crate) workers: ListWorkersResponse,
     pub(crate) queues: Vec<Queue>,
     /// Why jobs wait, by action, as far as that was asked.
     pub(crate) reasons: BTreeMap<String, String>,

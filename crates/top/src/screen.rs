@@ -13,6 +13,7 @@ mod workers;
 use std::time::SystemTime;
 
 pub(crate) use cluster::lines as cluster_lines;
+pub(crate) use workers::lines as worker_lines;
 
 use crate::app::Tab;
 use crate::cells::{Column, Row, Tone};

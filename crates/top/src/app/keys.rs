@@ -148,6 +148,9 @@ impl App {
         let rows = self.rows();
         let Some(view) = self.views.get_mut(&self.tab) else { return };
         let is_beyond = view.go(&rows, by);
+        if is_beyond && self.tab == Tab::Workers && !self.picture.workers.next.is_empty() {
+            self.workers_limit = rows.len() + limits::WORKERS_STEP;
+        }
         if is_beyond && self.tab == Tab::Jobs && self.picture.has_more_jobs {
             self.limit = (self.limit + limits::JOBS_STEP).min(limits::JOBS_MAX);
         }

@@ -1,14 +1,14 @@
 //! What would be seen, and what keys do, without a cluster and without a terminal.
 
+mod workers;
+
 use std::time::{Duration, UNIX_EPOCH};
 
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::style::Color;
 use stint_client::Timestamp;
-use stint_client::v0::{
-    Attempt, CapacityMap, Cron, Disk, GetClusterStatusResponse, LogLine, Member, Queue, Worker,
-};
+use stint_client::v0::{Attempt, Cron, Disk, GetClusterStatusResponse, LogLine, Member, Queue};
 
 use super::*;
 use crate::command::Key;
@@ -157,45 +157,6 @@ fn jobs_say_why_they_wait_and_how_they_ended_in_80_columns() {
     let wide = shown(&mut app(true), 140, 24);
     assert!(row(&wide, "aaaaaaa3").ends_with("it exited with code 7"));
     assert!(row(&wide, "ACTION").contains("TRY") && !row(&lines, "ACTION").contains("TRY"));
-}
-
-#[test]
-fn workers_say_what_is_in_use_and_how_long_their_lease_lasts() {
-    let mut app = app(true);
-    press(&mut app, "2");
-    let map = |n| Some(CapacityMap { entries: [("scan".to_owned(), n)].into() });
-    let worker = |id: &str, status: &str| Worker {
-        id: id.into(),
-        status: status.into(),
-        capacity_map: map(2),
-        capacity_in_use: map(1),
-        heartbeat_expiration: Some(at(9)),
-        running: 1,
-        actions: vec!["scan".into(), "sleep".into()],
-        ..Default::default()
-    };
-    let draining = Worker { draining: true, ..worker("000000000002", "running") };
-    app.told(News::Workers(vec![
-        worker("000000000001", "running"),
-        draining,
-        worker("000000000003", "dead"),
-    ]));
-    let lines = shown(&mut app, 80, 24);
-    let line = row(&lines, "running    1");
-    assert!(
-        line.starts_with("000000000001")
-            && line.contains("9s")
-            && line.contains("scan 1/2")
-            && line.contains("scan sleep"),
-        "{line}"
-    );
-    assert!(row(&lines, "draining").starts_with("000000000002"));
-    assert!(row(&lines, "dead").contains("-       scan 1/2"));
-    // `p` resumes the one that drains, and drains the other.
-    press(&mut app, "jp");
-    assert!(row(&shown(&mut app, 80, 24), "resume worker").contains("000000000002"));
-    press(&mut app, "y");
-    assert_eq!(app.orders(), [Deed::ResumeWorker("000000000002".into())]);
 }
 
 #[test]
@@ -365,7 +326,7 @@ fn the_help_has_room_in_80_columns_and_24_rows() {
     let lines = shown(&mut app, 80, 24);
     for (key, help) in [
         ("q", "quit"),
-        ("/", "only rows with these words; of jobs action=A status=S too"),
+        ("/", "words, status=S; of jobs action=A, of workers where=gpu"),
         ("end", "to the end, where more is loaded, and output followed"),
     ] {
         let line = row(&lines, help);

@@ -61,5 +61,6 @@ fn result(cron: &Cron, now: SystemTime) -> Cell {
         (status, if cron.is_paused { Tone::Warn } else { Tone::Plain })
     };
     let paused = if cron.is_paused { "paused " } else { "" };
-    Cell::new(format!("{paused}{ended}").trim_end()).toned(tone)
+    let everywhere = if cron.everywhere { " (everywhere)" } else { "" };
+    Cell::new(format!("{paused}{ended}{everywhere}").trim()).toned(tone)
 }

@@ -27,6 +27,9 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     say("waits because", text::plain(&job.wait_reason), Tone::Warn);
     say("ended because", text::plain(&job.end_reason), Tone::Plain);
     say("worker", text::plain(&job.worker_id), Tone::Plain);
+    say("where", text::plain(&job.r#where), Tone::Plain);
+    say("prefer", text::plain(&job.prefer), Tone::Plain);
+    say("only on", text::plain(&job.pinned_worker_id), Tone::Plain);
     say("scheduled", time(job.scheduled_at.as_ref()), Tone::Plain);
     say("updated", time(job.last_updated.as_ref()), Tone::Plain);
     say("expires", time(job.expires_at.as_ref()), Tone::Plain);
@@ -48,6 +51,17 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     }
     for (name, value) in job.parameters.iter().flat_map(|map| &map.entries) {
         say("parameter", format!("{} = {}", text::plain(name), text::plain(value)), Tone::Plain);
+    }
+    if let Some(large) = &job.result_reference {
+        say(
+            "result",
+            format!("{} bytes in {}", large.bytes, text::plain(&large.location)),
+            Tone::Plain,
+        );
+    }
+    let name = if job.status == "error" { "failed with" } else { "result" };
+    for (number, line) in job.result().lines().enumerate() {
+        say(if number == 0 { name } else { "" }, text::plain(line), Tone::Plain);
     }
     say("output", format!("{} (l follows it)", text::counted(job.line_count, "line")), Tone::Plain);
     lines.push((String::new(), Tone::Plain));

@@ -7,7 +7,7 @@ use stint_client::v0::{CapacityMap, Worker};
 use super::tone_of;
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
 use crate::picture::Picture;
-use crate::text;
+use crate::{limits, text};
 
 pub(super) const COLUMNS: &[Column] = &[
     column("id", 12),
@@ -16,17 +16,31 @@ pub(super) const COLUMNS: &[Column] = &[
     column("lease", 7),
     column("in use of capacity", 26),
     wide("life", 5, 120),
-    column("actions", 0),
+    wide("kind", 7, 120),
+    column("labels, actions", 0),
 ];
 
 pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
-    picture.workers.iter().map(|worker| row(worker, now)).collect()
+    picture.workers.workers.iter().map(|worker| row(worker, now)).collect()
+}
+
+/// What stands below the list: that there are more, and who was turned away.
+pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
+    let page = &picture.workers;
+    let more = (!page.next.is_empty()).then(|| {
+        let (shown, total, live) = (page.workers.len(), page.total(), page.live());
+        (format!("the first {shown} of {total} workers, of which {live} are live"), Tone::Faint)
+    });
+    let refused = page.refused.iter().map(|why| (text::plain(why), Tone::Warn));
+    more.into_iter().chain(refused.take(limits::REFUSED_MAX)).collect()
 }
 
 fn row(worker: &Worker, now: SystemTime) -> Row {
-    let status =
-        if worker.draining && worker.status == "running" { "draining" } else { &worker.status };
-    let tone = if worker.draining { Tone::Warn } else { tone_of(&worker.status) };
+    let (status, tone) = match worker.status.as_str() {
+        _ if worker.revoked => ("revoked", Tone::Bad),
+        "running" if worker.draining => ("draining", Tone::Warn),
+        status => (status, tone_of(status)),
+    };
     let lease = worker.heartbeat_expiration.as_ref();
     let is_live = worker.status == "running";
     Row {
@@ -39,9 +53,23 @@ fn row(worker: &Worker, now: SystemTime) -> Row {
                 .by(text::order(lease)),
             Cell::new(capacity(worker)),
             Cell::number(worker.epoch),
-            Cell::new(text::plain(&worker.actions.join(" "))).toned(Tone::Faint),
+            Cell::new(text::plain(&worker.kind)),
+            about(worker),
         ],
     }
+}
+
+/// Its warnings, labels and actions. What tells it from others comes first, since the end is cut.
+fn about(worker: &Worker) -> Cell {
+    let mut labels: Vec<_> = worker.labels.iter().collect();
+    labels.sort_by_key(|(name, _)| (*name != "host", ["os", "arch"].contains(&name.as_str())));
+    let labels = labels.into_iter().map(|(name, value)| {
+        if value.is_empty() { name.clone() } else { format!("{name}={value}") }
+    });
+    let labels = labels.collect::<Vec<_>>().join(" ");
+    let all = [worker.warnings.join("; "), labels, worker.actions.join(" ")].join("  ");
+    let tone = if worker.warnings.is_empty() { Tone::Faint } else { Tone::Warn };
+    Cell::new(text::plain(all.trim())).toned(tone)
 }
 
 /// What is in use of what it has, name by name; also what it has no more and jobs still hold.

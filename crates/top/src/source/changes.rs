@@ -42,6 +42,10 @@ impl Changes {
 
     /// Whether there is something to look at that was not there `before`.
     pub(crate) const fn matter_to(&self, wanted: &Wanted, before: &Self) -> bool {
+        // All workers are too many to ask for at each job. They are asked for with their leases.
+        if matches!(wanted.tab, Tab::Workers) && wanted.limit == 0 {
+            return false;
+        }
         let jobs = self.jobs != before.jobs;
         let workers = self.workers != before.workers;
         let queues = self.queues != before.queues;

@@ -72,7 +72,10 @@ impl Eyes {
                 let (jobs, has_more) = jobs(client, wanted).await?;
                 news.push(News::Jobs(jobs, has_more));
             }
-            Tab::Workers => news.push(News::Workers(client.list_workers().await?)),
+            Tab::Workers => {
+                let request = wanted.filter.workers(wanted.limit);
+                news.push(News::Workers(client.workers_where(request).await?));
+            }
             Tab::Crons => news.push(News::Crons(client.list_all_crons().await?)),
             Tab::Queues | Tab::Cluster => {}
         }
