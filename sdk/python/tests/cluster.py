@@ -29,12 +29,16 @@ client_key = "client.key"
 peer_certificate = "peer.pem"
 peer_key = "peer.key"
 peer_ca = "peer-ca.pem"
+client_ca = "../ca.pem"
 [cluster]
 id = "{cluster}"
 admin_token_hash = "{hash}"
 members = [{members}]
 [worker]
 lease_ttl = "60s"
+declared_actions = true
+labels.name = "{id}"
+results_dir = "{work}"
 [actions]
 count.command = ["seq", "{{param:N}}"]
 fail.command = ["false"]
@@ -59,7 +63,7 @@ class Cluster:
             for id, host in hosts.items()
         )
         for id, host in hosts.items():
-            config = CONFIG.format(id=id, host=host, cluster=cluster, hash=hash, members=members)
+            config = CONFIG.format(id=id, host=host, cluster=cluster, hash=hash, members=members, work=work)
             (work / id / "stint.toml").write_text(config)
             assert self.run(id, "init").wait() == 0, (work / id / "log").read_text()
         os.environ.update(STINT_ADDRESS=self.beginning_with(IDS[0]), STINT_CA=str(work / "ca.pem"), STINT_TOKEN=token)
@@ -78,7 +82,8 @@ class Cluster:
             with self.client(address) as client:
                 while True:
                     with suppress(errors.NotAuthenticated):
-                        if len(client.call(rpc.Workers.ListWorkers, v0.ListWorkersRequest()).workers) == len(IDS):
+                        workers = client.call(rpc.Workers.ListWorkers, v0.ListWorkersRequest()).workers
+                        if [worker.labels.get("name") for worker in workers] == IDS:
                             break
 
     def client(self, address: str | None = None) -> Client:

@@ -7,7 +7,7 @@ import sys
 from datetime import UTC, datetime, timedelta
 from typing import assert_type
 
-from cluster import PATIENCE, Cluster, equal, raises
+from cluster import IDS, PATIENCE, Cluster, equal, raises
 
 from stint import AsyncClient, Client, errors, rpc, v0
 
@@ -87,6 +87,18 @@ def errors_have_types_and_say_what_is_wrong(cluster: Cluster, client: Client) ->
         other.submit("noop")
 
 
+def changes_find_their_way_to_the_leader(cluster: Cluster, client: Client) -> None:
+    while True:
+        leader = cluster.leader()
+        with cluster.client(cluster.beginning_with(min(set(IDS) - {leader}))) as other:
+            for _ in range(2 * len(IDS)):
+                other.submit("noop")
+            # A read goes where the last answer came from.
+            status = other.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
+        if status.leader == leader:
+            return equal(status.replica, leader)
+
+
 def a_program_exits_with_a_watch_left_open(cluster: Cluster, client: Client) -> None:
     subprocess.run([sys.executable, "-c", "import stint; watch = stint.Client().watch(); next(watch)"], check=True)
 
@@ -96,5 +108,6 @@ TESTS = [
     jobs_are_waited_for_and_listed_to_the_end,
     crons_and_declarations_are_put_and_read,
     errors_have_types_and_say_what_is_wrong,
+    changes_find_their_way_to_the_leader,
     a_program_exits_with_a_watch_left_open,
 ]

@@ -21,6 +21,9 @@ def a_lost_answer_is_asked_for_again_only_where_that_is_safe(cluster: Cluster, c
             job = unlucky.submit("noop", {"keyed": ""}, scheduled_at=LATER)
         equal([each.id for each in client.jobs(text="keyed")], [job.id])
         with cluster.client(addresses) as unlucky:
+            ids = unlucky.submit_all("noop", [{"batched": ""}] * 3, scheduled_at=LATER)
+        equal((len(ids), sorted(each.id for each in client.jobs(text="batched"))), (3, sorted(ids)))
+        with cluster.client(addresses) as unlucky:
             unlucky.cancel(job.id)
         with cluster.client(proxy) as unlucky, raises(errors.OutcomeUnknown, "look before"):
             unlucky.run_cron("noop")

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import everyday
 import faults
+import functions
 import pages
 from cluster import PATIENCE, Cluster
 
@@ -18,7 +19,7 @@ def main(program: str, part: str = "") -> None:
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as work, closing(Cluster(program, Path(work))) as cluster:
-        for test in [*everyday.TESTS, *faults.TESTS, *pages.TESTS]:
+        for test in [*everyday.TESTS, *functions.TESTS, *faults.TESTS, *pages.TESTS]:
             if part in test.__name__:
                 signal.alarm(2 * PATIENCE)
                 began = time.monotonic()

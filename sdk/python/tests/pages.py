@@ -6,7 +6,9 @@ import subprocess
 import sys
 
 from cluster import IDS, ROOT, Cluster, equal
+from functions import declare
 
+import stint
 from stint import Client
 
 
@@ -15,15 +17,24 @@ def blocks(page: str, language: str) -> list[str]:
 
 
 def the_programs_of_the_manual_run(cluster: Cluster, client: Client) -> None:
-    said = subprocess.check_output([sys.executable, "-c", "".join(blocks("python.md", "python"))], text=True)
-    equal(said.split(), ["1", "2", "3", "done", "done", "done", "False", "True"])
+    programs = blocks("python.md", "python")
+    (module,) = (block for block in programs if block.startswith("# app/jobs.py"))
+    programs.remove(module)
+    work = cluster.work / "manual"
+    (work / "app").mkdir(parents=True)
+    (work / "app/jobs.py").write_text(module)
+    # The package is not installed where the workers' interpreter looks.
+    (work / "stint").symlink_to(os.path.dirname(stint.__file__))
+    client.apply(declare("app.jobs", work).stdout)
+    said = subprocess.check_output([sys.executable, "-c", "".join(programs)], cwd=work, text=True)
+    equal(said.split(), ["1", "2", "3", "done", "done", "done", "42", "42", "False", "True"])
 
 
 def plain_grpcio_submits_while_the_first_replica_is_dead(cluster: Cluster, client: Client) -> None:
     (cluster.work / "proto").symlink_to(ROOT / "proto")
     (cluster.work / "service.json").write_text(*blocks("grpc.md", "json"))
     (cluster.work / "plain.py").write_text(*blocks("grpc.md", "python"))
-    (generate,) = (block for block in blocks("grpc.md", "sh") if "protoc" in block)
+    (generate,) = (block for block in blocks("grpc.md", "sh") if "grpc_tools" in block)
     cluster.kill(IDS[0])
     without_package = os.environ | {"PYTHONPATH": ""}
     id = subprocess.check_output(["sh", "-ec", generate + "python plain.py"], cwd=cluster.work, env=without_package)

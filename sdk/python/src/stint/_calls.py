@@ -1,5 +1,6 @@
 """Any call of the API, at whichever replica answers."""
 
+import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import aclosing, suppress
 from typing import Unpack
@@ -12,15 +13,19 @@ from . import errors, v0
 from ._failure import NoAnswer
 from ._method import Answer, Request, Streaming, Unary
 from ._search import Search
-from ._settings import Options, replicas
+from ._settings import Options, Replica, replicas
 from ._wire import Wire
 from .v0 import rpc
 
 # Which field of a request takes which field of the page before.
 CURSORS = {"after": "next", "after_name": "next_name", "next": "next"}
-# Replicas below this feature level ignore these fields of a cron: they would delete another than the one named.
-CRON_LEVEL = 3
-CRON_FIELDS = {"name", "paused", "except", "only"}
+# Replicas below these feature levels ignore these fields: they would delete another cron than the one named, or run
+# a job anywhere.
+FIELD_LEVELS = {
+    "/stint.v0.Crons": {"name": 3, "paused": 3, "except": 3, "only": 3, "everywhere": 5},
+    "/stint.v0.Jobs": {"where": 5, "prefer": 5},
+    "/stint.v0.Workers": {"where": 5},
+}
 
 
 class Calls:
@@ -43,12 +48,14 @@ class Calls:
 
     async def call(self, method: Unary[Request, Answer], request: Request, *, timeout: float | None = None) -> Answer:
         """Any call with one answer: `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
-        if method.path.startswith("/stint.v0.Crons/"):
-            await self._check_cron_level(request)
+        levels = FIELD_LEVELS.get(method.path.rpartition("/")[0], {})
+        for field, _ in request.ListFields():
+            if levels.get(field.name, 0) > self._feature_level:
+                await self._check_level(field.name, levels[field.name])
         request = repeat.with_key(request)
         body, is_safe = method.encode(request), repeat.is_safe(method, request)
         attempt_max = limits.DECLARE_MAX if method.path.startswith("/stint.v0.Declarations/") else limits.ATTEMPT_MAX
-        search = self._search(timeout)
+        search = self._search(timeout, is_change=not method.is_read)
         may_be_done = False
         while True:
             try:
@@ -107,10 +114,20 @@ class Calls:
                     raise errors.Interrupted(f"the answer broke off: {search.replica.address}: {failure}") from None
                 await self._wire.sleep(search.go_on(failure))
 
-    def _search(self, timeout: float | None = None) -> Search:
+    def _search(self, timeout: float | None = None, *, is_change: bool = False) -> Search:
         # A frozen replica can take all of a short timeout: the next call must not begin there again.
         first = self._last_good if self._last_good.is_up else min(self._replicas, key=lambda each: each.failed_at)
-        return Search(self._replicas, first, self._timeout if timeout is None else timeout)
+        timeout = self._timeout if timeout is None else timeout
+        return Search(self._replicas, (is_change and self._toward_leader(timeout)) or first, timeout)
+
+    def _toward_leader(self, timeout: float) -> Replica | None:
+        """The leader, which saves a change a hop; while its address is not known, one that has not answered yet."""
+        if not (leader := self._wire.leader):
+            return None
+        # Only a call that has time for a second attempt tries an address that may be dead.
+        may_try, rested = timeout >= 2 * limits.ATTEMPT_MAX, time.monotonic() - limits.LEADER_AGAIN
+        worth = [each for each in self._replicas if each.is_up or (may_try and each.failed_at < rested)]
+        return next((each for id in (leader, None) for each in worth if each.id == id), None)
 
     def _has_answered(self, search: Search) -> None:
         search.replica.is_up = True
@@ -125,15 +142,13 @@ class Calls:
         except NoAnswer as failure:
             raise NoAnswer(str(failure), may_be_done=False) from None
 
-    async def _check_cron_level(self, request: Message) -> None:
-        if self._feature_level >= CRON_LEVEL or not any(field.name in CRON_FIELDS for field, _ in request.ListFields()):
-            return
+    async def _check_level(self, field: str, level: int) -> None:
         status = await self.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
         self._feature_level = status.feature_level
         all_know = min((member.newest_feature_level for member in status.members), default=0)
-        if max(status.feature_level, all_know) < CRON_LEVEL:
+        if max(status.feature_level, all_know) < level:
             refusal = errors.Unsupported(
-                f"crons with a name or calendars, and those that are put paused, need feature level {CRON_LEVEL}, "
+                f"`{field}` needs feature level {level}, "
                 f"and the cluster has {status.feature_level}: upgrade all of its replicas first"
             )
             refusal.code = "UNIMPLEMENTED"

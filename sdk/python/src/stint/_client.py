@@ -78,12 +78,14 @@ class Client:
     stream = iterating(AsyncClient.stream)
 
     submit = blocking(AsyncClient.submit)
+    submit_all = blocking(AsyncClient.submit_all)
     job = blocking(AsyncClient.job)
     jobs = iterating(AsyncClient.jobs)
     cancel = blocking(AsyncClient.cancel)
     delete = blocking(AsyncClient.delete)
     retry = blocking(AsyncClient.retry)
     wait = blocking(AsyncClient.wait)
+    result = blocking(AsyncClient.result)
     logs = iterating(AsyncClient.logs)
     watch = iterating(AsyncClient.watch)
 

@@ -31,6 +31,7 @@ class Crons(Calls):
         only: str | Iterable[str] = (),
         except_: str | Iterable[str] = (),
         paused: bool | None = None,
+        everywhere: bool = False,
     ) -> v0.Cron:
         """Creates a cron, or replaces all of it but its id, pause and history."""
         request = v0.PutCronRequest(
@@ -50,6 +51,7 @@ class Crons(Calls):
             jitter=values.duration(jitter),
             only=values.words(only),
             paused=paused,
+            everywhere=everywhere,
         )
         getattr(request, "except").extend(values.words(except_))
         return await self.call(rpc.Crons.PutCron, request)

@@ -48,6 +48,8 @@ def meaning(error: grpc.RpcError) -> errors.Refused | NoAnswer:
         return NoAnswer(message, may_be_done=info.metadata.get("outcome") == "unknown")
     if status in UNCLEAR or (status in OF_THE_TRANSPORT and not info.reason):
         return NoAnswer(message, may_be_done=True)
+    if status == "RESOURCE_EXHAUSTED" and not info.reason:
+        info.reason = "TOO_LARGE"
     refusal = (REFUSALS.get(info.reason) or REFUSALS.get(status, errors.Refused))(message)
     refusal.code, refusal.detail = info.reason or status, dict(info.metadata)
     if retry.HasField("retry_delay"):

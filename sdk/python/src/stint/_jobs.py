@@ -1,16 +1,20 @@
 """Jobs: submitting, finding, waiting for them, and their output."""
 
+import asyncio
 import math
 import time
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from datetime import datetime
+from typing import Unpack
 
 from . import _limits as limits
 from . import _values as values
 from . import errors, v0
 from ._calls import Calls
 from ._failure import NoAnswer
+from ._result import failed, referenced
+from ._submission import Submission, submission
 from .v0 import rpc
 
 ENDED = {"done", "error", "cancel", "deleted"}
@@ -24,35 +28,23 @@ def is_over(job: v0.Job) -> bool:
 
 class Jobs(Calls):
     async def submit(
-        self,
-        action: str,
-        parameters: Mapping[str, str] | None = None,
-        *,
-        retries: int | None = None,
-        capacity: Mapping[str, int] | None = None,
-        deadline: values.Duration | None = None,
-        stop_timeout: values.Duration | None = None,
-        scheduled_at: datetime | None = None,
-        expires_at: datetime | None = None,
-        priority: int | None = None,
-        unique_key: str = "",
-        idempotency_key: str = "",
+        self, action: str, parameters: Mapping[str, str] | None = None, **options: Unpack[Submission]
     ) -> v0.Job:
         """Creates one job, however often the request has to be sent. What is left out comes from the action."""
-        request = v0.SubmitJobRequest(
-            action=action,
-            parameters=values.parameters(parameters),
-            retries=retries,
-            capacity_map=values.capacity(capacity),
-            deadline=values.duration(deadline),
-            stop_timeout=values.duration(stop_timeout),
-            scheduled_at=values.moment(scheduled_at),
-            expires_at=values.moment(expires_at),
-            priority=priority,
-            unique_key=unique_key,
-            idempotency_key=idempotency_key,
-        )
-        return await self.call(rpc.Jobs.SubmitJob, request)
+        return await self.call(rpc.Jobs.SubmitJob, submission(action, parameters, options))
+
+    async def submit_all(
+        self, action: str, parameters: Iterable[Mapping[str, str]], **options: Unpack[Submission]
+    ) -> list[str]:
+        """Creates a job for each set of parameters, all or none, and returns their ids. At most 10,000."""
+        if options.get("unique_key"):
+            raise ValueError("with one unique_key all jobs of a batch would be the same job: use rpc.Jobs.SubmitJobs")
+        key = options.pop("idempotency_key", "")
+        jobs = [submission(action, each, options) for each in parameters]
+        if not jobs:
+            return []
+        answer = await self.call(rpc.Jobs.SubmitJobs, v0.SubmitJobsRequest(jobs=jobs, idempotency_key=key))
+        return [job.id for job in answer.jobs]
 
     async def job(self, id: str) -> v0.Job:
         """The job as it is now."""
@@ -133,6 +125,15 @@ class Jobs(Calls):
             except errors.Unreachable:
                 if timeout is None:
                     raise
+
+    async def result(self, id: str, *, timeout: float | None = None) -> bytes:
+        """Waits for the job and its retries, and returns what it wrote to `STINT_RESULT`. Raises `JobFailed`."""
+        job = await self.wait(id, timeout=timeout, follow_retries=True)
+        if job.status != "done":
+            raise failed(job)
+        if not job.HasField("result_reference"):
+            return job.result.encode()
+        return referenced(job) if self._is_blocking else await asyncio.to_thread(referenced, job)
 
     async def logs(self, id: str, *, follow: bool = False, offset: int = 0) -> AsyncGenerator[v0.LogLine, None]:
         """The output of a job, with `follow` until it is over. Each line comes once, whichever replica fails."""

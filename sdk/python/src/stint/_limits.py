@@ -21,3 +21,11 @@ BOOKMARK_INTERVAL = 10.0
 ANSWER_BYTES_MAX = 64 << 20
 # An error travels in headers, and one that lists the mistakes of a text exceeds gRPC's 8 KiB.
 HEADER_BYTES_MAX = 1 << 20
+# An address that has failed is tried again as the leader's after so long: it may be out of this client's reach.
+LEADER_AGAIN = 60.0
+# Shared clients of functions that stay open: one for threads, and one for each event loop.
+SHARED_CLIENTS_MAX = 8
+# What is kept of a traceback as the reason of a failure. The record of a job holds 64 KiB.
+TRACEBACK_BYTES_MAX = 60 << 10
+# What is told of a value of the wrong type: each element of a long list may be wrong.
+PROBLEMS_MAX = 3

@@ -1,6 +1,7 @@
 """Which cluster, and as whom: the arguments of a client, or else the variables of the command line."""
 
 import codecs
+import math
 import os
 import re
 from collections.abc import Sequence
@@ -33,7 +34,9 @@ class Replica:
     credentials: grpc.ChannelCredentials | None
     is_up: bool = False
     """Whether it answered when it was last asked."""
-    failed_at: float = 0
+    failed_at: float = -math.inf
+    id: str | None = None
+    """Who answered there last; empty if it does not say."""
 
 
 def replicas(addresses: str | Sequence[str] | None, options: Options) -> list[Replica]:

@@ -36,6 +36,8 @@ CHANNEL: dict[str, int | str] = {
 
 class Wire:
     def __init__(self, options: Options, *, is_blocking: bool) -> None:
+        self.leader = ""
+        """Its id, as the last answer said."""
         self._is_blocking = is_blocking
         self._metadata = authorization(options)
         self._options = list(CHANNEL.items())
@@ -48,10 +50,17 @@ class Wire:
     async def ask(self, replica: Replica, path: str, request: bytes, timeout: float) -> bytes:
         method = self._channel(replica, owner=replica).unary_unary(path)
         try:
-            call = method(request, timeout=timeout, metadata=self._metadata)
-            return bytes(call if self._is_blocking else await call)
+            if self._is_blocking:
+                answer, call = method.with_call(request, timeout=timeout, metadata=self._metadata)
+                headers = call.initial_metadata()
+            else:
+                call = method(request, timeout=timeout, metadata=self._metadata)
+                answer, headers = await call, await call.initial_metadata()
         except grpc.RpcError as error:
             raise meaning(error) from None
+        said = dict(tuple(headers))
+        replica.id, self.leader = said.get("stint-replica", ""), said.get("stint-leader", "")
+        return bytes(answer)
 
     async def listen(
         self, replica: Replica, path: str, request: bytes, timeout: float | None = None

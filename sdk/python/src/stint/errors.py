@@ -31,6 +31,18 @@ class StillWaiting(Error, TimeoutError):
     """As it was last seen."""
 
 
+class JobFailed(Error):
+    """The job has failed, was canceled or was lost, and nothing retries it. The message has its traceback."""
+
+    job: v0.Job
+
+
+class ResultElsewhere(Error):
+    """The result is a file that this machine does not have; `job.result_reference` says where it is."""
+
+    job: v0.Job
+
+
 class Refused(Error):
     """A replica said no."""
 

@@ -1,0 +1,101 @@
+"""Functions are declared, submitted and run by real workers."""
+
+import asyncio
+import subprocess
+import sys
+from datetime import date
+from decimal import Decimal
+from pathlib import Path
+from typing import assert_type
+
+from cluster import IDS, Cluster, equal, raises
+from shop import Bill, bill, delegate, misbehave, share
+
+import stint
+from stint import Client, errors
+
+DAY = date(2026, 12, 24)
+
+
+def declare(module: str, directory: Path = Path(__file__).parent) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        [sys.executable, "-m", "stint", "declare", module], cwd=directory, capture_output=True, text=True
+    )
+
+
+def functions_get_and_give_their_types_in_warm_processes(cluster: Cluster, client: Client) -> None:
+    client.apply(declare("shop").stdout)
+    here = bill.options(client, where=f"name == {IDS[0]}")
+    texts = ['"a" {b} ü', "null", "-1"]
+    bills = [assert_type(here.submit(DAY, text, note=text).result(), Bill) for text in texts]
+    bills += [here.submit(DAY, "", note=None).result(), here.submit(DAY, "x").result()]
+    equal([(each.customer, each.note) for each in bills], [*zip(texts, texts, strict=True), ("", None), ("x", "none")])
+    equal({(each.day, each.total) for each in bills}, {(DAY, Decimal("0.10"))})
+    assert len({each.process for each in bills}) < len({each.job for each in bills}) == len(bills)
+    equal(["".join(line.data for line in client.logs(each.job)) for each in bills], [each.customer for each in bills])
+
+    by_hand = client.submit("bill", {"day": "2026-12-24", "customer": "7", "note": "soon", "times": "2"})
+    equal(bill.handle(by_hand.id).result().customer, "77")
+
+    large = here.submit(DAY, "x", times=100_000)
+    equal(len(large.result().customer), 100_000)
+    file = Path(client.job(large.id).result_reference.location)
+    file.write_bytes(file.read_bytes().replace(b"xx", b"xy"))
+    with raises(errors.ResultElsewhere, "other contents"):
+        large.result()
+
+    # Each job of a warm process submits with its own token.
+    for _ in range(2):
+        parent = delegate.options(where=f"name == {IDS[0]}").submit()
+        equal(client.job(parent.result()).parent_id, parent.id)
+
+    async def gather() -> list[float]:
+        handles = [await share.submit_async([0, 2]), *await share.submit_all_async([{"by": [4]}, {"by": [8]}])]
+        return [assert_type(await handle.result(), float) for handle in handles]
+
+    equal(asyncio.run(gather()), [0.5, 0.25, 0.125])
+
+
+def functions_that_fail_say_why(cluster: Cluster, client: Client) -> None:
+    client.apply(declare("shop").stdout)
+    shout, lie, hang = misbehave.submit_all({"how": how} for how in ("shout", "lie", "hang"))
+    with raises(errors.JobFailed, r"(?s)Traceback.*shop.py.*ZeroDivisionError"):
+        share.options(retries=0).submit([0]).result()
+    with raises(errors.JobFailed, "ValueError: üü"):
+        shout.result()
+    with raises(errors.JobFailed, "the result must be int"):
+        lie.result()
+    with raises(errors.JobFailed, "'day' must be datetime.date"):
+        client.result(client.submit("bill", {"day": "soon", "customer": ""}).id)
+    output = client.logs(hang.id, follow=True)
+    equal(next(output).data, "hanging")
+    hang.cancel()
+    with raises(errors.JobFailed, "status cancel"):
+        hang.result()
+    assert "tidied up" in [line.data for line in output]
+
+
+def functions_are_checked_before_anything_is_sent(cluster: Cluster, client: Client) -> None:
+    with raises(TypeError, "'day' must be datetime.date"):
+        bill.submit("2026-12-24", "acme")  # type: ignore[arg-type]
+    with raises(TypeError, "missing a required argument: 'customer'"):
+        bill.submit(DAY)  # type: ignore[call-arg]
+    with raises(TypeError, "1: Input should be a valid integer"):
+        share.submit_all([{"by": [1]}, {"by": [1, True]}])
+    with raises(TypeError, "top of a module"):
+        stint.job(lambda: 0)
+    (cluster.work / "odd.py").write_text("import stint\nprint('hi')\n@stint.job\ndef a(b: stint.Client): ...")
+    for module, words in [
+        ("odd", "'b' is stint._client.Client, which cannot"),
+        ("even", "no module"),
+        ("os", "no function"),
+    ]:
+        said = declare(module, cluster.work)
+        assert said.returncode == 1 and not said.stdout and words in said.stderr, said
+
+
+TESTS = [
+    functions_get_and_give_their_types_in_warm_processes,
+    functions_that_fail_say_why,
+    functions_are_checked_before_anything_is_sent,
+]
