@@ -1,5 +1,6 @@
 //! What `stint dev` tells whoever started it.
 
+use std::path::Path;
 use std::time::Duration;
 
 use stint_worker::Action;
@@ -36,7 +37,7 @@ pub(super) fn text(
     Ok(format!(
         "A cluster of {count} replicas runs, ready after {seconds:.1} s.\n\n{table}\n\n\
          Its data is in {dir}{kept}.\n\n\
-         It is open: whoever reaches these ports from this machine may call it, without a token.\n\n\
+         {reach}\n\n\
          Look at it in a browser: http://{url}/\n\n\
          Try, in another terminal:\n\n  \
          # a job by the v0 API; any replica will do\n  \
@@ -50,9 +51,23 @@ pub(super) fn text(
          kill -9 {pid}\n\n\
          Ctrl-C stops all of it.\n",
         count = plan.count(),
+        reach = reach(plan),
         seconds = took.as_secs_f32(),
         dir = plan.dir().display(),
     ))
+}
+
+/// Who can call it.
+fn reach(plan: &Plan) -> &'static str {
+    if plan.is_exposed {
+        "It is open on all addresses: whoever reaches these ports can run any command, without a token."
+    } else if ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists()) {
+        "It is open: whoever reaches these ports from this machine may call it, without a token.\n\
+         This is a container. To reach it from outside:\n\n  \
+         docker run -p 127.0.0.1:7401-7403:7401-7403 stint dev --expose"
+    } else {
+        "It is open: whoever reaches these ports from this machine may call it, without a token."
+    }
 }
 
 /// Jobs that can be had as they stand here.

@@ -49,6 +49,8 @@ pub(super) struct Plan {
     pub(super) capacity: BTreeMap<String, u64>,
     lease_ttl: Duration,
     pub(super) has_default_ports: bool,
+    /// Whether clients are listened to on all addresses.
+    pub(super) is_exposed: bool,
 }
 
 /// Where one replica is.
@@ -101,6 +103,7 @@ impl Plan {
             capacity: args.capacity.iter().cloned().collect(),
             lease_ttl: args.lease_ttl,
             has_default_ports: args.client_port == 7401,
+            is_exposed: args.expose,
         })
     }
 
@@ -119,6 +122,12 @@ impl Plan {
     /// Where clients reach the replicas.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.places.iter().map(Place::client_address).collect()
+    }
+
+    /// Where a replica listens to clients.
+    pub(super) fn listen_address(&self, place: &Place) -> String {
+        let host = if self.is_exposed { "0.0.0.0" } else { "127.0.0.1" };
+        format!("{host}:{}", place.client_port)
     }
 
     /// Starts all replicas. If one cannot be started, the others stop, for nobody holds them.
@@ -157,11 +166,13 @@ impl Plan {
         let mut text = format!(
             "# Written by `stint dev`, anew at each start.\n\n\
              [replica]\nid = \"{}\"\ndata_dir = {}\nclient_address = \"{}\"\n\
-             peer_address = \"{}\"\ninsecure_open = true\n\n[cluster]\nid = \"{}\"\n\n",
+             peer_address = \"{}\"\ninsecure_open = true\ninsecure_plain_text = {}\n\n\
+             [cluster]\nid = \"{}\"\n\n",
             place.id,
             quoted(&place.data_dir.to_string_lossy()),
-            place.client_address(),
+            self.listen_address(place),
             place.peer_address(),
+            self.is_exposed,
             hex(cluster),
         );
         let mut add = |part: std::fmt::Arguments<'_>| {
@@ -247,6 +258,7 @@ pub(super) mod tests {
             data_dir: Some(dir.to_owned()),
             client_port: 7401,
             peer_port: 7501,
+            expose: false,
             actions: None,
             secrets_dir: None,
             capacity: vec![("scan".into(), 1), ("scan.check".into(), 2)],
@@ -267,6 +279,7 @@ pub(super) mod tests {
             assert_eq!(config.cluster, [7; 16]);
             assert_eq!(config.data_dir, place.data_dir);
             assert_eq!(config.client_address.port(), place.client_port);
+            assert!(config.client_address.ip().is_loopback());
             assert_eq!(config.founders.len(), 3);
             assert!(config.worker.is_some());
         }
@@ -280,6 +293,7 @@ pub(super) mod tests {
                 data_dir: Some(dir.path().to_owned()),
                 client_port,
                 peer_port,
+                expose: false,
                 actions: None,
                 secrets_dir: None,
                 capacity: Vec::new(),

@@ -80,7 +80,7 @@ fn ports_are_the_same(plan: &Plan) -> anyhow::Result<()> {
 }
 
 fn ports_are_free(plan: &Plan) -> anyhow::Result<()> {
-    for address in plan.places.iter().flat_map(|it| [it.client_address(), it.peer_address()]) {
+    for address in plan.places.iter().flat_map(|it| [plan.listen_address(it), it.peer_address()]) {
         TcpListener::bind(&address).with_context(|| {
             format!(
                 "{address} cannot be used; is another `stint dev` running? Choose other ports \
