@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+"""Lists what a release is made of, in CycloneDX, and gathers the licences: LIBC SBOM COPYRIGHT."""
+
+import json
+import subprocess
+import sys
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+# A component, and the files that have its licence.
+Part = tuple[dict[str, Any], list[Path]]
+NOTICES = ("LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE")
+
+
+def main(libc: str, sbom: str, notices: str) -> None:
+    parts = [*crates(), *(debian(name, "in the image") for name in ["busybox-static", "ca-certificates", "tini"])]
+    parts.append(({"type": "library", "name": "rust-std", "version": said("rustc", "-V").split()[1]}, []))
+    if libc == "glibc":
+        parts.append(debian("libc6-dev", "in the static programs"))
+    else:
+        parts.append(({"type": "library", "name": libc, "description": "in the static programs, from rust-std"}, []))
+    version = tomllib.loads(Path("Cargo.toml").read_text())["workspace"]["package"]["version"]
+    document = {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": {"type": "application", "name": "stint", "version": version}},
+        "components": [component for component, _ in parts],
+    }
+    Path(sbom).write_text(json.dumps(document, indent=2) + "\n")
+
+    holders = {Path("LICENSE").read_bytes(): ["stint"]}
+    for component, files in parts:
+        for file in files:
+            holders.setdefault(file.read_bytes(), []).append(f"{component['name']} {component['version']}")
+    # Debian's notices only point to these.
+    for name in ["GPL-2", "LGPL-2.1"]:
+        holders.setdefault(Path("/usr/share/common-licenses", name).read_bytes(), []).append(name)
+    Path(notices).write_bytes(b"\n".join(f"== {', '.join(who)}\n\n".encode() + text for text, who in holders.items()))
+
+
+def crates() -> Iterator[Part]:
+    """Those that are linked. The metadata alone also have what only tests and build scripts use."""
+    tree = said("cargo", "tree", "--locked", "-p", "stint", "--edges", "normal,no-proc-macro", "--prefix", "none")
+    linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
+    host = said("rustc", "--print", "host-tuple")
+    metadata = json.loads(said("cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", host))
+    packages = {(package["name"], package["version"]): package for package in metadata["packages"]}
+    for locked in tomllib.loads(Path("Cargo.lock").read_text())["package"]:
+        name, version = locked["name"], locked["version"]
+        if "source" not in locked or (name, f"v{version}") not in linked:
+            continue
+        package = packages[name, version]
+        component = {
+            "type": "library",
+            "name": name,
+            "version": version,
+            "purl": f"pkg:cargo/{name}@{quote(version)}",
+            "licenses": [{"expression": " OR ".join(map(str.strip, package["license"].split("/")))}],
+            "hashes": [{"alg": "SHA-256", "content": locked["checksum"]}],
+        }
+        # One level down are those of C libraries that a crate brings.
+        root = Path(package["manifest_path"]).parent
+        files = sorted([*root.glob("*"), *root.glob("*/*")])
+        yield component, [file for file in files if file.name.upper().startswith(NOTICES) and file.is_file()]
+
+
+def debian(name: str, where: str) -> Part:
+    version = said("dpkg-query", "-W", "-f", "${Version}", name)
+    purl = f"pkg:deb/debian/{name}@{quote(version)}"
+    component = {"type": "library", "name": name, "version": version, "purl": purl, "description": where}
+    return component, [Path("/usr/share/doc", name, "copyright")]
+
+
+def said(*command: str) -> str:
+    return subprocess.check_output(command, text=True).strip()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
