@@ -18,9 +18,11 @@ shift
 
 [ -f cluster-id ] || od -An -N16 -tx1 /dev/urandom | tr -d ' \n' > cluster-id
 cluster=$(cat cluster-id)
-[ -f admin.token ] || printf 'stint_%s\n' "$(head -c 32 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=\n')" > admin.token
+# The token may have been moved to a safer place.
+[ -f admin.token ] || [ -f admin.token.sha256 ] \
+  || printf 'stint_%s\n' "$(head -c 32 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=\n')" > admin.token
 # What the replicas are told of it: `admin_token_hash`.
-tr -d '\n' < admin.token | sha256sum | cut -d ' ' -f 1 > admin.token.sha256
+[ ! -f admin.token ] || tr -d '\n' < admin.token | sha256sum | cut -d ' ' -f 1 > admin.token.sha256
 
 # tell WHAT FILE: what has become of a certificate, and what it says.
 tell() {

@@ -1,43 +1,73 @@
-# Three replicas with encryption everywhere, behind a load balancer, on one machine; docs/install.md goes
-# through it step by step. A cluster that is to survive the loss of a machine has its replicas on three:
-# then this file says what each of them needs.
-x-replica: &replica
-  image: ${STINT_IMAGE:-stint}
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
-  restart: unless-stopped
-  # The first process, which takes leave of what jobs have left behind.
-  init: true
-  # `drain_limit`, and time to hand over and to write.
-  stop_grace_period: 1m
+# Three replicas with encryption everywhere, a load balancer and a worker, on one machine:
+#
+#   docker compose up -d
+#   docker compose run --rm stint job submit hello -p name=world --follow
+#
+# The first administrator's token is in files/admin.token. After a change of this file or of the image run ./roll,
+# since `up` would stop all replicas at once. docs/install.md has the rest.
+x-confined: &confined
+  # Not `unless-stopped`: after `docker kill -s HUP` that restarts nothing any more.
+  restart: always
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   # Each run of a job is a few processes.
   pids_limit: 4096
-  ulimits:
-    nofile: 65536
-  # Whether it can serve. `docker compose up --wait` waits for that.
+  # `drain_limit`, and time to hand over and to write.
+  stop_grace_period: 1m
+  depends_on:
+    prepare: { condition: service_completed_successfully }
+
+x-replica: &replica
+  <<: *confined
+  image: ${STINT_IMAGE:-stint}
+  # Which replica it is, and of which cluster, `prepare` has written beside its certificates.
+  entrypoint: [tini, --, sh, -ac, '. /etc/stint/tls/replica.env && exec stint "$$@"', stint]
+  command: [serve]
+  environment:
+    STINT_CONFIG: /etc/stint/config/stint.toml
   healthcheck:
     test: [CMD, stint, health]
     interval: 5s
     timeout: 5s
     start_period: 5m
 
-# What all of them are told beside the file: they differ in their id alone.
-x-told: &told
-  STINT_CONFIG: /etc/stint/config/stint.toml
-  STINT_CLUSTER__ID: ${STINT_CLUSTER_ID:?docs/install.md says where it comes from}
-  STINT_CLUSTER__ADMIN_TOKEN_HASH: ${STINT_ADMIN_TOKEN_HASH:?docs/install.md says where it comes from}
+x-tools: &tools
+  context: .
+  args:
+    STINT: ${STINT_IMAGE:-stint}
+    PACKAGES: haproxy openssl
+
+x-administrator: &administrator
+  image: ${STINT_IMAGE:-stint}
+  # The token is readable by whoever owns this directory alone.
+  user: "0"
+  healthcheck: { disable: true }
+  environment:
+    STINT_ADDRESS: replica-a:7400,replica-b:7400,replica-c:7400
+    STINT_CA: /files/ca.pem
 
 services:
+  # Makes certificates, the token and the data directories of a new cluster, and ends.
+  prepare:
+    build: *tools
+    user: "0"
+    network_mode: none
+    entrypoint: [bash, /steps/prepare]
+    environment:
+      # More names by which clients reach this machine, with commas.
+      NAMES: ${STINT_NAMES:-}
+    volumes:
+      - ./steps:/steps:ro
+      - ./config:/etc/stint/config:ro
+      - ./files:/files
+      - data-a:/volumes/a
+      - data-b:/volumes/b
+      - data-c:/volumes/c
+
   replica-a:
     <<: *replica
-    environment:
-      <<: *told
-      STINT_REPLICA__ID: 00000000000a
     volumes:
       # The directory: of a file alone a container keeps the old one when an editor puts a new one in its place.
       - ./config:/etc/stint/config:ro
@@ -45,42 +75,67 @@ services:
       - data-a:/var/lib/stint
   replica-b:
     <<: *replica
-    environment:
-      <<: *told
-      STINT_REPLICA__ID: 00000000000b
     volumes:
       - ./config:/etc/stint/config:ro
       - ./files/00000000000b:/etc/stint/tls:ro
       - data-b:/var/lib/stint
   replica-c:
     <<: *replica
-    environment:
-      <<: *told
-      STINT_REPLICA__ID: 00000000000c
     volumes:
       - ./config:/etc/stint/config:ro
       - ./files/00000000000c:/etc/stint/tls:ro
       - data-c:/var/lib/stint
 
   balancer:
-    image: haproxy:2.8
-    restart: unless-stopped
-    read_only: true
-    cap_drop: [ALL]
-    security_opt: ["no-new-privileges:true"]
+    <<: *confined
+    build: *tools
+    entrypoint: [tini, --, haproxy, -db, -f, /etc/stint/config/haproxy.cfg]
     environment:
       LISTEN: ":7400"
-      CA: /etc/stint/ca.pem
+      CA: /etc/stint/tls/ca.pem
       A: replica-a:7400
       B: replica-b:7400
       C: replica-c:7400
     volumes:
-      - ./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro
-      - ./files/ca.pem:/etc/stint/ca.pem:ro
+      - ./config:/etc/stint/config:ro
+      - ./files/public:/etc/stint/tls:ro
     ports: ["${STINT_PORT:-7400}:7400"]
+
+  # Invites the worker, and ends: jobs never see the administrator's token.
+  invite:
+    <<: *administrator
+    entrypoint: [tini, --, sh, /steps/invite]
+    volumes:
+      - ./steps:/steps:ro
+      - ./files:/files:ro
+      - worker:/var/lib/stint
     depends_on: [replica-a, replica-b, replica-c]
+
+  worker:
+    <<: *confined
+    image: ${STINT_IMAGE:-stint}
+    command: [worker, run, --config, /etc/stint/config/worker.toml]
+    # It has no port to ask at.
+    healthcheck: { disable: true }
+    volumes:
+      - ./config:/etc/stint/config:ro
+      - ./files/public:/etc/stint/tls:ro
+      - worker:/var/lib/stint
+    depends_on:
+      invite: { condition: service_completed_successfully }
+
+  # The command line, for `docker compose run`.
+  stint:
+    <<: *administrator
+    profiles: [by-hand]
+    entrypoint: [tini, --, stint, --token-file, /files/admin.token]
+    working_dir: /config
+    volumes:
+      - ./config:/config:ro
+      - ./files:/files:ro
 
 volumes:
   data-a:
   data-b:
   data-c:
+  worker:

@@ -24,7 +24,10 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
     let authority = Authority::new(dir.path());
     authority.sign("localhost", &dir.path().join("client"));
     authority.sign(&format!("{id}.{CLUSTER}.stint"), &dir.path().join("peer"));
-    fs::copy(&authority.certificate, dir.path().join("peer-ca.pem")).expect("a file");
+    let trusted = fs::read(&authority.certificate).expect("a certificate");
+    for name in ["ca.pem", "peer-ca.pem"] {
+        fs::write(dir.path().join(name), &trusted).expect("a file");
+    }
     let at = |path: &str| path.replace("/etc/stint/tls/", &format!("{}/", dir.path().display()));
     let text = text.replace("\"../tls/", &format!("\"{}/", dir.path().display()));
     let file = dir.path().join("stint.toml");
@@ -44,14 +47,7 @@ fn check(text: &str, variables: &[(String, String)], id: &str) {
 
 #[test]
 fn the_replicas_of_the_compose_file_can_start() {
-    let compose = read("deploy/docker/compose.yaml");
-    let ids: Vec<_> = compose
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("STINT_REPLICA__ID: "))
-        .collect();
-    assert_eq!(ids.len(), 3, "{ids:?}");
-    for id in ids {
-        assert!(compose.contains(&format!("./files/{id}:/etc/stint/tls:ro")), "{id}");
+    for id in ["00000000000a", "00000000000b", "00000000000c"] {
         let variable = ("STINT_REPLICA__ID".to_owned(), id.to_owned());
         check(&read("deploy/docker/config/stint.toml"), &[variable], id);
     }
@@ -82,5 +78,29 @@ fn the_pods_of_kubernetes_can_start() {
             }
             check(&text.join("\n"), &variables, &format!("00000000001{number}"));
         }
+    }
+}
+
+#[test]
+fn the_workers_of_kubernetes_can_start() {
+    let dir = TempDir::new().expect("a directory");
+    let authority = Authority::new(dir.path());
+    for kind in ["workers", "nodes"] {
+        let file = dir.path().join("worker.toml");
+        let text = read(&format!("deploy/kubernetes/{kind}/worker.toml"));
+        // Only a cluster makes an invitation.
+        fs::write(&file, text.replace("invitation_file", "# invitation_file")).expect("a file");
+        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let labels = manifest.lines().find_map(|line| line.trim().strip_prefix("value: "));
+        let labels = labels.expect("labels").trim_matches('\'').replace("$(NODE)", "n-1.example");
+        let run = Command::new(STINT)
+            .args(["config", "check"])
+            .env("STINT_CONFIG", &file)
+            .env("STINT_TLS__CA", &authority.certificate)
+            .env("STINT_MACHINE__DATA_DIR", dir.path().join("worker"))
+            .env("STINT_WORKER__LABELS", labels)
+            .output()
+            .expect("the program under test starts");
+        assert!(String::from_utf8_lossy(&run.stdout).contains("a worker can start"), "{run:?}");
     }
 }

@@ -30,15 +30,9 @@ data:
     peer_address = "stint-2.stint-replicas:7500"
 
     [worker]
-    # As many jobs at once as have room: a quarter of the container's memory is the replica's.
-    runs_max = 12
-    # Sends for the notifiers that administrators declare. A server in a private network needs `allow` in [webhook].
-    notifiers = true
+    # Kubernetes ends all of a container when one job takes too much memory. So jobs run in pods of their own:
+    # ../workers or ../nodes.
+    enabled = false
 
     [log]
     format = "json"
-
-    # The actions that clients can choose; stint.example.toml has all that can be said of one.
-    [actions.hello]
-    command = ["echo", "hello, {param:name}"]
-    memory = "128MiB"

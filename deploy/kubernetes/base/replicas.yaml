@@ -18,10 +18,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: stint }
     spec:
-      # The API of Kubernetes is none of a job's business.
       automountServiceAccountToken: false
-      # The first process of the pod takes leave of what jobs have left behind.
-      shareProcessNamespace: true
       # Variables that look like ours.
       enableServiceLinks: false
       # `drain_limit`, and time to hand over and to write.
@@ -89,8 +86,6 @@ spec:
             failureThreshold: 2
           resources:
             requests: { cpu: 500m, memory: 512Mi }
-            # What jobs take is in it. Kubernetes ends the whole container when it has more: `memory` of each
-            # action, in configuration.yaml, keeps those that run at once below it (docs/install.md).
             limits: { memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
