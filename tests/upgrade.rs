@@ -2,6 +2,7 @@
 
 mod formats;
 mod load;
+mod released;
 mod rolling;
 mod two_builds;
 

@@ -1,0 +1,105 @@
+//! What each release has written opens in this version, which says the same of it. `record` makes the fixtures.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use flate2::read::GzDecoder;
+use serde_json::Value;
+use stint_core::Level;
+
+use crate::harness::cluster::path;
+use crate::harness::program::stint;
+use crate::harness::{Cluster, Options, wait_for};
+
+/// The administrator of all fixtures.
+const TOKEN: &str = "stint_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
+
+/// Where they were recorded.
+const HOST: &str = "127.15.0.1";
+
+#[test]
+fn the_configuration_and_the_data_of_each_release_open() {
+    for release in releases() {
+        let cluster = Cluster::prepare(&one());
+        let replica = &cluster.replicas[0];
+        let host = replica.address.strip_suffix(":7400").expect("the client port");
+        let config = fs::read_to_string(release.join("stint.toml")).expect("a configuration");
+        fs::write(&replica.config, config.replace(HOST, host)).expect("a file");
+        let data = GzDecoder::new(File::open(release.join("data.tar.gz")).expect("an archive"));
+        tar::Archive::new(data).unpack(cluster.dir().join("data")).expect("a data directory");
+        goes_on(cluster, &release);
+    }
+}
+
+#[test]
+fn the_backup_of_each_release_is_restored() {
+    for release in releases() {
+        let options = Options { backup: Some(release.join("backup")), ..one() };
+        goes_on(Cluster::prepare(&options), &release);
+    }
+}
+
+fn one() -> Options {
+    Options { replicas: 1, is_closed: true, ..Options::default() }
+}
+
+fn releases() -> Vec<PathBuf> {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("upgrade/released");
+    fs::read_dir(dir).expect("fixtures").map(|entry| entry.expect("a release").path()).collect()
+}
+
+/// It says what the release said, also of what it has written back, and runs what waited.
+fn goes_on(mut cluster: Cluster, release: &Path) {
+    let said = fs::read(release.join("said.json")).expect("what the release said");
+    let said: Value = serde_json::from_slice(&said).expect("JSON");
+    cluster.admin = Some(TOKEN.to_owned());
+    for is_again in [false, true] {
+        if is_again {
+            assert_eq!(cluster.stop(0), Some(0));
+        }
+        cluster.spawn(0);
+        wait_for("the newest feature level", || {
+            let level = get(&cluster, "meta/cluster_status")["featureLevel"].clone();
+            if level == Level::NEWEST.get() { Ok(()) } else { Err(level) }
+        });
+        for (route, then) in said.as_object().expect("answers by route") {
+            assert_kept(then, &get(&cluster, route), &format!("{}: {route}", path(release)));
+        }
+    }
+
+    let call = |args: &[&str]| {
+        let run = stint(&[&["--address", &cluster.addresses(), "--token", TOKEN], args].concat());
+        assert_eq!(run.code, Some(0), "{run:?}");
+        run.out.trim().to_owned()
+    };
+    let keyed = call(&["job", "submit", "noop", "--idempotency-key", "kept"]);
+    assert!(said.get(format!("jobs/{keyed}")).is_some(), "the key has made another job: {keyed}");
+    call(&["queue", "resume", "sleep"]);
+    let waited = get(&cluster, "jobs?action=sleep");
+    cluster.wait_for_status(0, waited["jobs"][0]["id"].as_str().expect("an id"), "done");
+}
+
+fn get(cluster: &Cluster, route: &str) -> Value {
+    wait_for(route, || {
+        let answer = cluster.get(0, &format!("/api/v0/{route}"))?;
+        if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+    })
+}
+
+/// Objects may have gained fields, and nothing else may differ.
+fn assert_kept(then: &Value, now: &Value, place: &str) {
+    match (then, now) {
+        (Value::Object(then), Value::Object(now)) => {
+            for (key, then) in then {
+                let now = now.get(key).unwrap_or_else(|| panic!("{place}.{key} is gone"));
+                assert_kept(then, now, &format!("{place}.{key}"));
+            }
+        }
+        (Value::Array(then), Value::Array(now)) if then.len() == now.len() => {
+            for (i, (then, now)) in then.iter().zip(now).enumerate() {
+                assert_kept(then, now, &format!("{place}[{i}]"));
+            }
+        }
+        _ => assert_eq!(then, now, "{place}"),
+    }
+}
