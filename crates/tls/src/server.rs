@@ -1,12 +1,17 @@
-//! The side towards clients: a certificate is shown, none is asked for.
+//! The side towards clients: a certificate is shown. Workers may have to show one too; they share the port
+//! with those who have none, so the handshake only asks for it.
 
 use std::fmt;
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use rustls::ServerConfig;
 use rustls::crypto::ring::default_provider;
+use rustls::pki_types::CertificateDer;
+use rustls::server::WebPkiClientVerifier;
 use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
 
 use crate::Stream;
 use crate::accept::{self, Refused};
@@ -21,7 +26,17 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 /// Accepts connections of clients. Clones share the certificate.
 #[derive(Clone)]
-pub struct Server(Arc<Live<Arc<ServerConfig>>>);
+pub struct Server {
+    live: Arc<Live<Side>>,
+    /// Canceled, and another one put in its place, when the workers' authorities are others.
+    trust: Arc<Mutex<CancellationToken>>,
+}
+
+struct Side {
+    config: Arc<ServerConfig>,
+    /// Who signs for workers; empty if they need no certificate.
+    authorities: Vec<CertificateDer<'static>>,
+}
 
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -32,38 +47,73 @@ impl fmt::Debug for Server {
 impl Server {
     /// Reads certificate and key.
     pub fn load(files: Files) -> Result<Self, Error> {
-        let Files { certificate, key } = files;
-        let live = Live::load("the certificate for clients", vec![certificate, key], config)?;
-        Ok(Self(Arc::new(live)))
+        Self::load_with_workers(files, None)
+    }
+
+    /// The same, and the authorities by which workers' certificates must be signed, if they need any.
+    pub fn load_with_workers(files: Files, workers_ca: Option<PathBuf>) -> Result<Self, Error> {
+        let files = [files.certificate, files.key].into_iter().chain(workers_ca).collect();
+        let live = Live::load("the certificate for clients", files, side)?;
+        Ok(Self { live: Arc::new(live), trust: Arc::default() })
     }
 
     /// Reads them again, and leaves those in use that are if the new ones are of no use, which is
     /// logged: once, unless somebody has asked for it. Blocks on the disk.
     pub fn reload(&self, is_asked: bool) {
-        self.0.reload(is_asked);
+        let before = self.live.current();
+        self.live.reload(is_asked);
+        if self.live.current().authorities != before.authorities {
+            std::mem::take(&mut *self.trust()).cancel();
+            tracing::info!("the authorities of the workers have changed: they connect anew");
+        }
     }
 
     /// Which certificates end soon, or have ended.
     pub fn notices(&self, now: SystemTime) -> Vec<Notice> {
-        self.0.notices(now)
+        self.live.notices(now)
     }
 
     /// Does the handshake of a connection, within `timeout`.
     pub async fn accept(&self, stream: TcpStream, timeout: Duration) -> Result<Stream, Refused> {
-        let config = Arc::clone(&*self.0.current());
+        let trust = self.trust().clone();
+        let config = Arc::clone(&self.live.current().config);
         let stream = accept::accept(stream, config, timeout).await?;
-        Ok(Stream::Right(Encrypted::lasting(stream)))
+        Ok(Stream::Right(if stream.get_ref().1.peer_certificates().is_some() {
+            Encrypted::until(stream, trust)
+        } else {
+            Encrypted::lasting(stream)
+        }))
+    }
+
+    /// Whether workers need a certificate.
+    pub fn certifies_workers(&self) -> bool {
+        !self.live.current().authorities.is_empty()
+    }
+
+    fn trust(&self) -> MutexGuard<'_, CancellationToken> {
+        self.trust.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn config(files: &[Pem]) -> Result<Arc<ServerConfig>, Error> {
-    let [certificate, key] = files else { unreachable!("two files are read") };
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+fn side(files: &[Pem]) -> Result<Side, Error> {
+    let [certificate, key, ca @ ..] = files else { unreachable!("at least two files are read") };
+    let provider = Arc::new(default_provider());
+    let (verifier, authorities) = match ca.first() {
+        None => (WebPkiClientVerifier::no_client_auth(), Vec::new()),
+        Some(ca) => {
+            let roots = Arc::new(ca.roots()?);
+            let verifier =
+                WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
+            let verifier = verifier.allow_unauthenticated().build();
+            (verifier.map_err(|error| ca.unusable(error.to_string()))?, ca.certificates()?)
+        }
+    };
+    let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")
-        .with_no_client_auth()
+        .with_client_cert_verifier(verifier)
         .with_single_cert(certificate.certificates()?, key.key()?)
         .map_err(|error| key.unusable(format!("it does not go with the certificate: {error}")))?;
     config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-    Ok(Arc::new(config))
+    Ok(Side { config: Arc::new(config), authorities })
 }

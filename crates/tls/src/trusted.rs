@@ -33,6 +33,11 @@ impl Encrypted {
         Self { stream: stream.into(), distrust: Some(Distrust { token, wait }) }
     }
 
+    /// Whether the other side has shown a certificate, which the handshake has verified.
+    pub fn is_certified(&self) -> bool {
+        self.stream.get_ref().1.peer_certificates().is_some()
+    }
+
     fn broken() -> io::Error {
         io::Error::new(
             io::ErrorKind::ConnectionAborted,
