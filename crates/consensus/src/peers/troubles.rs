@@ -32,6 +32,16 @@ impl Troubles {
     }
 }
 
+/// Why the leader gave no answer, for a client. The words of our transport would read as if they were about
+/// the client's own connection.
+pub(crate) fn unanswered(leader: u64, status: &Status) -> String {
+    tracing::debug!(why = describe(status), "the leader did not answer");
+    if status.source().is_some() || status.code() == tonic::Code::Cancelled {
+        return format!("the leader {leader:012x} did not answer this replica");
+    }
+    format!("the leader {leader:012x} said: {}", status.message())
+}
+
 /// The message with its innermost cause, where the operating system and TLS speak.
 fn describe(status: &Status) -> String {
     let mut cause = status.source();

@@ -16,6 +16,7 @@ use crate::codec::{decode_job, decode_lines};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{GAPS_PER_READ_MAX, LEADER_PAUSE, LINES_BYTES_MAX, LIST_LIVE_MAX};
+use crate::peers::troubles::unanswered;
 use crate::peers::Lane;
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, Place};
@@ -83,9 +84,9 @@ impl Inner {
         failpoint!("consensus::read::ask").map_err(|why| why.to_string())?;
         let Some((leader, address)) = self.leader() else { return Err("none is known".to_owned()) };
         let client = self.peers.client(leader, &address, Lane::Request);
-        let mut client = client.map_err(|status| status.to_string())?;
+        let mut client = client.map_err(|status| unanswered(leader, &status))?;
         let request = pb::ReadIndexRequest { cluster: self.cluster.to_vec() };
-        let answer = client.read_index(request).await.map_err(|status| status.to_string())?;
+        let answer = client.read_index(request).await.map_err(|status| unanswered(leader, &status))?;
         match answer.into_inner().result {
             Some(pb::read_index_response::Result::ReadIndex(index)) => Ok(index),
             Some(pb::read_index_response::Result::Unavailable(why)) => Err(why),

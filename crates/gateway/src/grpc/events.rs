@@ -4,14 +4,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use stint_consensus::Error;
 use stint_proto::v0;
 use stint_proto::v0::events_server::Events;
 use tonic::{Request, Response, Status};
 
 use super::deadline::Deadline;
 use super::{caller, service};
-use crate::api::{Api, Message, Topics, WatchQuery, WatchReader};
-use crate::shape;
+use crate::api::{Api, ApiError, Message, Topics, WatchQuery, WatchReader};
+use crate::{parse, shape};
 
 #[derive(Clone)]
 pub(super) struct Service(pub(super) Arc<Api>);
@@ -29,7 +30,8 @@ impl Service {
     ) -> Result<Response<Messages>, Status> {
         let deadline = request.extensions().get::<Deadline>().copied();
         let caller = caller(&request)?;
-        let v0::WatchRequest { from, kinds, all } = request.into_inner();
+        let v0::WatchRequest { from, kinds, all, from_index } = request.into_inner();
+        let from = parse::first_index(from, from_index)?;
         let topics = Topics::named(kinds.iter().map(String::as_str), all)?;
         let query = WatchQuery { from, seen: None, topics };
         let reader = self.0.watch(&caller, query).await?;
@@ -52,5 +54,7 @@ async fn next(
             Err(_) => return Err(Deadline::exceeded()),
         },
     };
-    Ok(batch?.map(|batch| (batch, reader)))
+    // A watch has no end: OK would say that nothing more happens.
+    let batch = batch?.ok_or_else(|| ApiError::from(Error::ShuttingDown))?;
+    Ok(Some((batch, reader)))
 }

@@ -48,7 +48,10 @@ pub(crate) async fn pass_on(
         let answer = router.call(Request::from_parts(head, Body::from(bytes))).await;
         return Ok(answer.unwrap_or_else(|never| match never {}));
     }
-    let turn = api.turn_to_page(caller).await?;
+    let turn = Box::pin(api.turn_to_page(caller)).await?;
+    if operation == Operation::SubmitJobs {
+        in_place(|| super::batch::check_count(&bytes))?;
+    }
     let whole = Body::new(Whole { bytes: Some(bytes), _turn: turn });
     let mut answer = pin!(router.call(Request::from_parts(head, whole)));
     let answer = poll_fn(|cx| in_place(|| answer.as_mut().poll(cx))).await;
@@ -60,7 +63,7 @@ fn may_be_packed(headers: &HeaderMap) -> bool {
     headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity")
 }
 
-/// All of the body, or enough of it to see that it is too long: whoever decodes it says so.
+/// All of the body, unless it is too long.
 async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
     let mut first = Bytes::new();
     let mut joined = BytesMut::new();
@@ -75,7 +78,7 @@ async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
             joined.extend_from_slice(&data);
         }
         if is_too_long(if joined.is_empty() { &first } else { &joined }, max) {
-            break;
+            return Err(ApiError::TooLarge { what: "the message", limit: max });
         }
     }
     Ok(if joined.is_empty() { first } else { joined.freeze() })

@@ -48,17 +48,29 @@ const fn code(error: &ApiError) -> Code {
 
 /// The status that says this "no", with the details of google.rpc.
 pub(crate) fn status(error: &ApiError) -> Status {
+    with_code(code(error), error)
+}
+
+/// The same of a call that may have an idempotency key. With one it is safe to repeat whatever its outcome
+/// was, and clients are asked to.
+pub(super) fn of_keyed(has_key: bool, error: &ApiError) -> Status {
+    let is_unknown =
+        matches!(error, ApiError::OutcomeUnknown(_) | ApiError::SubmissionUnknown { .. });
+    if has_key && is_unknown { with_code(Code::Unavailable, error) } else { status(error) }
+}
+
+fn with_code(code: Code, error: &ApiError) -> Status {
     let metadata: HashMap<String, String> =
         error.detail().into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
     let mut details = ErrorDetails::with_error_info(error.code(), DOMAIN, metadata);
     if let ApiError::InvalidField { field, .. } | ApiError::MeaninglessField { field, .. } = error {
         details.add_bad_request_violation(field, error.to_string());
     }
-    // The hint is for requests that were not carried out.
-    if error.is_passing() && code(error) != Code::DeadlineExceeded {
+    // The hint is for requests that may be sent again.
+    if error.is_passing() && code != Code::DeadlineExceeded {
         details.set_retry_info(Some(limits::RETRY_AFTER));
     }
-    Status::with_error_details(code(error), error.to_string(), details)
+    Status::with_error_details(code, error.to_string(), details)
 }
 
 impl From<ApiError> for Status {
@@ -75,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_not_carried_out_invites_a_repetition() {
+    fn only_what_was_not_carried_out_or_has_a_key_invites_a_repetition() {
         let why = || "the reason".to_owned();
         let job = JobId::from_bytes([0xab; 16]);
         for (error, code, reason, is_invited) in [
@@ -105,6 +117,10 @@ mod tests {
             assert_eq!(details.retry_info().is_some(), is_invited, "{error}");
             let is_unknown = info.metadata.get("outcome").is_some_and(|text| text == "unknown");
             assert_eq!(is_unknown, code == Code::DeadlineExceeded, "{error}");
+            let keyed = of_keyed(true, &error);
+            assert_eq!(keyed.code(), if is_unknown { Code::Unavailable } else { code }, "{error}");
+            assert_eq!(keyed.get_details_error_info().unwrap().metadata, info.metadata);
+            assert_eq!(of_keyed(false, &error).code(), code, "{error}");
         }
     }
 }

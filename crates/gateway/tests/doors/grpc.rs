@@ -212,7 +212,7 @@ async fn messages_may_be_compressed_and_are_bounded() {
     assert!(jobs.submit_job(noop(64 << 20)).await.is_err());
     let mut plain = JobsClient::new(channel(&house).await);
     let status = plain.submit_job(noop(5 << 20)).await.expect_err("a refusal");
-    assert_eq!(status.code(), Code::OutOfRange, "{status:?}");
+    assert_eq!(status.code(), Code::ResourceExhausted, "{status:?}");
     house.stop().await;
 }
 
@@ -267,20 +267,23 @@ async fn both_versions_of_reflection_name_all_services() {
     let text = format!("{answer:?}");
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
 
-    let request = v1alpha::ServerReflectionRequest {
+    let request = |symbol: &str| v1alpha::ServerReflectionRequest {
         host: String::new(),
         message_request: Some(
             v1alpha::server_reflection_request::MessageRequest::FileContainingSymbol(
-                "stint.v0.Jobs".to_owned(),
+                symbol.to_owned(),
             ),
         ),
     };
     let mut client = v1alpha::server_reflection_client::ServerReflectionClient::new(channel);
-    let requests = futures_util::stream::iter([request]);
+    let symbols = ["stint.v0.Jobs", "google.rpc.ErrorInfo", "google.protobuf.Duration"];
+    let requests = futures_util::stream::iter(symbols.map(request));
     let mut answers = client.server_reflection_info(requests).await.expect("answers").into_inner();
-    let answer = answers.message().await.expect("an answer").expect("an answer");
-    let text = format!("{answer:?}");
-    assert!(text.contains("FileDescriptorResponse"), "{text}");
+    for symbol in symbols {
+        let answer = answers.message().await.expect("an answer").expect("an answer");
+        let text = format!("{answer:?}");
+        assert!(text.contains("FileDescriptorResponse"), "{symbol}: {text}");
+    }
     house.stop().await;
 }
 
