@@ -7,6 +7,7 @@ mod shares;
 mod turns;
 
 pub(crate) use clients::{Client, Clients, Place};
-pub(crate) use connections::Connections;
+pub use connections::raise_open_files;
+pub(crate) use connections::{Connected, Connections};
 pub(crate) use shares::{Share, Shares, Taken};
 pub(crate) use turns::{Turn, Turns};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_trace::Traces;
+use tonic::service::Routes;
 
 use crate::limits;
 use crate::process_info::ProcessInfo;
@@ -22,6 +23,8 @@ pub struct Config {
     pub body_timeout: Duration,
     /// How long a connection may be without a request.
     pub idle_timeout: Duration,
+    /// When an HTTP/2 client is asked to connect anew. What is under way goes on.
+    pub connection_age: Duration,
     /// How long a client may take none of the bytes that are there for it.
     pub write_timeout: Duration,
     /// How long requests that are under way have at shutdown.
@@ -54,6 +57,9 @@ pub struct Config {
     pub process_info: Arc<ProcessInfo>,
     /// Where requests are told; nowhere by default.
     pub traces: Traces,
+    /// The service for workers on other machines. It finds the `SocketAddr` of the caller among the extensions
+    /// of a request, and authenticates by itself.
+    pub workers: Option<Routes>,
 }
 
 impl Default for Config {
@@ -63,6 +69,7 @@ impl Default for Config {
             head_timeout: limits::HEAD_TIMEOUT,
             body_timeout: limits::BODY_TIMEOUT,
             idle_timeout: limits::IDLE_TIMEOUT,
+            connection_age: limits::CONNECTION_AGE,
             write_timeout: limits::WRITE_TIMEOUT,
             shutdown_grace: limits::SHUTDOWN_GRACE,
             connections_max: limits::CONNECTIONS_MAX,
@@ -77,6 +84,7 @@ impl Default for Config {
             allowed_origins: Arc::default(),
             process_info: Arc::default(),
             traces: Traces::default(),
+            workers: None,
         }
     }
 }

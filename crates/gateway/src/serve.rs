@@ -2,10 +2,13 @@
 
 pub(crate) mod connection;
 mod cors;
+mod door;
 mod frontend;
 mod gateway;
 pub(crate) mod inbound;
+mod marks;
 mod wire;
+mod workers;
 
 pub use cors::{BadOrigin, Origin};
 pub use gateway::Gateway;

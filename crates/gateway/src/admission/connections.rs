@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use stint_measure::Count;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -19,17 +20,23 @@ pub(crate) struct Connections {
     total: usize,
     free: Arc<Semaphore>,
     by_address: Arc<Shares>,
+    of_workers: Arc<Semaphore>,
     refused: Count,
     /// When it was last told that one was refused.
-    told: Mutex<Option<Instant>>,
+    told: Seldom,
+    told_malformed: Seldom,
 }
 
 /// The place of one connection. Dropping it makes room for the next.
 #[derive(Debug)]
 pub(crate) struct Connected {
     _permit: OwnedSemaphorePermit,
-    _share: Share,
+    _share: Option<Share>,
 }
+
+/// What anyone can cause as often as he likes is logged once in a while.
+#[derive(Debug, Default)]
+struct Seldom(Mutex<Option<Instant>>);
 
 impl Connections {
     pub(crate) fn new(config: &Config) -> Self {
@@ -38,8 +45,10 @@ impl Connections {
             total: config.connections_max,
             free: Arc::new(Semaphore::new(config.connections_max)),
             by_address: Arc::new(Shares::new(config.connections_max, each)),
+            of_workers: Arc::new(Semaphore::new(limits::WORKER_CONNECTIONS_MAX)),
             refused: Count::default(),
-            told: Mutex::default(),
+            told: Seldom::default(),
+            told_malformed: Seldom::default(),
         }
     }
 
@@ -56,17 +65,28 @@ impl Connections {
     ) -> Result<Connected, ApiError> {
         let client = Client::new(None, address);
         match self.by_address.take(client.clone()) {
-            Ok(share) => Ok(Connected { _permit: permit, _share: share }),
+            Ok(share) => Ok(Connected { _permit: permit, _share: Some(share) }),
             Err(taken) => {
                 self.refused.add_one();
                 let why = too_many(&client, taken);
-                self.tell(&why);
+                if self.told.is_due() {
+                    tracing::warn!(
+                        why,
+                        "a connection was refused; others that are so soon are not told"
+                    );
+                }
                 Err(ApiError::TooManyRequests(why))
             }
         }
     }
 
-    /// How many there are.
+    /// A place for a connection that has turned out to be a worker's, unless all are taken.
+    pub(crate) fn of_worker(&self) -> Option<Connected> {
+        let permit = Arc::clone(&self.of_workers).try_acquire_owned().ok()?;
+        Some(Connected { _permit: permit, _share: None })
+    }
+
+    /// How many clients have.
     pub(crate) fn open(&self) -> usize {
         self.total.saturating_sub(self.free.available_permits())
     }
@@ -76,14 +96,44 @@ impl Connections {
         self.refused.read()
     }
 
-    /// Anyone can have connections refused as often as he likes: one in a while is told.
-    fn tell(&self, why: &str) {
-        let now = Instant::now();
-        let mut told = self.told.lock();
-        if told.is_none_or(|told| now.duration_since(told) >= limits::REFUSAL_LOG_INTERVAL) {
-            *told = Some(now);
-            tracing::warn!(why, "a connection was refused; others that are so soon are not told");
+    /// Says why the first request of a connection was probably reset: its client hears only a number.
+    pub(crate) fn tell_malformed(&self, address: IpAddr) {
+        if self.told_malformed.is_due() {
+            tracing::warn!(
+                %address,
+                "a request was not valid HTTP/2. gRPC for Python, Ruby, C++ and PHP sends a list of \
+                 addresses (ipv4:a,b) as :authority: set the channel option grpc.default_authority \
+                 to \"stint\""
+            );
         }
+    }
+}
+
+impl Seldom {
+    fn is_due(&self) -> bool {
+        let mut last = self.0.lock();
+        let is_due = last.is_none_or(|last| last.elapsed() >= limits::REFUSAL_LOG_INTERVAL);
+        if is_due {
+            *last = Some(Instant::now());
+        }
+        is_due
+    }
+}
+
+/// Lets this process open as many files as its connections need, or warns. A shell gives 1,024, which a
+/// thousand workers use up.
+pub fn raise_open_files() {
+    let Rlimit { current: Some(soft), maximum } = getrlimit(Resource::Nofile) else { return };
+    let wanted = limits::OPEN_FILES.min(maximum.unwrap_or(u64::MAX)).max(soft);
+    let raised = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum });
+    let limit = raised.map_or(soft, |()| wanted);
+    if limit < limits::OPEN_FILES {
+        tracing::warn!(
+            limit,
+            needed = limits::OPEN_FILES,
+            "the limit of open files is too low for many clients and workers: raise it \
+             (ulimit -n, LimitNOFILE)"
+        );
     }
 }
 

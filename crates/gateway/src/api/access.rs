@@ -8,6 +8,7 @@ use stint_consensus::Origin;
 use stint_core::limits::GENERATIONS_MAX;
 use stint_core::{JobId, Parent, Role, State, Timestamp, Token, TokenHash, TokenId};
 use subtle::ConstantTimeEq as _;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::{Api, ApiError};
 use crate::admission::Client;
@@ -29,7 +30,7 @@ pub(super) enum Reach {
 }
 
 /// Where a request comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Whence {
     /// The address of the client, or of what stands before it.
     pub(crate) remote: SocketAddr,
@@ -37,10 +38,12 @@ pub(crate) struct Whence {
     pub(crate) request_id: String,
     /// The job that it is about, once that is known.
     pub(crate) subject: Arc<OnceLock<JobId>>,
+    /// The places of those who follow or watch by its connection.
+    pub(crate) followers: Arc<Semaphore>,
 }
 
 /// Somebody who calls, as far as the cluster knows.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(crate) struct Caller {
     whence: Whence,
     proof: Proof,
@@ -92,6 +95,17 @@ impl Caller {
         if self.whence.subject.set(job).is_ok() {
             tracing::Span::current().record("job", tracing::field::display(job));
         }
+    }
+
+    /// A place among those who follow or watch by the caller's connection.
+    pub(super) fn place_on_connection(&self) -> Result<OwnedSemaphorePermit, ApiError> {
+        Arc::clone(&self.whence.followers).try_acquire_owned().map_err(|_| {
+            ApiError::TooManyRequests(format!(
+                "{} requests follow jobs or watch the log on this connection, which is all that one \
+                 may carry; end some, or open another connection",
+                limits::FOLLOWERS_PER_CONNECTION_MAX
+            ))
+        })
     }
 
     /// What the audit log keeps.

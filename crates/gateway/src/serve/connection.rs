@@ -10,11 +10,12 @@ use std::time::Duration;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use stint_tls::Line;
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use parking_lot::Mutex;
+use stint_tls::{Line, Stream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
-use crate::admission::{Client, Place};
+use crate::admission::{Client, Connected, Connections, Place};
 use crate::api::ApiError;
 use crate::config::Config;
 use crate::limits;
@@ -28,7 +29,15 @@ use crate::stopping::stopped;
 pub(crate) struct Activity {
     peer: SocketAddr,
     opened: Instant,
+    /// Whether the other side has shown a worker's certificate.
+    is_certified: bool,
+    places: Arc<Connections>,
+    place: Mutex<Connected>,
+    followers: Arc<Semaphore>,
     requests: AtomicUsize,
+    /// Of these the streams of workers. A proxy may bring several, among other requests.
+    workers: AtomicUsize,
+    has_asked: AtomicBool,
     /// Milliseconds from `opened` to the end of the last request.
     quiet_since: AtomicU64,
     /// Milliseconds from `opened` to the first byte after that, and one; 0 while there is none.
@@ -44,6 +53,7 @@ pub(crate) struct InFlight {
     _request: Option<OwnedSemaphorePermit>,
     large_body: OnceLock<LargeBody>,
     place: OnceLock<Place>,
+    is_worker: bool,
 }
 
 /// What becomes of a connection.
@@ -58,11 +68,17 @@ enum Verdict {
 }
 
 impl Activity {
-    fn new(peer: SocketAddr) -> Self {
+    fn new(stream: &Line, peer: SocketAddr, places: Arc<Connections>, place: Connected) -> Self {
         Self {
             peer,
             opened: Instant::now(),
+            is_certified: matches!(stream, Line::Left(Stream::Right(tls)) if tls.is_certified()),
+            places,
+            place: Mutex::new(place),
+            followers: Arc::new(Semaphore::new(limits::FOLLOWERS_PER_CONNECTION_MAX)),
             requests: AtomicUsize::new(0),
+            workers: AtomicUsize::new(0),
+            has_asked: AtomicBool::new(false),
             quiet_since: AtomicU64::new(0),
             head_since: AtomicU64::new(0),
             has_read: AtomicBool::new(false),
@@ -73,6 +89,43 @@ impl Activity {
     /// Who is at the other end.
     pub(crate) const fn peer(&self) -> SocketAddr {
         self.peer
+    }
+
+    pub(crate) const fn is_certified(&self) -> bool {
+        self.is_certified
+    }
+
+    /// The places of those who follow or watch by this connection.
+    pub(crate) fn followers(&self) -> Arc<Semaphore> {
+        Arc::clone(&self.followers)
+    }
+
+    /// Whether several answers are still to come.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.requests.load(Ordering::Relaxed) > 1
+    }
+
+    fn has_only_workers(&self) -> bool {
+        let workers = self.workers.load(Ordering::Relaxed);
+        workers > 0 && workers >= self.requests.load(Ordering::Relaxed)
+    }
+
+    /// Whether it is time to ask the client to move. Those that came together differ by their ports, and so
+    /// do not move together. HTTP/1.1 has no way to ask that cannot cross a request.
+    fn is_old(&self, age: Duration) -> bool {
+        let extra = age / 256 * u32::from(self.peer.port() % 64);
+        self.is_http2.load(Ordering::Relaxed)
+            && self.workers.load(Ordering::Relaxed) == 0
+            && self.opened.elapsed() >= age.saturating_add(extra)
+    }
+
+    /// Bytes go out. h2 resets a request whose `:authority` is no host before we see it, and has no option
+    /// to take it. So it is known only by the frame: `RST_STREAM` with `PROTOCOL_ERROR` (RFC 9113, 6.4).
+    pub(crate) fn writes(&self, bytes: &[u8]) {
+        let is_reset = |frame: &[u8]| matches!(frame, [0, 0, 4, 3, 0, _, _, _, _, 0, 0, 0, 1]);
+        if !self.has_asked.load(Ordering::Relaxed) && bytes.windows(13).any(is_reset) {
+            self.places.tell_malformed(self.peer.ip());
+        }
     }
 
     fn elapsed_ms(&self) -> u64 {
@@ -94,6 +147,24 @@ impl Activity {
 
     /// The head of a request is complete.
     pub(crate) fn begin(self: &Arc<Self>, request: Option<OwnedSemaphorePermit>) -> Arc<InFlight> {
+        self.count(request, false)
+    }
+
+    /// A worker was let in. Its stream has no place among requests, nor its connection among clients'.
+    pub(crate) fn begin_to_work(self: &Arc<Self>) -> Arc<InFlight> {
+        if let Some(place) = self.places.of_worker() {
+            *self.place.lock() = place;
+        }
+        self.workers.fetch_add(1, Ordering::Relaxed);
+        self.count(None, true)
+    }
+
+    fn count(
+        self: &Arc<Self>,
+        request: Option<OwnedSemaphorePermit>,
+        is_worker: bool,
+    ) -> Arc<InFlight> {
+        self.has_asked.store(true, Ordering::Relaxed);
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
         let activity = Arc::clone(self);
@@ -102,6 +173,7 @@ impl Activity {
             _request: request,
             large_body: OnceLock::new(),
             place: OnceLock::new(),
+            is_worker,
         })
     }
 
@@ -122,6 +194,11 @@ impl Activity {
 }
 
 impl InFlight {
+    /// Its connection.
+    pub(crate) fn activity(&self) -> &Activity {
+        &self.activity
+    }
+
     /// Holds the right to a large body until the request is over.
     pub(crate) fn keep(&self, large_body: LargeBody) {
         // A body turns large once, so the place is empty.
@@ -149,6 +226,9 @@ impl InFlight {
 impl Drop for InFlight {
     fn drop(&mut self) {
         self.activity.quiet_since.store(self.activity.elapsed_ms(), Ordering::Relaxed);
+        if self.is_worker {
+            self.activity.workers.fetch_sub(1, Ordering::Relaxed);
+        }
         self.activity.requests.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -157,45 +237,52 @@ impl Drop for InFlight {
 pub(crate) async fn serve(
     stream: Line,
     peer: SocketAddr,
+    place: Connected,
     frontend: Arc<Frontend>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let config = frontend.config().clone();
-    let activity = Arc::new(Activity::new(peer));
+    let config = frontend.config();
+    let activity = Arc::new(Activity::new(&stream, peer, frontend.connections(), place));
     let wire = Wire::new(stream, Arc::clone(&activity), config.write_timeout);
-    let watched = Arc::clone(&activity);
-    let service = service_fn(move |request| {
+    let service = service_fn(|request| {
         let (frontend, activity) = (Arc::clone(&frontend), Arc::clone(&activity));
         // A connection keeps the place of its last request; of one that follows it is then small.
-        Box::pin(async move { frontend.answer(&activity, request).await })
+        Box::pin(frontend.answer(activity, request))
     });
     let builder = builder();
     let mut connection = pin!(builder.serve_connection(TokioIo::new(wire), service));
     // Half of the shortest limit: whatever is over its limit is seen within half as long again.
-    let period = (config.head_timeout.min(config.idle_timeout) / 2).max(Duration::from_millis(1));
-    let mut watch = tokio::time::interval(period);
-    let (mut is_ending, mut is_idle) = (false, false);
+    let shortest = config.head_timeout.min(config.idle_timeout).min(config.connection_age);
+    let period = (shortest / 2).max(Duration::from_millis(1));
+    let mut look = pin!(tokio::time::sleep(period));
+    let (mut is_stopping, mut is_ending, mut is_idle) = (false, false, false);
     loop {
         tokio::select! {
+            () = stopped(&mut stopping), if !is_stopping => is_stopping = true,
             outcome = connection.as_mut() => {
                 if let Err(error) = outcome {
                     tracing::debug!(error, "a connection broke off");
                 }
                 return;
             }
-            () = stopped(&mut stopping), if !is_ending => {
-                connection.as_mut().graceful_shutdown();
-                is_ending = true;
-            }
-            _ = watch.tick() => match watched.verdict(&config) {
+            () = look.as_mut() => match activity.verdict(config) {
                 Verdict::Fine => is_idle = false,
                 Verdict::Slow => return,
                 Verdict::Idle if is_idle => return,
-                Verdict::Idle => {
-                    connection.as_mut().graceful_shutdown();
-                    (is_ending, is_idle) = (true, true);
-                }
+                Verdict::Idle => is_idle = true,
             },
+        }
+        let pause = match (is_stopping, activity.has_only_workers()) {
+            // Their streams never end, and their leases run out while they stay.
+            (true, true) => return,
+            (true, false) => limits::STOPPING_LOOK_INTERVAL,
+            (false, true) => config.idle_timeout,
+            (false, false) => period,
+        };
+        look.set(tokio::time::sleep(pause));
+        if !is_ending && (is_stopping || is_idle || activity.is_old(config.connection_age)) {
+            connection.as_mut().graceful_shutdown();
+            is_ending = true;
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
@@ -12,15 +12,16 @@ use axum::Router;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header};
+use http::{Method, Request, Response, header};
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
+use stint_consensus::Replica;
 use stint_failpoint::failpoint;
+use stint_tls::Server;
 use stint_trace::TraceParent;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tower::Service as _;
-use tracing::Instrument as _;
-use uuid::Uuid;
+use tracing::{Instrument as _, Level, Span};
 
 use crate::admission::{Client, Clients, Connections, Shares};
 use crate::api::{Api, ApiError, Caller, PING_PATH, Whence};
@@ -28,21 +29,25 @@ use crate::config::Config;
 use crate::grpc::Deadline;
 use crate::http::page::{self, Visit};
 use crate::http::ping;
-use crate::http::probes::{self, ALIVE_PATH};
+use crate::http::probes::ALIVE_PATH;
 use crate::identity::Credentials;
 use crate::identity::session::{self, Session};
 use crate::metrics::{Code, Route};
 use crate::operation::Operation;
 use crate::serve::connection::{Activity, InFlight};
 use crate::serve::cors::Cors;
+use crate::serve::door::Door;
 use crate::serve::inbound::Inbound;
-use crate::{grpc, http as rest, limits};
-
-/// Names a request in answers and in logs.
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
+use crate::serve::marks::Marks;
+use crate::serve::workers::{self, Workers};
+use crate::{grpc, limits};
 
 /// Where a request stands in the trace of its client.
 const TRACE_PARENT: &str = "traceparent";
+
+/// The call that comes by the ten thousand a second. Its span would take a twentieth of a leader's time, so it
+/// has one only where requests are logged, or once it has failed by this replica's fault.
+const SUBMIT_PATH: &str = "/stint.v0.Jobs/SubmitJob";
 
 /// Both doors, and what is shared by all requests.
 pub(crate) struct Frontend {
@@ -55,23 +60,18 @@ pub(crate) struct Frontend {
     large_bodies: Arc<Shares>,
     cors: Cors,
     session: Session,
-    ids: RequestIds,
+    marks: Marks,
+    workers: Workers,
     refusals: Refusals,
-}
-
-/// The two ways in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Door {
-    Http,
-    Grpc,
 }
 
 impl Frontend {
     pub(crate) fn new(
         api: Arc<Api>,
+        replica: Replica,
         (http, grpc): (Router, Router),
         config: Config,
-        is_encrypted: bool,
+        tls: Option<&Server>,
     ) -> Self {
         Self {
             clients: api.clients(),
@@ -84,8 +84,9 @@ impl Frontend {
                 limits::LARGE_BODIES_OF_CLIENT_MAX,
             )),
             cors: Cors::new(Arc::clone(&config.allowed_origins)),
-            session: Session { is_encrypted },
-            ids: RequestIds::new(),
+            session: Session { is_encrypted: tls.is_some() },
+            marks: Marks::new(replica),
+            workers: Workers::new(&config, tls.is_some_and(Server::certifies_workers)),
             refusals: Refusals::default(),
             config,
         }
@@ -102,34 +103,32 @@ impl Frontend {
 
     /// The answer to a request. There always is one.
     pub(crate) async fn answer(
-        &self,
-        activity: &Arc<Activity>,
+        self: Arc<Self>,
+        activity: Arc<Activity>,
         request: Request<Incoming>,
     ) -> Result<Response<Outbound>, Infallible> {
         let began = Instant::now();
-        let path = request.uri().path().to_owned();
-        let id = self.ids.of(request.headers());
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let path = uri.path();
+        let id = self.marks.id(request.headers());
         let door = if grpc::is_grpc(request.headers()) { Door::Grpc } else { Door::Http };
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok();
-        let has_place = permit.is_some() || request.uri().path() == ALIVE_PATH;
-        let in_flight = activity.begin(permit);
+        let has_place = permit.is_some() || path == ALIVE_PATH;
+        let mut in_flight = activity.begin(permit);
         let subject = Arc::<OnceLock<_>>::default();
         let body_bytes = request.body().size_hint().lower();
-        let span = tracing::info_span!(
-            "request",
-            id = id.to_str().unwrap_or_default(),
-            job = tracing::field::Empty,
-            method = %request.method(),
-            path = ping::without_secret(&path),
-        );
+        let new_span = || span(id.to_str().unwrap_or_default(), &method, path);
+        let has_span = path != SUBMIT_PATH || tracing::enabled!(Level::DEBUG);
+        let span = if has_span { new_span() } else { Span::none() };
         let parent = request.headers().get(TRACE_PARENT).and_then(|header| header.to_str().ok());
         let parent = parent.filter(|_| self.config.traces.is_on()).and_then(TraceParent::parse);
         let readable = self.cors.readable_by(request.headers()).filter(|_| door == Door::Http);
         let mut response = if has_place {
             let request_id = id.to_str().unwrap_or_default().to_owned();
             let subject = Arc::clone(&subject);
-            let whence = Whence { remote: activity.peer(), request_id, subject };
-            let carried_out = self.carry_out(door, whence, request, &in_flight);
+            let followers = activity.followers();
+            let whence = Whence { remote: activity.peer(), request_id, subject, followers };
+            let carried_out = pin!(self.carry_out(door, whence, request, &in_flight));
             let answer = carried_out.instrument(span.clone()).await;
             match failpoint!("gateway::frontend::answer") {
                 Ok(()) => answer,
@@ -139,10 +138,13 @@ impl Frontend {
             let message = "too many requests are under way; try again, or ask another replica";
             door.refusal(&ApiError::TooManyRequests(message.to_owned()))
         };
-        let (route, code) = door.sort(&path, &response);
+        let (route, code) = door.sort(path, &response);
         let time = began.elapsed();
         self.api.metrics.requests.note(route, code, time);
         span.in_scope(|| tracing::debug!(code = code.text(), ?time, "answered"));
+        if !has_span && matches!(code, Code::Grpc(tonic::Code::Internal)) {
+            new_span().in_scope(|| tracing::error!("a submission has failed"));
+        }
         if self.config.traces.is_on() && route != Route::Probe {
             let now = SystemTime::now();
             self.config.traces.answered(&stint_trace::Request {
@@ -161,7 +163,10 @@ impl Frontend {
             // his places full of that.
             tokio::time::sleep(self.refusals.delay(body_bytes)).await;
         }
-        response.headers_mut().insert(REQUEST_ID, id);
+        if door == Door::Grpc && path == workers::STREAM_PATH && workers::is_let_in(&response) {
+            in_flight = activity.begin_to_work();
+        }
+        self.marks.put(id, response.headers_mut());
         if let Some(readable) = readable {
             readable.mark(response.headers_mut());
         }
@@ -177,7 +182,11 @@ impl Frontend {
         in_flight: &Arc<InFlight>,
     ) -> Response<Body> {
         let deadline = Deadline::from_headers(request.headers()).filter(|_| door == Door::Grpc);
+        let is_endless = door == Door::Grpc && request.uri().path() == workers::STREAM_PATH;
         let mut request = request.map(|incoming| {
+            if is_endless {
+                return Body::new(incoming);
+            }
             let (large_bodies, in_flight) = (Arc::clone(&self.large_bodies), Arc::clone(in_flight));
             let timeout = self.config.body_timeout;
             Body::new(Inbound::new(incoming, timeout, large_bodies, in_flight))
@@ -185,8 +194,8 @@ impl Frontend {
         if let Some(deadline) = deadline {
             request.extensions_mut().insert(deadline);
         }
-        let preflight = self.cors.preflight(&request).filter(|_| door == Door::Http);
-        let answer = self.pass(door, whence, request, preflight, in_flight);
+        // Pinned here, it is not copied into each future that wraps it.
+        let answer = pin!(self.pass(door, whence, request, in_flight));
         let answer = AssertUnwindSafe(answer).catch_unwind();
         if let Err(why) = failpoint!("gateway::frontend::request") {
             return door.refusal(&ApiError::internal(&why.to_string()));
@@ -214,13 +223,16 @@ impl Frontend {
         door: Door,
         whence: Whence,
         mut request: Request<Body>,
-        preflight: Option<Response<Body>>,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        let visit = Visit::of(&request).filter(|_| door == Door::Http);
+        let (preflight, visit) = match door {
+            Door::Http => (self.cors.preflight(&request), Visit::of(&request)),
+            Door::Grpc => (None, None),
+        };
+        let is_worker = door == Door::Grpc && request.uri().path().starts_with(workers::PATH);
         let credentials = self.credentials(door, &request);
         let is_ping = door == Door::Http && request.uri().path().starts_with(PING_PATH);
-        if is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
+        if is_worker || is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
             let stranger = Client::new(None, whence.remote.ip());
             let admitted = self.clients.admit(stranger, Instant::now());
             if let Err(error) = admitted.and_then(|place| in_flight.occupy(place)) {
@@ -230,11 +242,16 @@ impl Frontend {
         if let Some(preflight) = preflight {
             return preflight;
         }
+        // What is rare is boxed, or each request would carry the room for it.
+        if is_worker {
+            let answer = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
+            return answer.unwrap_or_else(|error| door.refusal(&error));
+        }
         if is_ping {
             return Box::pin(ping::receive(&self.api, whence, request)).await;
         }
         if let Some(visit) = visit {
-            return page::receive(&self.api, self.session, visit, whence, request).await;
+            return Box::pin(page::receive(&self.api, self.session, visit, whence, request)).await;
         }
         let admitted = match credentials {
             Ok(credentials) => {
@@ -318,7 +335,7 @@ impl Frontend {
         }
         let caller = match known {
             Some(caller) => caller,
-            None => self.api.authenticate(whence, credentials).await?,
+            None => Box::pin(self.api.authenticate(whence, credentials)).await?,
         };
         if let (Door::Grpc, Some(operation)) = (door, Operation::of_grpc(path)) {
             caller.may(operation)?;
@@ -327,50 +344,9 @@ impl Frontend {
     }
 }
 
-impl Door {
-    /// Whether a path asks how this replica is.
-    fn is_probe(self, path: &str) -> bool {
-        match self {
-            Self::Http => probes::is_probe(path),
-            Self::Grpc => path.starts_with(grpc::HEALTH_PATH),
-        }
-    }
-
-    /// Whether a path tells nothing that strangers should not know.
-    fn is_public(self, path: &str) -> bool {
-        match self {
-            Self::Http => probes::is_public(path),
-            Self::Grpc => path.starts_with(grpc::HEALTH_PATH),
-        }
-    }
-
-    /// How a request and its answer are counted. What a stream of gRPC ends with is not known yet.
-    fn sort(self, path: &str, response: &Response<Body>) -> (Route, Code) {
-        let route = |operation: Option<Operation>| match operation {
-            Some(operation) => Route::Operation(operation),
-            None if self.is_probe(path) => Route::Probe,
-            None => Route::Other,
-        };
-        match self {
-            Self::Http => {
-                let operation = response.extensions().get::<Operation>().copied();
-                (route(operation), Code::Http(response.status().as_u16()))
-            }
-            Self::Grpc => {
-                let code = response.headers().get(tonic::Status::GRPC_STATUS);
-                let code =
-                    code.map_or(tonic::Code::Ok, |code| tonic::Code::from_bytes(code.as_bytes()));
-                (route(Operation::of_grpc(path)), Code::Grpc(code))
-            }
-        }
-    }
-
-    fn refusal(self, error: &ApiError) -> Response<Body> {
-        match self {
-            Self::Http => rest::refusal(error),
-            Self::Grpc => grpc::status(error).into_http(),
-        }
-    }
+fn span(id: &str, method: &Method, path: &str) -> Span {
+    let path = ping::without_secret(path);
+    tracing::info_span!("request", id, job = tracing::field::Empty, %method, path)
 }
 
 /// The body of an answer. The request is under way until it is sent.
@@ -414,54 +390,5 @@ impl Refusals {
         let step = self.0.fetch_add(37, Ordering::Relaxed) % 64;
         let step = u32::try_from(step).expect("less than 64");
         mean / 2 + mean * step / 64
-    }
-}
-
-/// Draws ids for requests that bring none: random for the process, counted for the request.
-struct RequestIds {
-    prefix: String,
-    next: AtomicU64,
-}
-
-impl RequestIds {
-    fn new() -> Self {
-        let text = Uuid::now_v7().simple().to_string();
-        let prefix = text.get(20..).unwrap_or_default().to_owned();
-        Self { prefix, next: AtomicU64::new(1) }
-    }
-
-    /// The client's own id if it is a sane token, else a new one.
-    fn of(&self, headers: &HeaderMap) -> HeaderValue {
-        if let Some(id) = headers.get(REQUEST_ID).filter(|id| is_sane(id.as_bytes())) {
-            return id.clone();
-        }
-        let number = self.next.fetch_add(1, Ordering::Relaxed);
-        HeaderValue::try_from(format!("{}-{number}", self.prefix))
-            .expect("digits and a hyphen are a header value")
-    }
-}
-
-fn is_sane(id: &[u8]) -> bool {
-    let is_token = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-    !id.is_empty() && id.len() <= limits::REQUEST_ID_BYTES_MAX && id.iter().all(is_token)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_request_keeps_its_id_if_it_is_a_token() {
-        let ids = RequestIds::new();
-        let of = |id: &str| {
-            let mut headers = HeaderMap::new();
-            headers.insert(REQUEST_ID, id.parse().unwrap());
-            ids.of(&headers)
-        };
-        assert_eq!(of("build-42.a_b"), "build-42.a_b");
-        for id in ["", "a b", "a\"b", "a;b", &"x".repeat(65)] {
-            assert_ne!(of(id), id);
-        }
-        assert_ne!(of(""), of(""));
     }
 }

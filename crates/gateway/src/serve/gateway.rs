@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_util::either::Either;
 
+use crate::admission::Connected;
 use crate::api::{Api, ApiError};
 use crate::config::Config;
 use crate::error::Error;
@@ -46,11 +47,11 @@ impl Gateway {
         let listener = door.into().listen()?;
         let local_addr = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
-        let api = Arc::new(Api::new(replica, &config, stopping.clone()));
+        let api = Arc::new(Api::new(replica.clone(), &config, stopping.clone()));
         let (services, health) = grpc::router(&api)?;
         let is_encrypted = tls.is_some();
         let routers = (http::router(&api), services);
-        let frontend = Frontend::new(Arc::clone(&api), routers, config, is_encrypted);
+        let frontend = Frontend::new(Arc::clone(&api), replica, routers, config, tls.as_ref());
         let frontend = Arc::new(frontend);
         let mut tasks = JoinSet::new();
         tasks.spawn(accept(listener, tls, frontend, stopping.clone()));
@@ -114,11 +115,9 @@ async fn accept(
             Ok((stream, peer)) => match places.admit(room, peer.ip()) {
                 Ok(place) => {
                     let opened = open(stream, peer, tls.clone(), config.handshake_timeout);
-                    let serving = serve(opened, peer, Arc::clone(&frontend), stopping.clone());
-                    connections.spawn(async move {
-                        serving.await;
-                        drop(place);
-                    });
+                    // A handshake takes kilobytes, which a connection that lasts should not keep.
+                    let (opened, frontend) = (Box::pin(opened), Arc::clone(&frontend));
+                    connections.spawn(serve(opened, peer, place, frontend, stopping.clone()));
                 }
                 Err(why) if tls.is_none() => {
                     if let Either::Left(stream) = stream {
@@ -143,6 +142,7 @@ async fn accept(
 async fn serve(
     opened: impl Future<Output = Option<Line>>,
     peer: SocketAddr,
+    place: Connected,
     frontend: Arc<Frontend>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -151,7 +151,7 @@ async fn serve(
         opened = opened => opened,
     };
     if let Some(stream) = opened {
-        connection::serve(stream, peer, frontend, stopping).await;
+        connection::serve(stream, peer, place, frontend, stopping).await;
     }
 }
 

@@ -3,13 +3,14 @@
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use stint_tls::Line;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
+use crate::limits;
 use crate::serve::connection::Activity;
 
 /// A connection whose client must take what is there for it.
@@ -19,12 +20,32 @@ pub(crate) struct Wire {
     write_timeout: Duration,
     /// Runs while the client takes nothing.
     stalled: Option<Pin<Box<Sleep>>>,
+    /// Whether the next write has let others go first.
+    has_yielded: bool,
 }
 
 impl Wire {
     /// Wraps an accepted connection.
     pub(crate) fn new(stream: Line, activity: Arc<Activity>, write_timeout: Duration) -> Self {
-        Self { stream, activity, write_timeout, stalled: None }
+        Self { stream, activity, write_timeout, stalled: None, has_yielded: false }
+    }
+
+    /// Lets the tasks that are ready run before a small write. One commit answers many requests, and each wakes
+    /// its connection, which would run next and make a system call for that answer alone.
+    fn gather(&mut self, cx: &Context<'_>, slices: &[IoSlice<'_>]) -> Poll<()> {
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        self.has_yielded = !self.has_yielded
+            && self.stalled.is_none()
+            && bytes < limits::GATHERED_BYTES_MAX
+            && self.activity.is_busy();
+        if self.has_yielded {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        for slice in slices {
+            self.activity.writes(slice);
+        }
+        Poll::Ready(())
     }
 
     /// Lets a write wait for so long, and no longer.
@@ -62,6 +83,7 @@ impl AsyncWrite for Wire {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
+        ready!(self.gather(cx, &[IoSlice::new(bytes)]));
         let outcome = Pin::new(&mut self.stream).poll_write(cx, bytes);
         self.watch(cx, outcome)
     }
@@ -71,6 +93,7 @@ impl AsyncWrite for Wire {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
+        ready!(self.gather(cx, slices));
         let outcome = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         self.watch(cx, outcome)
     }

@@ -136,7 +136,7 @@ fn get(path: &str) -> Vec<u8> {
 }
 
 /// Writes a key for its owner alone: replicas take no other.
-fn write_key(file: &Path, key: &KeyPair) {
+pub(crate) fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 
     fs::write(file, key.serialize_pem()).expect("a file");

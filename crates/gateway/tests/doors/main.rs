@@ -24,4 +24,6 @@ mod pages;
 mod settings;
 mod shutdown;
 mod slow;
+mod streams;
 mod watch;
+mod workers;

@@ -233,7 +233,7 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
     Puppet::register(&house, &[]).await;
     let mut slow = Lines::ask(&house, "?from=0", "").await;
     // More than the ring and all buffers between here and there.
-    submit_large(&house, 60).await;
+    submit_large(&house, 120).await;
     let answer = house.get("/api/v0/watch?from=1").await;
     assert_eq!(answer.refusal(), (410, "COMPACTED".to_owned()));
     let oldest = answer.json()["errors"][0]["detail"]["oldest"].clone();
@@ -249,7 +249,7 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
     assert_eq!(last["errors"][0]["code"], "COMPACTED", "{last}");
 
     let mut events = EventsClient::new(channel(&house).await);
-    let request = v0::WatchRequest { from: Some(1), kinds: Vec::new(), all: false };
+    let request = v0::WatchRequest { from: Some(1), ..Default::default() };
     let status = events.watch(request).await.expect_err("it is too late");
     let info = status.get_details_error_info().expect("an ErrorInfo");
     assert_eq!((status.code(), info.reason.as_str()), (Code::OutOfRange, "COMPACTED"));
@@ -266,7 +266,7 @@ async fn both_doors_tell_the_same() {
     assert_eq!(house.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
     let seen = Lines::ask(&house, "?from=0", "").await.until("job_deleted").await;
     let mut events = EventsClient::new(channel(&house).await);
-    let request = v0::WatchRequest { from: Some(0), kinds: Vec::new(), all: false };
+    let request = v0::WatchRequest { from: Some(0), ..Default::default() };
     let mut stream = events.watch(request).await.expect("a stream").into_inner();
     for json in seen {
         let message = soon("a message", stream.message()).await.expect("no error").expect("more");

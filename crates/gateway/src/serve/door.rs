@@ -1,0 +1,63 @@
+//! Where HTTP and gRPC differ on the way in.
+
+use axum::body::Body;
+use http::Response;
+
+use crate::api::ApiError;
+use crate::http::probes;
+use crate::metrics::{Code, Route};
+use crate::operation::Operation;
+use crate::{grpc, http as rest};
+
+/// The two ways in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Door {
+    Http,
+    Grpc,
+}
+
+impl Door {
+    /// Whether a path asks how this replica is.
+    pub(super) fn is_probe(self, path: &str) -> bool {
+        match self {
+            Self::Http => probes::is_probe(path),
+            Self::Grpc => path.starts_with(grpc::HEALTH_PATH),
+        }
+    }
+
+    /// Whether a path tells nothing that strangers should not know.
+    pub(super) fn is_public(self, path: &str) -> bool {
+        match self {
+            Self::Http => probes::is_public(path),
+            Self::Grpc => path.starts_with(grpc::HEALTH_PATH),
+        }
+    }
+
+    /// How a request and its answer are counted. What a stream of gRPC ends with is not known yet.
+    pub(super) fn sort(self, path: &str, response: &Response<Body>) -> (Route, Code) {
+        let route = |operation: Option<Operation>| match operation {
+            Some(operation) => Route::Operation(operation),
+            None if self.is_probe(path) => Route::Probe,
+            None => Route::Other,
+        };
+        match self {
+            Self::Http => {
+                let operation = response.extensions().get::<Operation>().copied();
+                (route(operation), Code::Http(response.status().as_u16()))
+            }
+            Self::Grpc => {
+                let code = response.headers().get(tonic::Status::GRPC_STATUS);
+                let code =
+                    code.map_or(tonic::Code::Ok, |code| tonic::Code::from_bytes(code.as_bytes()));
+                (route(Operation::of_grpc(path)), Code::Grpc(code))
+            }
+        }
+    }
+
+    pub(super) fn refusal(self, error: &ApiError) -> Response<Body> {
+        match self {
+            Self::Http => rest::refusal(error),
+            Self::Grpc => grpc::status(error).into_http(),
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The way of workers on other machines to their service, which knows by itself who they are.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use http::{Request, Response};
+use tonic::service::Routes;
+use tower::Service as _;
+
+use crate::api::ApiError;
+use crate::config::Config;
+use crate::serve::connection::Activity;
+
+/// Where the service stands.
+pub(super) const PATH: &str = "/stint.work.v1.Work/";
+
+/// Its call that goes on in both directions for as long as the worker is there.
+pub(super) const STREAM_PATH: &str = "/stint.work.v1.Work/Attach";
+
+pub(super) struct Workers {
+    router: Option<Router>,
+    need_certificates: bool,
+    /// How long a caller may keep the service from answering.
+    timeout: Duration,
+}
+
+impl Workers {
+    pub(super) fn new(config: &Config, need_certificates: bool) -> Self {
+        let router = config.workers.clone().map(Routes::prepare).map(Routes::into_axum_router);
+        Self { router, need_certificates, timeout: config.body_timeout }
+    }
+
+    pub(super) async fn receive(
+        &self,
+        connection: &Activity,
+        mut request: Request<Body>,
+    ) -> Result<Response<Body>, ApiError> {
+        let Some(mut router) = self.router.clone() else {
+            return Ok(tonic::Status::unimplemented("this replica takes no workers").into_http());
+        };
+        if self.need_certificates && !connection.is_certified() {
+            return Err(ApiError::NotAuthorized(
+                "workers of this cluster need a certificate that is signed by its tls.workers_ca: set \
+                 tls.certificate and tls.key in the worker's configuration"
+                    .to_owned(),
+            ));
+        }
+        request.extensions_mut().insert(connection.peer());
+        let answer = tokio::time::timeout(self.timeout, router.call(request)).await;
+        let Ok(answer) = answer.map_err(|_| ApiError::TooSlow(self.timeout.as_secs()))?;
+        Ok(answer)
+    }
+}
+
+/// Whether this answer of gRPC begins a stream. A refusal has its status in the head.
+pub(super) fn is_let_in(answer: &Response<Body>) -> bool {
+    answer.status().is_success() && !answer.headers().contains_key(tonic::Status::GRPC_STATUS)
+}

@@ -1,0 +1,99 @@
+//! Connections of gRPC that last: their age, how many streams they carry, and how those end.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::TryFutureExt as _;
+use hyper_util::rt::TokioIo;
+use stint_gateway::Config;
+use stint_proto::v0;
+use stint_proto::v0::events_client::EventsClient;
+use stint_proto::v0::jobs_client::JobsClient;
+use tokio::net::TcpStream;
+use tonic::transport::Channel;
+use tonic::{Code, Status, Streaming};
+
+use crate::grpc::{channel, reason};
+use crate::harness::{House, soon, until};
+
+async fn watch(channel: &Channel) -> Result<Streaming<v0::WatchResponse>, Status> {
+    let mut events = EventsClient::new(channel.clone());
+    Ok(soon("an answer", events.watch(v0::WatchRequest::default())).await?.into_inner())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_ends_as_unavailable_when_its_replica_stops() {
+    let mut house = House::start().await;
+    let mut watch = watch(&channel(&house).await).await.expect("a watch");
+    house.shut_doors().await;
+    let end = loop {
+        match soon("the end", watch.message()).await {
+            Ok(Some(_)) => {}
+            other => break other.expect_err("it never ends with OK"),
+        }
+    };
+    assert_eq!(reason(&end), (Code::Unavailable, "NO_LEADER".to_owned()));
+    house.replica.shutdown().await.expect("a clean end");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_follower_too_many_on_a_connection_is_told_so_and_other_calls_go_on() {
+    let house = House::start().await;
+    let full = channel(&house).await;
+    let mut held = Vec::new();
+    for _ in 0..128 {
+        held.push(watch(&full).await.expect("a watch"));
+    }
+    let refused = watch(&full).await.expect_err("a refusal");
+    assert_eq!(refused.code(), Code::ResourceExhausted);
+    assert!(refused.message().contains("open another connection"), "{refused:?}");
+    let mut jobs = JobsClient::new(full.clone());
+    soon("a list", jobs.list_jobs(v0::ListJobsRequest::default())).await.expect("a list");
+    watch(&channel(&house).await).await.expect("a watch on another connection");
+    held.pop();
+    until("the place that was given back", async || watch(&full).await.is_ok()).await;
+    house.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_old_connection_is_asked_to_move_and_its_streams_go_on() {
+    let connection_age = Duration::from_millis(200);
+    let house = House::with(Config { connection_age, ..Config::default() }).await;
+    let made = Arc::new(AtomicUsize::new(0));
+    let (address, counted) = (house.address, Arc::clone(&made));
+    let connector = tower::service_fn(move |_| {
+        counted.fetch_add(1, Ordering::Relaxed);
+        TcpStream::connect(address).map_ok(TokioIo::new)
+    });
+    let channel = Channel::from_static("http://localhost").connect_with_connector_lazy(connector);
+    let mut first = Err(Status::ok(""));
+    until("a watch", async || {
+        first = watch(&channel).await;
+        first.is_ok()
+    })
+    .await;
+    let (mut first, before) = (first.expect("a watch"), made.load(Ordering::Relaxed));
+    until("a new connection", async || {
+        watch(&channel).await.is_ok() && made.load(Ordering::Relaxed) > before
+    })
+    .await;
+    let job = house.submit(r#"{"action":"noop"}"#).await.to_string();
+    while soon("the job", first.message()).await.expect("no error").expect("no end").name != job {}
+    house.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_answer_says_who_gives_it_and_who_leads() {
+    let house = House::start().await;
+    let mut jobs = JobsClient::new(channel(&house).await);
+    let listed = jobs.list_jobs(v0::ListJobsRequest::default()).await.expect("a list");
+    let refused = jobs.get_job(v0::GetJobRequest::default()).await.expect_err("a refusal");
+    for name in ["stint-replica", "stint-leader"] {
+        assert_eq!(house.get("/api/v0/jobs").await.header(name), Some("000000000000"));
+        for headers in [listed.metadata(), refused.metadata()] {
+            assert_eq!(headers.get(name).expect("a header"), "000000000000");
+        }
+    }
+    house.stop().await;
+}
