@@ -19,10 +19,10 @@ use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tower::Service as _;
 
-use crate::access::{bearer, with_two};
+use crate::access::{bearer, give, with_two};
 use crate::crowd::listen;
 use crate::grpc::channel;
-use crate::harness::{Answer, House, Puppet, soon};
+use crate::harness::{Answer, House, Puppet, soon, until};
 
 const JOBS: &str = "/api/v0/jobs";
 
@@ -236,9 +236,7 @@ async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of
         });
     }
     let mut stream = house.connect().await;
-    while answers.load(Ordering::Relaxed) < MESSAGES {
-        tokio::task::yield_now().await;
-    }
+    until("the flood", async || answers.load(Ordering::Relaxed) > 0).await;
     let before = answers.load(Ordering::Relaxed);
     let asked = head("GET", "/api/v0/workers", &bob, 0);
     for _ in 0..ASKED {
@@ -251,5 +249,9 @@ async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of
     }
     let between = between / ASKED;
     assert!(between <= MESSAGES / 8, "{between} messages were read for each that was waited for");
+    // In the log, each read would wait for those before it.
+    let admin = give(&house, "cat", stint_core::Role::Admin, None).await;
+    let audit = house.ask_as("GET", "/api/v0/audit", &bearer(&admin), "").await;
+    assert!(audit.status == 200 && !audit.body.contains("Submit"), "{audit:?}");
     house.stop().await;
 }
