@@ -20,17 +20,19 @@ pub struct Builder {
     token: Option<String>,
     deadline: Duration,
     absence: Duration,
+    prefers_leader: bool,
 }
 
 impl fmt::Debug for Builder {
     /// The token is nobody's business.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { endpoints, ca_certificate, token: _, deadline, absence } = self;
+        let Self { endpoints, ca_certificate, token: _, deadline, absence, prefers_leader } = self;
         let mut all = f.debug_struct("Builder");
         all.field("endpoints", endpoints)
             .field("ca_certificate", ca_certificate)
             .field("deadline", deadline)
             .field("absence", absence)
+            .field("prefers_leader", prefers_leader)
             .finish_non_exhaustive()
     }
 }
@@ -43,6 +45,7 @@ impl Default for Builder {
             token: None,
             deadline: limits::DEADLINE,
             absence: Duration::MAX,
+            prefers_leader: true,
         }
     }
 }
@@ -87,6 +90,14 @@ impl Builder {
         self
     }
 
+    /// Whether changes go to the endpoint that leads, which saves the cluster a hop; so unless set. Otherwise
+    /// no other endpoint is asked for as long as one answers.
+    #[must_use]
+    pub fn prefer_leader(mut self, prefers_leader: bool) -> Self {
+        self.prefers_leader = prefers_leader;
+        self
+    }
+
     /// Makes the client. It connects at the first call.
     ///
     /// # Errors
@@ -101,6 +112,7 @@ impl Builder {
             endpoints,
             bearer,
             Patience { deadline: self.deadline, absence: self.absence },
+            self.prefers_leader,
         ))
     }
 }

@@ -1,6 +1,7 @@
 //! The client itself: one call, on whichever replica answers.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use stint_proto::v0::action_configs_client::ActionConfigsClient;
@@ -25,6 +26,7 @@ use crate::builder::Builder;
 use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::Error;
 use crate::limits;
+use crate::reason::Reason;
 use crate::retry::{Attempt, Patience, Repeat, Search};
 
 /// A client of one cluster. Clones share their connections.
@@ -38,6 +40,8 @@ struct Inner {
     endpoints: Endpoints,
     bearer: Bearer,
     patience: Patience,
+    level: AtomicU32,
+    prefers_leader: bool,
 }
 
 impl Client {
@@ -53,12 +57,30 @@ impl Client {
         Builder::default()
     }
 
-    pub(crate) fn new(endpoints: Endpoints, bearer: Bearer, patience: Patience) -> Self {
-        Self { inner: Arc::new(Inner { endpoints, bearer, patience }) }
+    pub(crate) fn new(
+        endpoints: Endpoints,
+        bearer: Bearer,
+        patience: Patience,
+        prefers_leader: bool,
+    ) -> Self {
+        Self {
+            inner: Arc::new(Inner {
+                endpoints,
+                bearer,
+                patience,
+                level: AtomicU32::new(0),
+                prefers_leader,
+            }),
+        }
     }
 
     pub(crate) fn endpoints(&self) -> &Endpoints {
         &self.inner.endpoints
+    }
+
+    /// The highest feature level that the cluster was seen to have.
+    pub(crate) fn level(&self) -> &AtomicU32 {
+        &self.inner.level
     }
 
     /// The connection to this replica, by which each call says who calls.
@@ -79,7 +101,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.call_within(limits::ATTEMPT_MAX, repeat, ask).await
+        self.ask(self.search(), limits::ATTEMPT_MAX, repeat, ask).await
     }
 
     /// The same of a call for whose answer each replica has so long.
@@ -92,20 +114,69 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let endpoints = self.endpoints();
+        self.ask(self.search(), longest, repeat, ask).await
+    }
+
+    /// A call that changes something: it begins at the leader.
+    pub(crate) async fn change<T, F>(
+        &self,
+        repeat: Repeat,
+        ask: impl Fn(Line) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.change_within(limits::ATTEMPT_MAX, repeat, ask).await
+    }
+
+    /// The same of a change for whose answer each replica has so long.
+    pub(crate) fn change_within<T, F>(
+        &self,
+        longest: Duration,
+        repeat: Repeat,
+        ask: impl Fn(Line) -> F,
+    ) -> impl Future<Output = Result<T, Error>>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
         let mut search = self.search();
+        if self.inner.prefers_leader {
+            search.prefer_leader(self.endpoints());
+        }
+        self.ask(search, longest, repeat, ask)
+    }
+
+    async fn ask<T, F>(
+        &self,
+        mut search: Search,
+        longest: Duration,
+        repeat: Repeat,
+        ask: impl Fn(Line) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let endpoints = self.endpoints();
         let mut is_repetition = false;
         loop {
             let endpoint = search.endpoint(endpoints);
             let attempt_max = search.attempt_max(longest);
-            let answer = tokio::time::timeout(attempt_max, ask(self.line(endpoint))).await;
+            let was_connected = endpoint.dialer.witness();
+            // It has kilobytes, which each future around this one would copy.
+            let asked = Box::pin(ask(self.line(endpoint)));
+            let answer = tokio::time::timeout(attempt_max, asked).await;
             let failure = match answer {
                 Ok(Ok(response)) => {
                     search.has_answered(endpoints);
+                    search.hear(endpoints, response.metadata());
                     return Ok(response.into_inner());
                 }
-                Ok(Err(status)) => Attempt::of(&status),
-                Err(_) => Attempt::silence(attempt_max),
+                Ok(Err(status)) => {
+                    search.hear(endpoints, status.metadata());
+                    Attempt::of(&status)
+                }
+                Err(_) if was_connected() => Attempt::silence(attempt_max),
+                Err(_) => Attempt::NotCarriedOut(Reason::silence(attempt_max)),
             };
             match failure {
                 Attempt::Answered(code, message) => {
@@ -114,6 +185,7 @@ impl Client {
                     return Err(Error::Refused { code, message, endpoint, is_repetition });
                 }
                 Attempt::Unknown(reason) if repeat == Repeat::Harmful => {
+                    search.has_failed(endpoints, &reason);
                     let (endpoint, reason) = (endpoint.url.clone(), reason.text);
                     return Err(Error::OutcomeUnknown { endpoint, reason });
                 }

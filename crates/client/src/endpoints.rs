@@ -1,12 +1,15 @@
 //! The replicas that a client knows, and which of them to ask first.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use tonic::transport::Channel;
 
 use crate::authority::{Authority, describe};
+use crate::dial::Dialer;
 use crate::error::Error;
+use crate::leader::Leader;
 use crate::limits;
 
 /// All replicas, at least one, and the one that answered last.
@@ -16,6 +19,7 @@ pub(crate) struct Endpoints {
     last_good: AtomicUsize,
     /// Whether any has ever answered.
     are_known: AtomicBool,
+    pub(crate) leader: Mutex<Leader>,
 }
 
 /// Where one replica is reached.
@@ -23,6 +27,7 @@ pub(crate) struct Endpoints {
 pub(crate) struct Endpoint {
     /// As a URL: what errors name.
     pub(crate) url: String,
+    pub(crate) dialer: Arc<Dialer>,
     connector: tonic::transport::Endpoint,
     /// Made at the first use, because making it takes a running Tokio.
     channel: OnceLock<Channel>,
@@ -43,7 +48,12 @@ impl Endpoints {
         }
         let all =
             texts.iter().map(|text| Endpoint::new(text, authority)).collect::<Result<_, _>>()?;
-        Ok(Self { all, last_good: AtomicUsize::new(0), are_known: AtomicBool::new(false) })
+        Ok(Self {
+            all,
+            last_good: AtomicUsize::new(0),
+            are_known: AtomicBool::new(false),
+            leader: Mutex::new(Leader::among(texts.len())),
+        })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -102,8 +112,6 @@ impl Endpoint {
         let url = format!("{scheme}://{bare}");
         let connector = tonic::transport::Endpoint::from_shared(url.clone())
             .map_err(|error| bad(&error.to_string()))?
-            .connect_timeout(limits::CONNECT_MAX)
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(limits::PING_INTERVAL)
             .keep_alive_timeout(limits::PING_ANSWER_MAX);
         let connector = match authority {
@@ -112,12 +120,17 @@ impl Endpoint {
             }
             None => connector,
         };
-        Ok(Self { url, connector, channel: OnceLock::new() })
+        Ok(Self { url, dialer: Arc::default(), connector, channel: OnceLock::new() })
     }
 
     /// The connection, which comes about when it is used, and again after it has failed.
     pub(crate) fn channel(&self) -> Channel {
-        self.channel.get_or_init(|| self.connector.connect_lazy()).clone()
+        let connect = || {
+            let dialer = Arc::clone(&self.dialer);
+            let dial = tower::service_fn(move |uri| Arc::clone(&dialer).dial(uri));
+            self.connector.connect_with_connector_lazy(dial)
+        };
+        self.channel.get_or_init(connect).clone()
     }
 }
 

@@ -13,8 +13,24 @@ pub(crate) const ATTEMPT_MAX: Duration = Duration::from_secs(8);
 /// The same for declarations: many thousands of them are read, compared and stored.
 pub(crate) const DECLARE_MAX: Duration = Duration::from_mins(1);
 
+/// The same for a batch: megabytes are sent, and wait their turn.
+pub(crate) const BATCH_ATTEMPT_MAX: Duration = Duration::from_secs(30);
+
 /// How long a connection may take to come about: replicas of one cluster are not far away.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(1);
+
+/// How long a replica may take to say its first word on a new connection. A busy one needs milliseconds.
+pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
+
+/// For so long after a connection has timed out, further ones fail at once. Calls queue for a connection, and
+/// would each wait their whole time, one after the other.
+pub(crate) const SILENCE_REMEMBERED: Duration = Duration::from_millis(250);
+
+/// For so long changes do not begin at an endpoint that was not reached, though it may lead.
+pub(crate) const AVOIDED_FOR: Duration = Duration::from_secs(30);
+
+/// A write of fewer bytes lets other requests that are ready join it.
+pub(crate) const GATHERED_BYTES_MAX: usize = 4 * 1024;
 
 /// A replica that is frozen or cut off, while something waits for it, is given up after these two:
 /// a ping is sent, and is to be answered.

@@ -7,6 +7,10 @@ use std::time::Duration;
 
 use tonic::{ConnectError, Status};
 
+/// What a port that takes no plain text is said to answer.
+pub(crate) const TLS_ONLY: &str = "it speaks TLS only: use https:// and give the CA certificate \
+                                   (--ca FILE, STINT_CA or Builder::ca_certificate)";
+
 /// Why an attempt gave no result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reason {
@@ -77,6 +81,7 @@ fn weight(status: &Status, text: &str) -> Weight {
     match kind {
         Some(ErrorKind::TimedOut) => Weight::Silence,
         Some(ErrorKind::ConnectionRefused) => Weight::Absence,
+        _ if text == TLS_ONLY => Weight::Lasting,
         _ if is_nowhere => Weight::Absence,
         _ => Weight::Passing,
     }

@@ -8,13 +8,14 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
 use tonic::{Code as Grpc, ConnectError, Status};
 use tonic_types::{ErrorInfo, StatusExt as _};
 
 use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::{Code, Error, Failure};
 use crate::limits;
-use crate::reason::{Reason, Weight, causes};
+use crate::reason::{Reason, TLS_ONLY, Weight, causes};
 
 /// What a repetition of a call could do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,10 +45,7 @@ impl Attempt {
         let code = info.map(|info| Code::from(info.reason.as_str()));
         let grpc = status.code();
         if info_is_missing && grpc == Grpc::PermissionDenied && is_of_hyper(status) {
-            return Self::NotCarriedOut(Reason::lasting(
-                "it speaks TLS only: use https:// and give the CA certificate (--ca FILE, \
-                 STINT_CA or Builder::ca_certificate)",
-            ));
+            return Self::NotCarriedOut(Reason::lasting(TLS_ONLY));
         }
         if info_is_missing && !was_sent(status) {
             // Such as what still waited for a connection that a replica which stops has closed.
@@ -142,6 +140,8 @@ pub(crate) struct Patience {
 #[derive(Debug)]
 pub(crate) struct Search {
     number: usize,
+    /// Whether it asks there because that may be the leader. Reads do not follow it.
+    is_at_leader: bool,
     began: Instant,
     patience: Patience,
     in_this_round: usize,
@@ -155,11 +155,33 @@ impl Search {
     pub(crate) fn begin(endpoints: &Endpoints, patience: Patience) -> Self {
         Self {
             number: endpoints.last_good(),
+            is_at_leader: false,
             began: Instant::now(),
             patience,
             in_this_round: 0,
             pause: limits::PAUSE_MIN,
             failures: vec![None; endpoints.len()],
+        }
+    }
+
+    /// Begins with the leader instead, as far as that is known.
+    pub(crate) fn prefer_leader(&mut self, endpoints: &Endpoints) {
+        if let Some(place) = endpoints.leader.lock().guess() {
+            (self.number, self.is_at_leader) = (place, true);
+        }
+    }
+
+    /// Its answer had these headers.
+    pub(crate) fn hear(&self, endpoints: &Endpoints, headers: &MetadataMap) {
+        endpoints.leader.lock().hear(self.number % endpoints.len(), headers);
+    }
+
+    /// It has given no result.
+    pub(crate) fn has_failed(&self, endpoints: &Endpoints, reason: &Reason) {
+        let mut leader = endpoints.leader.lock();
+        leader.doubt();
+        if reason.weight != Weight::Passing {
+            leader.avoid(self.number % endpoints.len());
         }
     }
 
@@ -178,7 +200,9 @@ impl Search {
 
     /// It has answered: others are to ask it first.
     pub(crate) fn has_answered(&self, endpoints: &Endpoints) {
-        endpoints.has_answered(self.number);
+        if !self.is_at_leader {
+            endpoints.has_answered(self.number);
+        }
     }
 
     /// How long it may take to answer, if no answer may take longer than this.
@@ -202,6 +226,8 @@ impl Search {
             reason = reason.text,
             "no answer, asking the next"
         );
+        self.has_failed(endpoints, &reason);
+        self.is_at_leader = false;
         let place = self.number % endpoints.len();
         if let Some(failure) = self.failures.get_mut(place) {
             let is_known = failure.as_ref().is_some_and(|known| known.weight > reason.weight);

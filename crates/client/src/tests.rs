@@ -2,6 +2,7 @@
 
 mod configuration;
 mod fake;
+mod route;
 mod watch;
 
 use std::net::SocketAddr;
@@ -279,7 +280,7 @@ async fn lines_that_nobody_can_give_end_the_stream_of_a_job_that_is_over() {
     let over = v0::Job { status: "done".into(), line_count: 7, ..Default::default() };
     let fake = Fake::start(move |call| match call.method {
         "logs" => Answer::Lines(vec![lines(call.logs.offset..5)]),
-        _ => Answer::Job(Box::new(over.clone())),
+        _ => Answer::Job(Box::new(tonic::Response::new(over.clone()))),
     });
     assert_eq!(numbers(&client(&[fake.address]), FOLLOW).await.unwrap(), [0, 1, 2, 3, 4]);
 }

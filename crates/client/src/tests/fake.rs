@@ -29,7 +29,7 @@ type Message = Result<v0::WatchResponse, Status>;
 
 /// What the fake does with a call.
 pub(super) enum Answer {
-    Job(Box<v0::Job>),
+    Job(Box<Response<v0::Job>>),
     Done,
     No(Status),
     /// Sends these, and then nothing more, but does not end.
@@ -162,7 +162,7 @@ pub(super) fn unknown() -> Answer {
 /// A job of this status.
 pub(super) fn job(status: &str) -> Answer {
     let job = v0::Job { id: "a".into(), status: status.into(), ..Default::default() };
-    Answer::Job(Box::new(job))
+    Answer::Job(Box::new(Response::new(job)))
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "it stands among failures in a list of messages")]
@@ -195,7 +195,7 @@ impl Service {
 
     async fn job(&self, method: &'static str) -> Reply<v0::Job> {
         match self.answer(Call { method, ..Call::default() }) {
-            Answer::Job(job) => Ok(Response::new(*job)),
+            Answer::Job(job) => Ok(*job),
             Answer::No(status) => Err(status),
             Answer::Silence => std::future::pending().await,
             Answer::Done | Answer::Lines(_) | Answer::LinesAndSilence(_) | Answer::Messages(_) => {
@@ -229,6 +229,13 @@ impl Jobs for Service {
 
     async fn submit_job(&self, _: Request<v0::SubmitJobRequest>) -> Reply<v0::Job> {
         self.job("submit").await
+    }
+
+    async fn submit_jobs(
+        &self,
+        _: Request<v0::SubmitJobsRequest>,
+    ) -> Reply<v0::SubmitJobsResponse> {
+        self.done("batch").await
     }
 
     async fn get_job(&self, _: Request<v0::GetJobRequest>) -> Reply<v0::Job> {

@@ -1,0 +1,189 @@
+//! Connections that count as made only once the replica has said something.
+//!
+//! The kernel accepts connections for a paused process, and HTTP/2 sends requests without waiting for the
+//! server. Nobody would know what becomes of such a request. One that was held back can go to the next replica.
+
+use std::io::{self, ErrorKind, IoSlice};
+use std::iter::successors;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
+
+use hyper::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Sleep};
+use tower::{BoxError, ServiceExt as _};
+
+use crate::limits;
+use crate::reason::TLS_ONLY;
+
+/// What a client of HTTP/2 says first (RFC 9113, 3.4). In plain text a replica is silent until it has it.
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
+/// Makes the connections to one endpoint.
+#[derive(Debug, Default)]
+pub(crate) struct Dialer {
+    made: AtomicU64,
+    ended: AtomicU64,
+    timed_out_at: Mutex<Option<Instant>>,
+}
+
+/// One of them, below TLS if there is any.
+pub(crate) struct Dialed {
+    stream: TcpStream,
+    dialer: Arc<Dialer>,
+    /// Runs until the replica has said something.
+    handshake: Option<Pin<Box<Sleep>>>,
+    /// Bytes of the preface that were sent ahead, and that HTTP/2 has yet to write.
+    sent_ahead: usize,
+    /// Whether the next write has let others go first.
+    has_yielded: bool,
+}
+
+impl Dialer {
+    pub(crate) async fn dial(self: Arc<Self>, uri: Uri) -> Result<TokioIo<Dialed>, BoxError> {
+        if self.timed_out_at.lock().is_some_and(|at| at.elapsed() < limits::SILENCE_REMEMBERED) {
+            return Err(silence().into());
+        }
+        let is_plain = uri.scheme_str() == Some("http");
+        let mut connector = HttpConnector::new();
+        connector.enforce_http(false);
+        connector.set_nodelay(true);
+        connector.set_connect_timeout(Some(limits::CONNECT_MAX));
+        let stream = match connector.oneshot(uri).await {
+            Ok(stream) => stream.into_inner(),
+            Err(error) if is_timeout(&error) => return Err(self.time_out().into()),
+            Err(error) => return Err(error.into()),
+        };
+        let handshake = Some(Box::pin(tokio::time::sleep(limits::HANDSHAKE_MAX)));
+        let mut dialed =
+            Dialed { stream, dialer: self, handshake, sent_ahead: 0, has_yielded: false };
+        if is_plain {
+            dialed.stream.write_all(PREFACE).await?;
+            dialed.sent_ahead = PREFACE.len();
+            std::future::poll_fn(|cx| dialed.poll_made(cx)).await?;
+            dialed.check_greeting().await?;
+        }
+        Ok(TokioIo::new(dialed))
+    }
+
+    /// Gives what tells later whether there has been a connection at any time from now on.
+    pub(crate) fn witness(&self) -> impl Fn() -> bool {
+        let ended = self.ended.load(Ordering::SeqCst);
+        move || self.made.load(Ordering::SeqCst) > ended
+    }
+
+    fn time_out(&self) -> io::Error {
+        *self.timed_out_at.lock() = Some(Instant::now());
+        silence()
+    }
+}
+
+impl Dialed {
+    /// Puts a refusal in plain text into words. HTTP/2 tells it to nobody while there is no request.
+    async fn check_greeting(&self) -> io::Result<()> {
+        let mut first = [0; 26];
+        self.stream.peek(&mut first).await?;
+        let why = match first {
+            // Empty settings, then GOAWAY (7) with INADEQUATE_SECURITY (12).
+            [0, 0, 0, 4, _, _, _, _, _, _, _, _, 7, .., 12] => TLS_ONLY,
+            _ if first.starts_with(b"HTTP/1.1 429") => "it takes no more connections from here",
+            _ if first.starts_with(b"HTTP/1") => "it speaks HTTP/1, and gRPC needs HTTP/2",
+            _ => return Ok(()),
+        };
+        Err(io::Error::other(why))
+    }
+
+    fn poll_made(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Some(timer) = &mut self.handshake else { return Poll::Ready(Ok(())) };
+        match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0]))? {
+            Poll::Pending => timer.as_mut().poll(cx).map(|()| Err(self.dialer.time_out())),
+            Poll::Ready(0) => Poll::Ready(Err(io::Error::other("it has closed the connection"))),
+            Poll::Ready(_) => {
+                self.handshake = None;
+                self.dialer.made.fetch_add(1, Ordering::SeqCst);
+                // The channel then looks again whether its caller still waits: one that has given up before
+                // this count takes its request for not sent.
+                cx.waker().wake_by_ref();
+                Poll::Pending
+            }
+        }
+    }
+}
+
+impl Drop for Dialed {
+    fn drop(&mut self) {
+        if self.handshake.is_none() {
+            self.dialer.ended.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+}
+
+impl AsyncRead for Dialed {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.poll_made(cx))?;
+        Pin::new(&mut self.stream).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Dialed {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        if self.sent_ahead > 0 {
+            let skipped = bytes.min(self.sent_ahead);
+            self.sent_ahead -= skipped;
+            return Poll::Ready(Ok(skipped));
+        }
+        // Answers come in groups, and so do the requests that follow them: one system call takes them all.
+        if bytes < limits::GATHERED_BYTES_MAX && !std::mem::replace(&mut self.has_yielded, true) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let written = ready!(Pin::new(&mut self.stream).poll_write_vectored(cx, slices));
+        self.has_yielded = false;
+        Poll::Ready(written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+fn silence() -> io::Error {
+    io::Error::new(ErrorKind::TimedOut, "no answer to a new connection")
+}
+
+fn is_timeout(error: &(dyn std::error::Error + 'static)) -> bool {
+    successors(Some(error), |error| error.source())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| error.kind() == ErrorKind::TimedOut)
+}
