@@ -24,8 +24,9 @@ impl Certificates {
     /// Reads all files that the configuration names.
     pub(crate) fn load(config: &Config) -> Result<Self, stint_tls::Error> {
         let me = PeerName { replica: config.id.get(), cluster: config.cluster };
+        let server = |files| Server::load_with_workers(files, config.tls.workers_ca.clone());
         Ok(Self {
-            clients: config.tls.clients.clone().map(Server::load).transpose()?,
+            clients: config.tls.clients.clone().map(server).transpose()?,
             peers: config.tls.peers.clone().map(|files| Peers::load(me, files)).transpose()?,
         })
     }

@@ -1,4 +1,4 @@
-//! The configuration of a replica: a TOML file with the environment and the command line over it,
+//! The configuration of a replica or a machine: a TOML file with the environment and the command line over it,
 //! checked as a whole before anything starts.
 //!
 //! A mistake is answered with its file, line and column, and with what would be right; nothing is
@@ -15,6 +15,7 @@ mod fuzz;
 mod keys;
 mod layers;
 mod levels;
+mod machine;
 mod place;
 mod show;
 mod text;
@@ -36,6 +37,7 @@ pub(crate) use feasible::{Found, look};
 pub(crate) use file::LogFormat;
 pub(crate) use fixed::fixed;
 pub(crate) use layers::{Layers, nearly_variables, variables};
+pub(crate) use machine::Machine;
 pub(crate) use place::Error;
 pub(crate) use text::AdminTokenHash;
 pub(crate) use tls::Tls;
@@ -106,7 +108,11 @@ impl Config {
 /// What the layers say, as one file, with where each value comes from and with the defaults.
 /// Secrets are left out unless they are asked for.
 pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
-    Config::load(layers)?;
+    if layers.is_of_a_machine()? {
+        Machine::load(layers)?;
+    } else {
+        Config::load(layers)?;
+    }
     shown_to(layers, if with_secrets { Reader::Program } else { Reader::Operator })
 }
 
@@ -117,7 +123,7 @@ pub(crate) fn told(layers: &Layers) -> Result<String, Error> {
 
 fn shown_to(layers: &Layers, reader: Reader) -> Result<String, Error> {
     let mut text = layers.read()?;
-    text.add_defaults();
+    text.add_defaults()?;
     show::text(text.source(), reader)
 }
 
@@ -132,8 +138,7 @@ pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, E
         let apart = apart::Apart::of(source, worker.actions_file.as_ref())?;
         return Ok(actions::all(source, apart.as_ref(), webhook, actions)?.0);
     }
-    let file::Actions { webhook, actions } = source.parse()?;
-    Ok(actions::all(source, None, webhook, actions)?.0)
+    Ok(Machine::load(layers)?.worker.actions)
 }
 
 /// Reads a file of `[actions.NAME]` tables, as `stint dev` takes it.

@@ -1,16 +1,17 @@
-//! `stint config`: what a replica would be told, and whether it could work by that.
+//! `stint config`: what a replica or a machine would be told, and whether it could work by that.
 
 use crate::args::{Config as Command, Layered};
 use crate::certificates::Certificates;
-use crate::config::{self, Config, Layers};
+use crate::config::{self, Config, Layers, Machine};
 use crate::exit::Exit;
-use crate::{init, logging, print};
+use crate::{init, logging, machine, print};
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
     for note in config::nearly_variables() {
         print::note(&note);
     }
     match command {
+        Command::Check(layered) if layered.layers()?.is_of_a_machine()? => check_machine(&layered),
         Command::Check(layered) => check(&layered),
         Command::Show { layered, secrets } => {
             print::text(&config::show(&layered.layers()?, secrets)?)?;
@@ -47,6 +48,19 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
         Some(_) => {}
     }
     print::text(&format!("{file}: replica {} can start with it\n", config.id))?;
+    Ok(Exit::Done)
+}
+
+/// The same for `worker run`.
+fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
+    let layers = layered.layers()?;
+    let config = Machine::load(&layers)?;
+    logging::filter(&config.log)?;
+    nothing_is_missing(&layers)?;
+    if let Some(note) = machine::check(&config)? {
+        print::note(&note);
+    }
+    print::text(&format!("{}: a worker can start with it\n", layered.config.display()))?;
     Ok(Exit::Done)
 }
 

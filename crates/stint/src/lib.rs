@@ -27,6 +27,7 @@ mod join;
 mod limits;
 mod local;
 mod logging;
+mod machine;
 mod manual;
 mod memory;
 mod ownership;
@@ -105,7 +106,8 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
         }
         Command::Job(args) => command::runtime()?.block_on(command::job::run(&caller()?, args)),
         Command::Queue(args) => command::runtime()?.block_on(command::queue::run(&caller()?, args)),
-        Command::Worker(args) => {
+        Command::Worker(args::worker::Command::Run(args)) => machine::run(&args),
+        Command::Worker(args::worker::Command::Call(args)) => {
             command::runtime()?.block_on(command::worker::run(&caller()?, args))
         }
         Command::Cron(args) => command::runtime()?.block_on(command::cron::run(&caller()?, args)),

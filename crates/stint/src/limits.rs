@@ -48,3 +48,33 @@ pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
 
 /// Bytes of a file that `apply` checks before it sends it. Beyond this that takes a fifth of the whole time.
 pub(crate) const APPLY_READ_FIRST_BYTES_MAX: usize = 1024 * 1024;
+
+/// Threads of a machine's runtime, however many processors it has: they are there for its jobs.
+pub(crate) const MACHINE_THREADS: usize = 2;
+
+/// How long a machine's tasks that nobody waits for have at the very end.
+pub(crate) const MACHINE_LINGER: Duration = Duration::from_secs(1);
+
+/// The pause before a machine asks to join once more.
+pub(crate) const JOIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// How often a machine looks whether it has heard of new replicas.
+pub(crate) const ADDRESSES_LOOK: Duration = Duration::from_secs(1);
+
+/// Addresses that a machine saves: those of a whole cluster, and of the one that has replaced it.
+pub(crate) const ADDRESSES_KEPT: usize = 2 * MEMBERS_MAX;
+
+/// Workers that are named with a warning that they share: one line of a terminal.
+pub(crate) const WARNED_WORKERS_SHOWN: usize = 3;
+
+/// Lines of a result that `job get` shows: the end of a traceback fits.
+pub(crate) const RESULT_LINES_SHOWN: usize = 20;
+
+/// Characters of each of them.
+pub(crate) const RESULT_LINE_CHARS_SHOWN: usize = 500;
+
+/// Bytes of the jobs of one batch: a message takes 4 MiB, and each job up to 4 bytes beside its own.
+pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
+
+/// Wrong jobs of a file that are told; the rest is counted. Most files have one mistake on every line.
+pub(crate) const WRONG_JOBS_SHOWN: usize = 10;

@@ -23,11 +23,7 @@ pub(crate) fn stopping() {
 /// Gives signs of life for as long as tasks run and the state can be looked at. A replica that
 /// hangs gives none, and is started anew.
 pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
-    let Some(watchdog) = sd_notify::watchdog_enabled().filter(|time| *time > Duration::ZERO) else {
-        return std::future::pending().await;
-    };
-    let mut signs = tokio::time::interval(watchdog / SIGNS_PER_WATCHDOG);
-    signs.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut signs = signs().await;
     loop {
         signs.tick().await;
         let looked = replica.clone();
@@ -51,8 +47,27 @@ pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
     }
 }
 
+/// The same of a machine, for as long as its tasks run. That its cluster is away is no reason for a restart.
+pub(crate) async fn keep_alive() -> Infallible {
+    let mut signs = signs().await;
+    loop {
+        signs.tick().await;
+        tell(&[NotifyState::Watchdog]);
+    }
+}
+
+/// When signs of life are due. Never returns if nobody wants them.
+async fn signs() -> tokio::time::Interval {
+    let Some(watchdog) = sd_notify::watchdog_enabled().filter(|time| *time > Duration::ZERO) else {
+        return std::future::pending().await;
+    };
+    let mut signs = tokio::time::interval(watchdog / SIGNS_PER_WATCHDOG);
+    signs.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    signs
+}
+
 fn tell(news: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(news) {
-        tracing::warn!(%error, "systemd cannot be told how this replica is");
+        tracing::warn!(%error, "systemd cannot be told how this process is");
     }
 }

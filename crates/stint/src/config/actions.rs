@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use stint_core::BUILT_IN_ACTIONS;
+use stint_core::{BUILT_IN_ACTIONS, check_labels};
 use stint_declare::{WrittenAction, capacity, is_name, page_url};
-use stint_worker::{Accepts, Action, Config, Rule, Webhooks};
+use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
 use toml::Spanned;
 
 use super::apart::Apart;
@@ -18,7 +18,7 @@ use super::webhook::webhooks;
 
 pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<WrittenAction>>;
 
-/// The worker of a replica; `None` if it is not enabled.
+/// The worker of a replica or a machine; `None` if it is not enabled.
 pub(super) fn worker(
     source: Source<'_>,
     data_dir: &Path,
@@ -47,13 +47,33 @@ pub(super) fn worker(
         config.page_url = Some(page_url(url.get_ref()).map_err(wrong)?);
     }
     config.secrets_dir = worker.secrets_dir.map(|dir| beside(source.file, dir.get_ref()));
+    config.results_dir = worker.results_dir.map(|dir| beside(source.file, &dir));
+    for (name, value) in worker.labels {
+        let place = name.span();
+        config.labels.insert(name.into_inner(), value);
+        check_labels(&config.labels)
+            .map_err(|why| source.wrong(&place, &format!("worker.labels: {why}")))?;
+        whole_config(source, "worker.labels", &place, &config)?;
+    }
+    if let Some(written) = worker.containers {
+        config.containers = containers(source, written)?;
+    }
     config.capacity =
         capacity("worker.capacity", worker.capacity).map_err(|wrong| source.at(&wrong))?;
     let apart = Apart::of(source, worker.actions_file.as_ref())?;
     let (actions, webhooks) = all(source, apart.as_ref(), webhook, actions)?;
     (config.actions, config.webhooks) = (actions, Arc::new(webhooks));
     whole_config(source, "actions", &(0..0), &config)?;
-    Ok(worker.enabled.unwrap_or(true).then_some(config))
+    Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
+}
+
+fn containers(source: Source<'_>, written: Spanned<file::Containers>) -> Result<Containers, Error> {
+    let place = written.span();
+    let file::Containers { socket, volumes, networks, keep_images } = written.into_inner();
+    let keep_images = keep_images.map_or(Containers::default().keep_images, |length| length.0);
+    let containers = Containers { socket, volumes, networks, keep_images };
+    containers.check().map_err(|why| source.wrong(&place, &why))?;
+    Ok(containers)
 }
 
 fn accepts(source: Source<'_>, written: file::DeclaredActions) -> Accepts {

@@ -291,7 +291,7 @@ fn snapshot_pace(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<
     Ok(bytes)
 }
 
-fn log(source: Source<'_>, log: file::Log) -> Result<Log, Error> {
+pub(super) fn log(source: Source<'_>, log: file::Log) -> Result<Log, Error> {
     let file::Log { format, level } = log;
     let Some(level) = level else { return Ok(Log { format, level: LEVEL.to_owned() }) };
     let wrong = |why| source.wrong(&level.span(), &format!("log.level: {why}"));

@@ -25,12 +25,12 @@ pub(crate) fn look(layers: &Layers) -> Result<Found, Error> {
     let text = layers.read()?;
     let source = text.source();
     let mut found = Found::default();
-    if !source.is_of_a_replica()? {
-        found.look_at(source, source.parse::<file::Actions>()?.actions)?;
-        return Ok(found);
-    }
-    let File { worker, actions, .. } = source.parse()?;
-    if !worker.enabled.unwrap_or(true) {
+    let (worker, actions) = if source.is_of_a_replica()? {
+        source.parse().map(|File { worker, actions, .. }| (worker, actions))?
+    } else {
+        source.parse().map(|file::OfMachine { worker, actions, .. }| (worker, actions))?
+    };
+    if !worker.enabled.is_none_or(Spanned::into_inner) {
         return Ok(found);
     }
     found.look_at(source, actions)?;

@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use super::text::{Address, AdminTokenHash, AllowedOrigin, ClusterId, Listen, ReplicaId};
 
-/// The whole file.
+/// The whole file of a replica.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
@@ -32,6 +32,36 @@ pub(super) struct File {
     pub(super) webhook: Webhook,
     #[serde(default)]
     pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
+}
+
+/// The whole file of a machine.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct OfMachine {
+    pub(super) machine: Machine,
+    pub(super) tls: Option<Spanned<MachineTls>>,
+    pub(super) worker: Worker,
+    pub(super) log: Log,
+    pub(super) webhook: Webhook,
+    pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Machine {
+    pub(super) id: Option<Spanned<String>>,
+    pub(super) data_dir: Option<PathBuf>,
+    pub(super) addresses: Vec<Address>,
+    pub(super) invitation_file: Option<PathBuf>,
+    pub(super) insecure_plain_text: bool,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct MachineTls {
+    pub(super) ca: Option<PathBuf>,
+    pub(super) certificate: Option<PathBuf>,
+    pub(super) key: Option<PathBuf>,
 }
 
 /// A file of actions alone.
@@ -67,6 +97,7 @@ pub(super) struct Tls {
     pub(super) client_certificate: Option<PathBuf>,
     pub(super) client_key: Option<PathBuf>,
     pub(super) client_ca: Option<PathBuf>,
+    pub(super) workers_ca: Option<PathBuf>,
     pub(super) peer_certificate: Option<PathBuf>,
     pub(super) peer_key: Option<PathBuf>,
     pub(super) peer_ca: Option<PathBuf>,
@@ -120,7 +151,9 @@ pub(super) struct Raft {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Worker {
-    pub(super) enabled: Option<bool>,
+    pub(super) enabled: Option<Spanned<bool>>,
+    #[serde(default)]
+    pub(super) labels: BTreeMap<Spanned<String>, String>,
     pub(super) lease_ttl: Option<Spanned<Length>>,
     pub(super) runs_max: Option<Spanned<u32>>,
     #[serde(default)]
@@ -131,6 +164,18 @@ pub(super) struct Worker {
     pub(super) notifiers: Option<bool>,
     pub(super) page_url: Option<Spanned<String>>,
     pub(super) secrets_dir: Option<Spanned<PathBuf>>,
+    pub(super) results_dir: Option<PathBuf>,
+    pub(super) containers: Option<Spanned<Containers>>,
+}
+
+/// Which engine runs containers, and what they may have.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Containers {
+    pub(super) socket: Option<PathBuf>,
+    pub(super) volumes: Vec<String>,
+    pub(super) networks: Vec<String>,
+    pub(super) keep_images: Option<Length>,
 }
 
 /// Which declared actions may run here: all, none, or those of a rule.

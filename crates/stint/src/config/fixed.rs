@@ -10,7 +10,10 @@ use super::place::Error;
 
 /// The keys that a replica takes up when it is told to: what its worker does. Actions are no keys of
 /// the table, and are taken up as well.
-const TAKEN_UP: [&str; 11] = [
+const TAKEN_UP: &[&str] = &[
+    "worker.labels",
+    "worker.results_dir",
+    "worker.containers",
     "worker.runs_max",
     "worker.capacity",
     "worker.drain_limit",
@@ -27,7 +30,7 @@ const TAKEN_UP: [&str; 11] = [
 /// The values of all other keys, as they hold.
 pub(crate) fn fixed(layers: &Layers) -> Result<BTreeMap<&'static str, String>, Error> {
     let mut text = layers.read()?;
-    text.add_defaults();
+    text.add_defaults()?;
     let table: Table = text.source().parse()?;
     let keys = KEYS.iter().map(|key| key.path).filter(|path| !TAKEN_UP.contains(path));
     Ok(keys.map(|path| (path, value_at(&table, path))).collect())

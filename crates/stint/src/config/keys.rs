@@ -6,6 +6,7 @@ use stint_consensus::Timing;
 use toml::Value;
 
 use super::check::LEVEL;
+use super::machine::usual_dir;
 
 /// One key, as `table.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,9 +44,18 @@ pub(super) const KEYS: &[Key] = &[
     toml("replica.insecure_open"),
     toml("replica.allowed_origins"),
     text("replica.memory"),
+    text("machine.id"),
+    text("machine.data_dir"),
+    toml("machine.addresses"),
+    text("machine.invitation_file"),
+    toml("machine.insecure_plain_text"),
+    text("tls.ca"),
+    text("tls.certificate"),
+    text("tls.key"),
     text("tls.client_certificate"),
     text("tls.client_key"),
     text("tls.client_ca"),
+    text("tls.workers_ca"),
     text("tls.peer_certificate"),
     text("tls.peer_key"),
     text("tls.peer_ca"),
@@ -61,6 +71,7 @@ pub(super) const KEYS: &[Key] = &[
     text("raft.request_timeout"),
     text("raft.snapshot_bytes_per_second"),
     toml("worker.enabled"),
+    toml("worker.labels"),
     text("worker.lease_ttl"),
     toml("worker.runs_max"),
     toml("worker.capacity"),
@@ -70,6 +81,8 @@ pub(super) const KEYS: &[Key] = &[
     toml("worker.notifiers"),
     text("worker.page_url"),
     text("worker.secrets_dir"),
+    text("worker.results_dir"),
+    toml("worker.containers"),
     toml("webhook.allow"),
     text("webhook.ca"),
     toml("webhook.secret_files"),
@@ -106,6 +119,15 @@ pub(super) fn defaults() -> Vec<(&'static str, Value)> {
         ("log.format", "text".into()),
         ("log.level", LEVEL.into()),
     ]
+}
+
+/// The same of a machine.
+pub(super) fn defaults_of_machine() -> Vec<(&'static str, Value)> {
+    let mut all = defaults();
+    all.retain(|(key, _)| key.starts_with("worker.") || key.starts_with("log."));
+    all.push(("machine.data_dir", usual_dir().display().to_string().into()));
+    all.push(("machine.insecure_plain_text", false.into()));
+    all
 }
 
 /// An amount of bytes as it is written.

@@ -27,7 +27,7 @@ const LOG_FILTER: (&str, &str) = ("STINT_LOG", "log.level");
 /// Where the configuration of a replica comes from. It can be read again.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layers {
-    file: PathBuf,
+    file: Option<PathBuf>,
     /// The later ones win.
     over: Vec<Over>,
 }
@@ -74,7 +74,7 @@ pub(crate) struct Part {
 }
 
 /// The file, and all that stands over it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Text {
     file: PathBuf,
     /// What the file says.
@@ -103,19 +103,37 @@ impl Part {
     /// Whether the value is a text that needs no quotes.
     pub(super) fn is_text(&self) -> bool {
         let path = self.path.join(".");
-        keys::KEYS.iter().any(|key| key.path == path && key.kind == Kind::Text)
+        path.starts_with("worker.labels.")
+            || keys::KEYS.iter().any(|key| key.path == path && key.kind == Kind::Text)
     }
 }
 
 impl Layers {
     /// The file alone.
     pub(crate) fn file(file: &Path) -> Self {
-        Self { file: file.to_owned(), over: Vec::new() }
+        Self { file: Some(file.to_owned()), over: Vec::new() }
     }
 
     /// The file, the environment of this process, and what the command line sets.
     pub(crate) fn new(file: &Path, set: &[(String, String)]) -> Result<Self, Error> {
         Self::of(file, std::env::vars_os(), set)
+    }
+
+    /// The environment and the command line alone.
+    pub(crate) fn without_file(set: &[(String, String)]) -> Result<Self, Error> {
+        Ok(Self { file: None, ..Self::new(Path::new(""), set)? })
+    }
+
+    pub(super) fn has_file(&self) -> bool {
+        self.file.is_some()
+    }
+
+    /// Whether they say something that a machine has, and nothing of what a replica needs.
+    pub(crate) fn is_of_a_machine(&self) -> Result<bool, Error> {
+        let text = self.read()?;
+        let tree = text.source().tree()?;
+        let has = |tables: &[&str]| tables.iter().any(|table| tree.get_ref().contains_key(*table));
+        Ok(has(&["machine", "tls", "worker", "actions"]) && !has(&["replica", "cluster"]))
     }
 
     pub(super) fn of(
@@ -149,12 +167,12 @@ impl Layers {
             path: key.split('.').map(str::to_owned).collect(),
             value: value.clone(),
         }));
-        Ok(Self { file: file.to_owned(), over })
+        Ok(Self { file: Some(file.to_owned()), over })
     }
 
     /// Reads the file, and puts over it what stands over it.
     pub(crate) fn read(&self) -> Result<Text, Error> {
-        let mut text = Text::of_file(&self.file)?;
+        let mut text = self.file.as_deref().map(Text::of_file).transpose()?.unwrap_or_default();
         for Over { origin, path, value } in &self.over {
             text.add(origin.clone(), path.clone(), value);
         }
@@ -168,11 +186,14 @@ impl Text {
     }
 
     /// Adds what holds where nobody says anything.
-    pub(super) fn add_defaults(&mut self) {
-        for (key, value) in keys::defaults() {
+    pub(super) fn add_defaults(&mut self) -> Result<(), Error> {
+        let is_replica = self.source().is_of_a_replica()?;
+        for (key, value) in if is_replica { keys::defaults() } else { keys::defaults_of_machine() }
+        {
             let path = key.split('.').map(str::to_owned).collect();
             self.add(Origin::Default, path, &value.to_string());
         }
+        Ok(())
     }
 
     fn add(&mut self, origin: Origin, path: Vec<String>, value: &str) {

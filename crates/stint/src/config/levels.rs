@@ -3,12 +3,13 @@
 use tracing_subscriber::EnvFilter;
 
 /// The parts of stint, as lines of the log call them.
-const PARTS: [&str; 18] = [
+const PARTS: [&str; 20] = [
     "stint",
     "stint_client",
     "stint_consensus",
     "stint_core",
     "stint_declare",
+    "stint_dispatch",
     "stint_failpoint",
     "stint_gateway",
     "stint_import",
@@ -21,6 +22,7 @@ const PARTS: [&str; 18] = [
     "stint_top",
     "stint_trace",
     "stint_web",
+    "stint_work",
     "stint_worker",
 ];
 

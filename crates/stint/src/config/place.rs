@@ -59,7 +59,7 @@ impl<'a> Source<'a> {
         Self { file, text, parts: &[] }
     }
 
-    /// Whether this is the configuration of a replica, and not a file of actions alone.
+    /// Whether this is the configuration of a replica, and not a machine's or a file of actions alone.
     pub(crate) fn is_of_a_replica(self) -> Result<bool, Error> {
         Ok(self.tree()?.get_ref().contains_key("replica"))
     }

@@ -19,6 +19,8 @@ pub(crate) struct Tls {
     pub(crate) peers: Option<PeerFiles>,
     /// The authority by which clients know the replicas, for the processes of jobs.
     pub(crate) client_ca: Option<PathBuf>,
+    /// The authority whose certificate a machine has to show, beside its token.
+    pub(crate) workers_ca: Option<PathBuf>,
 }
 
 /// Checks that each side has all of its files or none, and that nothing but loopback is in plain
@@ -33,6 +35,7 @@ pub(super) fn tls(
         client_certificate,
         client_key,
         client_ca,
+        workers_ca,
         peer_certificate,
         peer_key,
         peer_ca,
@@ -62,6 +65,11 @@ pub(super) fn tls(
                        would look for encrypted connections";
         return Err(source.wrong(&place, message));
     }
+    if workers_ca.is_some() && clients.is_none() {
+        let message = "tls: workers_ca without client_certificate and client_key: workers show \
+                       certificates on encrypted connections only";
+        return Err(source.wrong(&place, message));
+    }
     let is_plain_allowed = replica.insecure_plain_text;
     let may_listen = |key: &str, address: &Spanned<Listen>, is_encrypted: bool, keys: &str| {
         let ip = address.get_ref().0.ip();
@@ -80,5 +88,5 @@ pub(super) fn tls(
     may_listen("client_address", &replica.client_address, clients.is_some(), client_keys)?;
     let peer_keys = "peer_certificate, peer_key and peer_ca";
     may_listen("peer_address", &replica.peer_address, peers.is_some(), peer_keys)?;
-    Ok(Tls { clients, peers, client_ca: client_ca.map(beside) })
+    Ok(Tls { clients, peers, client_ca: client_ca.map(beside), workers_ca: workers_ca.map(beside) })
 }

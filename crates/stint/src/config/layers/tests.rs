@@ -51,7 +51,7 @@ fn load_text(
         set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let mut text = Layers::of(&file, variables, &set)?.read()?;
     let config = check::config(text.source())?;
-    text.add_defaults();
+    text.add_defaults().expect("it was read before");
     Ok((config, show::text(text.source(), show::Reader::Program)?))
 }
 

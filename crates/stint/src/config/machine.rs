@@ -1,0 +1,94 @@
+//! The configuration of a machine: a replica's tables for its worker, and the way to the cluster.
+
+use std::env;
+use std::path::PathBuf;
+
+use stint_core::WorkerId;
+use stint_dispatch::Tls;
+use stint_tls::Files;
+use stint_worker::Accepts;
+use toml::Spanned;
+
+use super::check::{self, beside};
+use super::place::{Error, Source};
+use super::{Layers, Log, actions, file};
+
+/// All that a machine is told, ready for use.
+#[derive(Debug)]
+pub(crate) struct Machine {
+    /// `None` if it draws one.
+    pub(crate) id: Option<WorkerId>,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) invitation_file: Option<PathBuf>,
+    /// `None` if no file is named.
+    pub(crate) tls: Option<Tls>,
+    /// Whether it speaks plain text to other hosts, too.
+    pub(crate) is_plain_allowed: bool,
+    pub(crate) worker: stint_worker::Config,
+    pub(crate) log: Log,
+}
+
+impl Machine {
+    /// Reads and checks all layers.
+    pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
+        let text = layers.read()?;
+        let source = text.source();
+        if let Some(replica) = source.tree()?.get_ref().get("replica") {
+            let message =
+                "[replica] is for `stint serve`; the file of a worker alone has [machine]";
+            return Err(source.wrong(&replica.span(), message));
+        }
+        let file::OfMachine { machine, tls, worker, log, webhook, actions } = source.parse()?;
+        let data_dir = machine.data_dir.map_or_else(usual_dir, |dir| beside(source.file, &dir));
+        // Without a file there is nothing else that it could run.
+        let accepts_all = !layers.has_file() && worker.declared_actions.is_none();
+        let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
+        let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {
+            let message = "worker.enabled = false leaves a machine nothing to do; leave it out";
+            return Err(source.wrong(&enabled, message));
+        };
+        if accepts_all {
+            worker.accepts = Accepts::Everything;
+        }
+        let tls = tls.map(|tls| self::tls(source, tls)).transpose()?.flatten();
+        worker.ca = tls.as_ref().and_then(|tls| tls.ca.clone());
+        Ok(Self {
+            id: machine.id.map(|id| self::id(source, &id)).transpose()?,
+            addresses: machine.addresses.into_iter().map(|address| address.0).collect(),
+            invitation_file: machine.invitation_file.map(|file| beside(source.file, &file)),
+            tls,
+            is_plain_allowed: machine.insecure_plain_text,
+            worker,
+            log: check::log(source, log)?,
+        })
+    }
+}
+
+/// The data directory if nobody names one: the one that systemd has made, or where this user keeps state.
+pub(super) fn usual_dir() -> PathBuf {
+    let named = |name: &str| env::split_paths(&env::var_os(name)?).find(|dir| dir.is_absolute());
+    named("STATE_DIRECTORY").unwrap_or_else(|| {
+        let own = named("XDG_STATE_HOME").or_else(|| Some(named("HOME")?.join(".local/state")));
+        let own = own.filter(|_| !rustix::process::geteuid().is_root());
+        own.unwrap_or_else(|| PathBuf::from("/var/lib")).join("stint-worker")
+    })
+}
+
+fn id(source: Source<'_>, id: &Spanned<String>) -> Result<WorkerId, Error> {
+    let message = "machine.id: write 12 lower-case hexadecimal digits like 00000000002a, or leave it \
+                   out; a name belongs into worker.labels";
+    id.get_ref().parse().map_err(|_| source.wrong(&id.span(), message))
+}
+
+fn tls(source: Source<'_>, tls: Spanned<file::MachineTls>) -> Result<Option<Tls>, Error> {
+    let place = tls.span();
+    let file::MachineTls { ca, certificate, key } = tls.into_inner();
+    let beside = |path: PathBuf| beside(source.file, &path);
+    if certificate.is_some() != key.is_some() {
+        let message = "tls: certificate and key have to be there together, or none of them";
+        return Err(source.wrong(&place, message));
+    }
+    let both = certificate.map(beside).zip(key.map(beside));
+    let certificate = both.map(|(certificate, key)| Files { certificate, key });
+    Ok((ca.is_some() || certificate.is_some()).then(|| Tls { ca: ca.map(beside), certificate }))
+}

@@ -1,0 +1,208 @@
+//! `stint worker run`: a worker on a machine that holds no data of the cluster. It joins once, and works
+//! until it is stopped or shut out.
+
+mod entry;
+mod home;
+mod way;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use stint_work::Error::{Forgotten, Refused, Revoked};
+use stint_worker::Error::Stopped;
+use stint_worker::Worker;
+
+use crate::config::{self, Layers, LogFormat, Machine};
+use crate::exit::{Exit, Usage};
+use crate::limits::{MACHINE_LINGER, MACHINE_THREADS};
+use crate::reload::Reload;
+use crate::stops::Reasons;
+use crate::{args, certificates, logging, supervisor};
+use entry::Entry;
+use home::{Home, Saved, Stage};
+
+pub(crate) use entry::draw;
+
+/// `stint worker run`.
+#[derive(Debug, Args)]
+pub(crate) struct Run {
+    /// The configuration; deploy/worker.example.toml describes it. Without one the worker runs all
+    /// actions that are declared in the cluster.
+    #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = args::file())]
+    config: Option<PathBuf>,
+    /// What `stint worker invite` has printed; needed for the first start. Other users of this machine
+    /// can see an argument: for an invitation of several uses set the variable, or name a file.
+    #[arg(long, env = "STINT_INVITATION", hide_env_values = true, value_name = "TEXT")]
+    invitation: Option<String>,
+    /// A file that has the invitation; `-` is standard input.
+    #[arg(long, value_name = "FILE")]
+    invitation_file: Option<PathBuf>,
+    /// Where the worker keeps its identity [default: /var/lib/stint-worker for root, else
+    /// ~/.local/state/stint-worker].
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    #[arg(from_global)]
+    ca: Option<PathBuf>,
+    /// Do not encrypt, though replicas are on other hosts: for a network that is private by itself.
+    #[arg(long)]
+    insecure_plain_text: bool,
+    /// Set one key of the configuration, as in `--set worker.labels.zone=eu`.
+    #[arg(long, value_name = "KEY=VALUE", value_parser = args::pair)]
+    set: Vec<(String, String)>,
+    /// Stop gracefully when standard input ends: the worker does not outlive whoever started it.
+    #[arg(long, hide = true)]
+    stop_on_stdin_eof: bool,
+}
+
+pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
+    let layers = args.layers()?;
+    let config = Machine::load(&layers)?;
+    logging::start(&config.log, &Arc::default())?;
+    match start(args, &layers, &config) {
+        // Whoever reads the log as JSON reads only that.
+        Err(error) if config.log.format == LogFormat::Json => {
+            tracing::error!(error = format!("{error:#}"), "this worker ends");
+            Ok(Exit::of_error(&error))
+        }
+        outcome => outcome,
+    }
+}
+
+/// All that a machine looks at before it connects. What only looks unfinished is returned.
+pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
+    config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
+    let entry = Entry { config, given: None };
+    let dir = &config.worker.data_dir;
+    Ok(match Saved::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
+        Some(saved) => entry.resume(saved).map(|_| None)?,
+        None if entry.invitation()?.is_some() => None,
+        None => Some(format!(
+            "{}: the worker has not joined; it needs an invitation from: stint worker invite",
+            dir.display()
+        )),
+    })
+}
+
+fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> {
+    for note in config::nearly_variables() {
+        tracing::warn!("{note}");
+    }
+    config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
+    let given = args.invitation()?.map(|text| entry::parse("the invitation", &text)).transpose()?;
+    let home = Home::open(&config.worker.data_dir)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(MACHINE_THREADS)
+        .enable_all()
+        .build()
+        .context("the runtime cannot be started")?;
+    let entry = Entry { config, given };
+    let outcome = runtime.block_on(async {
+        let reasons = Reasons::listen(args.stop_on_stdin_eof)?;
+        tokio::select! {
+            outcome = Box::pin(work(layers, &entry, &home, reasons)) => outcome,
+            never = supervisor::keep_alive() => match never {},
+        }
+    });
+    runtime.shutdown_timeout(MACHINE_LINGER);
+    outcome
+}
+
+/// Joins and works, and once more whenever the cluster has forgotten it.
+async fn work(
+    layers: &Layers,
+    entry: &Entry<'_>,
+    home: &Home,
+    mut reasons: Reasons,
+) -> anyhow::Result<Exit> {
+    let (config, fixed) = (entry.config, config::fixed(layers)?);
+    let mut is_forgotten = false;
+    loop {
+        let hang_ups = certificates::hang_ups()?;
+        let mut saved = tokio::select! {
+            saved = entry.enter(home, is_forgotten) => saved?,
+            why = reasons.next() => {
+                tracing::info!(why, "stopped before it has joined");
+                return Ok(Exit::Done);
+            }
+        };
+        let data_dir = config.worker.data_dir.clone();
+        tracing::info!(worker = %saved.identity.worker, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
+        let route = way::route(config, &saved.addresses);
+        let page_url = way::page_url(&route);
+        // What a reload has changed holds for the next life, too.
+        let latest = Machine::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
+        let mut latest = stint_worker::Config { data_dir, ..latest };
+        latest.page_url.get_or_insert_with(|| page_url.clone());
+        let link = stint_dispatch::connect(route, saved.identity.clone());
+        let cluster = Arc::clone(&link.cluster);
+        let worker = Worker::start(link, latest)?;
+        supervisor::ready();
+        let reload = Reload::of_machine(layers.clone(), fixed.clone(), worker.reloader(), page_url);
+        let asked = tokio::select! {
+            why = reasons.next() => Ok(why),
+            error = worker.failed() => Err(error),
+            never = reload.on(hang_ups) => match never {},
+            never = way::remember(&cluster, home, &mut saved) => match never {},
+        };
+        match asked {
+            Ok(why) => return stop(worker, why, reasons).await,
+            Err(Stopped(Forgotten)) => is_forgotten = true,
+            Err(Stopped(Revoked)) => {
+                home.save(&Saved { stage: Stage::Revoked, ..saved })?;
+                bail!(Usage(Revoked.to_string()));
+            }
+            Err(Stopped(Refused(why))) => bail!(Usage(format!("this worker is refused: {why}"))),
+            Err(error) => return Err(error).context("this worker has failed"),
+        }
+    }
+}
+
+async fn stop(worker: Worker, why: &str, mut reasons: Reasons) -> anyhow::Result<Exit> {
+    supervisor::stopping();
+    tracing::info!(why, "stopping; a second signal ends the process at once");
+    tokio::select! {
+        () = worker.shutdown() => tracing::info!("stopped"),
+        signal = reasons.second_signal() => bail!("{signal} while stopping: ended at once"),
+    }
+    Ok(Exit::Done)
+}
+
+impl Run {
+    /// Flags are keys by shorter names, whose paths start where the command is typed.
+    fn layers(&self) -> anyhow::Result<Layers> {
+        let mut set = self.set.clone();
+        for (key, path) in [
+            ("machine.data_dir", self.data_dir.as_ref()),
+            ("machine.invitation_file", self.invitation_file.as_ref().filter(|_| !self.is_piped())),
+            ("tls.ca", self.ca.as_ref()),
+        ] {
+            let Some(path) = path else { continue };
+            let path = std::path::absolute(path)
+                .and_then(|path| toml::Value::try_from(path).map_err(std::io::Error::other));
+            let path = path.map_err(|error| Usage(format!("{key}: {error}")))?;
+            set.push((key.to_owned(), path.to_string()));
+        }
+        if self.insecure_plain_text {
+            set.push(("machine.insecure_plain_text".to_owned(), true.to_string()));
+        }
+        Ok(match &self.config {
+            Some(file) => Layers::new(file, &set)?,
+            None => Layers::without_file(&set)?,
+        })
+    }
+
+    fn is_piped(&self) -> bool {
+        self.invitation_file.as_deref() == Some(Path::new("-"))
+    }
+
+    /// The invitation, unless it is in a file. One that is named here wins over a variable that is just set.
+    fn invitation(&self) -> anyhow::Result<Option<String>> {
+        if self.is_piped() {
+            return Ok(Some(stint_text::read_from(std::io::stdin()).context("standard input")?));
+        }
+        let text = self.invitation.clone().filter(|text| !text.trim().is_empty());
+        Ok(text.filter(|_| self.invitation_file.is_none()))
+    }
+}

@@ -1,0 +1,84 @@
+//! Which addresses a machine tries, and whether it encrypts.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+
+use stint_dispatch::{Route, Tls};
+use stint_work::Cluster;
+
+use super::home::{Home, Saved};
+use crate::config::Machine;
+use crate::limits::ADDRESSES_LOOK;
+
+/// The way by the addresses of the configuration and those that are `known` besides. Plain text stays on
+/// loopback, unless an operator says otherwise.
+pub(super) fn route(config: &Machine, known: &[String]) -> Route {
+    let first = if config.addresses.is_empty() { known } else { &config.addresses };
+    let is_unsaid = config.tls.is_none() && !config.is_plain_allowed;
+    let stays_here = is_unsaid && first.iter().all(|address| is_loopback(address));
+    let others = known.iter().filter(|address| !first.contains(address));
+    let addresses =
+        first.iter().chain(others).filter(|address| !stays_here || is_loopback(address));
+    Route {
+        addresses: addresses.cloned().collect(),
+        tls: config.tls.clone().or_else(|| (is_unsaid && !stays_here).then(Tls::default)),
+        may_learn: if stays_here { Some(is_loopback) } else { None },
+        network: None,
+    }
+}
+
+/// Where links in notifications lead, if nobody says.
+pub(super) fn page_url(route: &Route) -> String {
+    let scheme = if route.tls.is_some() { "https" } else { "http" };
+    format!("{scheme}://{}", route.addresses.first().map_or("", String::as_str))
+}
+
+/// Saves the addresses of new replicas: at the next start those of the invitation may all be gone.
+pub(super) async fn remember(cluster: &Cluster, home: &Home, saved: &mut Saved) -> Infallible {
+    let mut seen: BTreeSet<_> = saved.addresses.iter().cloned().collect();
+    loop {
+        tokio::time::sleep(ADDRESSES_LOOK).await;
+        let mut new = cluster.addresses();
+        new.retain(|address| seen.insert(address.clone()));
+        if new.is_empty() {
+            continue;
+        }
+        saved.learn(&new);
+        // This may wait for the disk: the worker has other threads.
+        if let Err(error) = home.save(saved) {
+            tracing::warn!(error = format!("{error:#}"), "addresses of replicas are not saved");
+        }
+    }
+}
+
+fn is_loopback(address: &str) -> bool {
+    address.starts_with("localhost:")
+        || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Layers;
+
+    #[test]
+    fn plain_text_stays_on_loopback_unless_an_operator_says_otherwise() {
+        let (here, there) = ("[::1]:7400", "replica.example:7400");
+        for (set, known, is_encrypted, tried) in [
+            (None, vec![here], false, vec![here]),
+            (None, vec![here, there], true, vec![here, there]),
+            (Some(("tls.ca", "ca.pem")), vec![here], true, vec![here]),
+            (Some(("machine.insecure_plain_text", "true")), vec![there], false, vec![there]),
+            (Some(("machine.addresses", "['[::1]:7400']")), vec![there], false, vec![here]),
+        ] {
+            let set = set.map(|(key, value)| (key.to_owned(), value.to_owned()));
+            let config = Machine::load(&Layers::without_file(set.as_slice()).unwrap()).unwrap();
+            let route = route(&config, &known.into_iter().map(str::to_owned).collect::<Vec<_>>());
+            assert_eq!(route.addresses, tried, "{set:?}");
+            assert_eq!(route.tls.is_some(), is_encrypted, "{set:?}");
+            let may_leave = route.may_learn.is_none_or(|may| may(there));
+            assert_eq!(may_leave, is_encrypted || config.is_plain_allowed, "{set:?}");
+        }
+    }
+}
