@@ -1,5 +1,6 @@
 //! `stint bench`: measures a cluster from outside, through the client that everybody uses.
 
+mod batch;
 mod cost;
 mod crons;
 mod idle;
@@ -13,6 +14,7 @@ mod read;
 mod saved;
 mod submit;
 mod times;
+mod workers;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -20,6 +22,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use futures_util::{StreamExt as _, stream};
 use stint_client::{Client, Code, Error, v0};
+use stint_dispatch::{Route, Tls};
 use tokio::sync::watch;
 
 use crate::args::Global;
@@ -46,6 +49,8 @@ type Stopped = watch::Receiver<bool>;
 /// A cluster that is measured.
 struct Target {
     connections: Vec<Client>,
+    /// How workers get there.
+    route: Route,
     meter: Meter,
     stopped: Stopped,
 }
@@ -116,6 +121,8 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
         | Command::Read { load, .. }
         | Command::List { load, .. }
         | Command::Lines { load, .. } => load.connections,
+        Command::Workers(args) => args.load.connections,
+        Command::Batch(args) => args.clients.into(),
         Command::Crons { .. }
         | Command::Latency { .. }
         | Command::Outage { .. }
@@ -124,6 +131,8 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
     let target = target(global, count, stopped).await?;
     match command {
         Command::Submit(load) => submit::run(&target, load).await,
+        Command::Batch(args) => batch::run(&target, args).await,
+        Command::Workers(args) => workers::run(&target, args).await,
         Command::Life { load, what } => life::run(&target, load, what).await,
         Command::Read { load, jobs } => read::run(&target, load, jobs).await,
         Command::List { load, limit } => list::run(&target, load, limit).await,
@@ -160,7 +169,19 @@ async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result
         connections.push(client(&live, global.timeout)?);
         live.rotate_left(1);
     }
-    Ok(Target { connections, meter: Meter::new(each), stopped })
+    Ok(Target { connections, route: route(global, &live), meter: Meter::new(each), stopped })
+}
+
+/// Workers speak as the clients do.
+fn route(global: &Global, live: &[String]) -> Route {
+    let is_plain = live.iter().any(|address| address.starts_with("http://"));
+    let ca = global.ca.clone().filter(|_| !is_plain);
+    let bare = live.iter().filter_map(|address| address.trim_end_matches('/').rsplit('/').next());
+    Route {
+        addresses: bare.map(str::to_owned).collect(),
+        tls: ca.map(|ca| Tls { ca: Some(ca), certificate: None }),
+        ..Route::default()
+    }
 }
 
 /// Has so many jobs of nothing done, and says which.

@@ -1,6 +1,7 @@
 //! The words of `stint bench`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
@@ -45,6 +46,15 @@ pub(crate) enum Command {
     ///
     /// The jobs are scheduled for much later, so that nothing runs, and deleted in the end.
     Submit(Load),
+    /// How many jobs a second the cluster accepts in batches.
+    ///
+    /// The jobs are scheduled for much later, so that nothing runs, and deleted in the end.
+    Batch(Batch),
+    /// What idle workers cost, how soon and how many jobs they run, and how they outlast a replica.
+    ///
+    /// The workers run in this process, each on its own connection, and are revoked in the end. They
+    /// may also get others' jobs of the built-in actions: do not use it on a cluster in production.
+    Workers(Workers),
     /// How many jobs a second go their whole way, from submitted to done.
     ///
     /// The times are those of the jobs' own records, read when all of them are over: looking at
@@ -134,6 +144,8 @@ impl Command {
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Submit(_) => "submit",
+            Self::Batch(_) => "batch",
+            Self::Workers(_) => "workers",
             Self::Life { .. } => "life",
             Self::Read { .. } => "read",
             Self::List { .. } => "list",
@@ -173,4 +185,37 @@ pub(crate) struct What {
     /// A parameter of each job; may be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,
+}
+
+/// `stint bench batch`.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Batch {
+    /// Jobs in all.
+    #[arg(long, value_name = "COUNT", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(1..=500_000))]
+    pub(crate) jobs: u32,
+    /// Jobs in one batch.
+    #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub(crate) size: u16,
+    /// Batches that are on their way at the same time.
+    #[arg(long, value_name = "COUNT", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) clients: u16,
+    /// Leave the jobs there.
+    #[arg(long)]
+    pub(crate) keep: bool,
+}
+
+/// `stint bench workers`.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct Workers {
+    /// How many workers.
+    #[arg(long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..=4_000))]
+    pub(crate) count: u16,
+    /// How long their leases last.
+    #[arg(long, value_name = "DURATION", value_parser = stint_declare::length, default_value = "10s")]
+    pub(crate) lease_ttl: Duration,
+    /// At the end, while each worker runs a job, kill this replica on this machine as `kill -9` does.
+    #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(2..))]
+    pub(crate) kill: Option<i32>,
+    #[command(flatten)]
+    pub(crate) load: Load,
 }

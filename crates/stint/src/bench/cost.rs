@@ -27,6 +27,8 @@ struct Spent {
     processor: Duration,
     /// Absent where its kernel does not say it.
     written: Option<u64>,
+    /// What it held then.
+    memory_bytes: Option<u64>,
 }
 
 impl Meter {
@@ -71,7 +73,9 @@ impl Spent {
         };
         let seconds = line(&found.metrics, "process_cpu_seconds_total ")?.parse().ok()?;
         let written = found.machine.get("io").and_then(|io| line(io, "write_bytes:"));
+        let memory = line(&found.metrics, "process_resident_memory_bytes ");
         Some(Self {
+            memory_bytes: memory.and_then(|bytes| bytes.trim_end_matches(".0").parse().ok()),
             processor: Duration::try_from_secs_f64(seconds).ok()?,
             written: written.and_then(|bytes| bytes.parse().ok()),
         })
@@ -81,11 +85,17 @@ impl Spent {
     fn until(&self, after: &Self) -> Option<Self> {
         let processor = after.processor.checked_sub(self.processor)?;
         let written = self.written.zip(after.written);
-        Some(Self { processor, written: written.and_then(|(from, to)| to.checked_sub(from)) })
+        let written = written.and_then(|(from, to)| to.checked_sub(from));
+        Some(Self { processor, written, ..*after })
     }
 }
 
 impl Reading {
+    /// What all replicas held together, if they say it.
+    pub(super) fn memory_bytes(&self) -> Option<u64> {
+        self.replicas.values().filter_map(|spent| spent.memory_bytes).reduce(u64::saturating_add)
+    }
+
     /// How long it is from this reading to a later one.
     pub(super) fn took_until(&self, after: &Self) -> Duration {
         after.at.saturating_duration_since(self.at)

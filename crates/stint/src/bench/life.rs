@@ -29,9 +29,18 @@ pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Resu
         parameters: Some(v0::StringMap { entries: parameters(what.params)? }),
         ..Default::default()
     };
+    of(target, args, &job).await
+}
+
+/// The same of jobs like this one.
+pub(super) async fn of(
+    target: &Target,
+    args: Load,
+    job: &v0::SubmitJobRequest,
+) -> anyhow::Result<Vec<Row>> {
     let client = target.client()?;
     let before = target.meter.read().await?;
-    let load = load::submit(target, args, &job).await?;
+    let load = load::submit(target, args, job).await?;
     let ids = load.all();
     print::note(&format!("{} jobs accepted, waiting for all to be over", ids.len()));
     for id in load.last() {

@@ -1,0 +1,76 @@
+//! Submissions in batches: jobs that nobody claims. A number of them, since a few seconds would fill the queue.
+
+use std::future::ready;
+
+use futures_util::{StreamExt as _, stream};
+use stint_client::{Client, Timestamp, v0};
+use tokio::time::Instant;
+
+use super::times::{Times, in_a_year, rate};
+use super::{ACTION, Target, distribution};
+use crate::args::bench::Batch;
+use crate::print::{self, Row, Unit};
+
+pub(super) async fn run(target: &Target, args: Batch) -> anyhow::Result<Vec<Row>> {
+    let at = in_a_year();
+    // Their millisecond tells them from all other jobs.
+    let at = Timestamp { nanos: at.nanos / 1_000_000 % 999 * 1_000_000, ..at };
+    let rows = measure(target, args, at).await;
+    if !args.keep {
+        remove(target.client()?, at).await?;
+    }
+    rows
+}
+
+async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<Vec<Row>> {
+    let action = ACTION.to_owned();
+    let job = v0::SubmitJobRequest { action, scheduled_at: Some(at), ..Default::default() };
+    let (jobs, size) = (usize::try_from(args.jobs)?, usize::from(args.size));
+    let sizes = (0..jobs).step_by(size).map(|from| size.min(jobs - from));
+    let batches = stream::iter(sizes.zip(target.connections.iter().cycle()));
+    let batches = batches.take_while(|_| ready(!target.is_stopped()));
+    let answers = batches.map(async |(size, client): (usize, &Client)| {
+        let began = Instant::now();
+        client.submit_all(vec![job.clone(); size]).await.map(|jobs| (jobs.len(), began.elapsed()))
+    });
+    let before = target.meter.read().await?;
+    let began = Instant::now();
+    let answers: Vec<_> = answers.buffer_unordered(args.clients.into()).collect().await;
+    let window = began.elapsed();
+    let after = target.meter.read().await?;
+    let (mut accepted, mut times) = (0, Times::default());
+    for answer in answers {
+        let (count, took) = answer?;
+        accepted += u64::try_from(count)?;
+        times.add(took);
+    }
+    let mut rows = vec![
+        Row::new("clients", "clients", Unit::Count(args.clients.into())),
+        Row::new("batches", "batches", Unit::Count(times.count())),
+        Row::new("accepted", "jobs in them", Unit::Count(accepted)),
+        Row::new("submit", "jobs accepted", Unit::PerSecond(rate(accepted, window))),
+    ];
+    let names = ["batchP50", "batchP90", "batchP99", "batchLongest"];
+    rows.extend(distribution(names, "a batch, submit to accepted", &times));
+    rows.extend(before.rows_until(&after, times.count(), "batch"));
+    Ok(rows)
+}
+
+/// By a filter: one by one would take a hundred times as long as the measurement.
+async fn remove(client: &Client, at: Timestamp) -> anyhow::Result<()> {
+    print::note("deleting the jobs; keep them with --keep");
+    let filter = Some(v0::JobFilter {
+        action: ACTION.to_owned(),
+        since: Some(at),
+        until: Some(Timestamp { nanos: at.nanos + 1_000_000, ..at }),
+        ..Default::default()
+    });
+    let mut bulk =
+        v0::BulkJobsRequest { operation: "delete".to_owned(), filter, ..Default::default() };
+    loop {
+        bulk.next = client.bulk_jobs(bulk.clone()).await?.next;
+        if bulk.next.is_empty() {
+            return Ok(());
+        }
+    }
+}

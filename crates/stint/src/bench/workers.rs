@@ -1,0 +1,149 @@
+//! What many machines cost a cluster, how soon they get jobs, and how they outlast a replica.
+
+mod fleet;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::{Context as _, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use stint_client::v0;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::cost::Reading;
+use super::times::Times;
+use super::{ACTION, Target, distribution, life, remove};
+use crate::args::bench::Workers;
+use crate::print::{self, Row, Unit};
+use fleet::Fleet;
+
+/// Jobs whose way to a worker is timed, one after the other.
+const TIMED_JOBS: usize = 200;
+
+/// How long anything is waited for that should come at once.
+const WAIT_MAX: Duration = Duration::from_mins(2);
+
+/// How often it is looked where the workers are connected: the precision of that figure.
+const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) async fn run(target: &Target, args: Workers) -> anyhow::Result<Vec<Row>> {
+    let alone = target.meter.read().await?;
+    let (mut fleet, mut jobs) = (Fleet::new(args.lease_ttl)?, Vec::new());
+    let rows = Box::pin(measure(target, args, &alone, &mut fleet, &mut jobs)).await;
+    let removed = if args.load.keep { Ok(()) } else { remove(&target.connections, jobs).await };
+    let left = fleet.leave(target.client()?).await;
+    let rows = rows?;
+    removed.and(left).map(|()| rows)
+}
+
+async fn measure(
+    target: &Target,
+    args: Workers,
+    alone: &Reading,
+    fleet: &mut Fleet,
+    jobs: &mut Vec<String>,
+) -> anyhow::Result<Vec<Row>> {
+    fleet.join(target, args.count).await?;
+    let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
+    rows.extend(idle(target, args.load.seconds, alone).await?);
+    rows.extend(latency(target, fleet, jobs).await?);
+    if !target.is_stopped() {
+        rows.extend(life::of(target, args.load, &fleet.job(ACTION)).await?);
+    }
+    match args.kill.filter(|_| !target.is_stopped()) {
+        Some(pid) => {
+            let held = vec![fleet.job(fleet::ENDLESS); args.count.into()];
+            jobs.extend(target.client()?.submit_all(held).await?.into_iter().map(|job| job.id));
+            rows.extend(failover(target, args, fleet, pid).await?);
+        }
+        None => print::note("no replica was killed; --kill PID measures how its workers move"),
+    }
+    Ok(rows)
+}
+
+async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<Vec<Row>> {
+    print::note(&format!("they are idle for {seconds} s"));
+    let before = target.meter.read().await?;
+    pause(target, Duration::from_secs(seconds)).await;
+    let after = target.meter.read().await?;
+    let mut rows = before.rows_until(&after, before.took_until(&after).as_secs(), "idle second");
+    for row in &mut rows {
+        row.name = format!("{}Idle", row.name).into();
+    }
+    if let Some((without, with)) = alone.memory_bytes().zip(after.memory_bytes()) {
+        rows.push(Row::new("memory", "memory of the replicas together", Unit::Bytes(with)));
+        let more = Unit::Bytes(with.saturating_sub(without));
+        rows.push(Row::new("memoryForWorkers", "of that, since the workers came", more));
+    }
+    Ok(rows)
+}
+
+/// Client and workers are one process, with one clock.
+async fn latency(
+    target: &Target,
+    fleet: &mut Fleet,
+    jobs: &mut Vec<String>,
+) -> anyhow::Result<Vec<Row>> {
+    let (client, mut times) = (target.client()?, Times::default());
+    for _ in (0..TIMED_JOBS).take_while(|_| !target.is_stopped()) {
+        let began = Instant::now();
+        let v0::Job { id, .. } = client.submit_job(fleet.job(fleet::BRIEF)).await?;
+        jobs.push(id.clone());
+        times.add(fleet.next_start().await?.saturating_duration_since(began));
+        client.wait_job(&id, Some(WAIT_MAX)).await?;
+        fleet.forget_starts();
+    }
+    let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
+    Ok(distribution(names, "submit to running on a worker", &times).collect())
+}
+
+/// Kills a replica while each worker runs a job.
+async fn failover(
+    target: &Target,
+    args: Workers,
+    fleet: &mut Fleet,
+    kill: i32,
+) -> anyhow::Result<Vec<Row>> {
+    for _ in 0..args.count {
+        fleet.next_start().await?;
+    }
+    let before = fleet.replicas();
+    let pid = Pid::from_raw(kill).with_context(|| format!("{kill} is no process id"))?;
+    let killed = Instant::now();
+    kill_process(pid, Signal::KILL).with_context(|| format!("process {kill} cannot be killed"))?;
+    let mut dead = BTreeSet::new();
+    while dead.is_empty() || fleet.replicas().iter().any(|address| dead.contains(address)) {
+        let is_patient = killed.elapsed() < WAIT_MAX && !target.is_stopped();
+        ensure!(is_patient, "process {kill} was no replica, or its workers have not moved");
+        sleep(LOOK_INTERVAL).await;
+        if dead.is_empty() {
+            dead = closed(before.iter().chain(&target.route.addresses).collect()).await;
+        }
+    }
+    let took = killed.elapsed();
+    print::note("all have moved; waiting until the leases of that time are over");
+    pause(target, args.lease_ttl).await;
+    let moved = u64::try_from(before.iter().filter(|address| dead.contains(address)).count())?;
+    Ok(vec![
+        Row::new("moved", "workers of the killed replica", Unit::Count(moved)),
+        Row::new("move", "kill -9 until the last had another", Unit::Took(took)),
+        Row::new("runsEnded", "running jobs that ended by it", Unit::Count(fleet.broken_runs())),
+    ])
+}
+
+/// Those at which nobody listens.
+async fn closed(addresses: BTreeSet<&String>) -> BTreeSet<&String> {
+    let mut closed = BTreeSet::new();
+    for address in addresses {
+        if matches!(timeout(LOOK_INTERVAL, TcpStream::connect(address)).await, Ok(Err(_))) {
+            closed.insert(address);
+        }
+    }
+    closed
+}
+
+/// A signal cuts it short.
+async fn pause(target: &Target, length: Duration) {
+    timeout(length, target.stopped.clone().wait_for(|is_stopped| *is_stopped)).await.ok();
+}

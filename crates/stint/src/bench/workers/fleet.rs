@@ -1,0 +1,182 @@
+//! Many machines in this process. Each is the real worker on a connection of its own; only its runs are no
+//! processes.
+
+use std::future::{pending, ready};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, ensure};
+use futures_util::{StreamExt as _, stream};
+use stint_client::{Client, v0};
+use stint_core::{Attempt, Job};
+use stint_gateway::Invitation;
+use stint_work::Cluster;
+use stint_worker::{Config, RunOutput, Runner, Worker};
+use tempfile::TempDir;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::WAIT_MAX;
+use crate::bench::{AT_ONCE_MAX, Target};
+use crate::exit::Usage;
+use crate::limits::LOOK_PAUSE;
+use crate::{config, machine, print};
+
+/// An action whose runs end at once.
+pub(super) const BRIEF: &str = "bench-brief";
+
+/// One whose runs never end by themselves. A worker has room for one.
+pub(super) const ENDLESS: &str = "bench-endless";
+
+pub(super) struct Fleet {
+    workers: Vec<(Worker, Cluster)>,
+    config: Config,
+    /// What these workers have and no others.
+    label: String,
+    starts: mpsc::UnboundedReceiver<Instant>,
+    broken: Arc<AtomicU64>,
+    _dir: TempDir,
+}
+
+impl Fleet {
+    pub(super) fn new(ttl: Duration) -> anyhow::Result<Self> {
+        let dir = tempfile::tempdir().context("no temporary directory")?;
+        let file = dir.path().join("actions.toml");
+        let actions = format!(
+            "[actions.{BRIEF}]\ncommand = [\"true\"]\n\
+             [actions.{ENDLESS}]\ncommand = [\"true\"]\ncapacity = {{ bench = 1 }}\n"
+        );
+        std::fs::write(&file, actions).with_context(|| file.display().to_string())?;
+        let (started, starts) = mpsc::unbounded_channel();
+        let broken = Arc::default();
+        let label = format!("bench-{}", std::process::id());
+        let config = Config {
+            actions: config::read_actions(&file)?,
+            capacity: [("bench".to_owned(), 1)].into_iter().collect(),
+            labels: [(label.clone(), String::new())].into(),
+            runner: Some(Arc::new(Runs { started, broken: Arc::clone(&broken) })),
+            ttl,
+            ..Config::new(dir.path().to_owned())
+        };
+        config.check().map_err(|error| Usage(format!("--lease-ttl: {error}")))?;
+        Ok(Self { workers: Vec::new(), config, label, starts, broken, _dir: dir })
+    }
+
+    /// Returns when so many have joined and live.
+    pub(super) async fn join(&mut self, target: &Target, count: u16) -> anyhow::Result<()> {
+        print::note(&format!("{count} workers join"));
+        stint_gateway::raise_open_files();
+        let client = target.client()?;
+        let asked = v0::InviteWorkerRequest { uses: Some(count.into()), ..Default::default() };
+        let invitation = Invitation::parse(&client.invite_worker(asked).await?.invitation)
+            .map_err(|why| anyhow!("the invitation: {why}"))?;
+        let one = async || {
+            let identity = machine::draw(invitation.cluster)?;
+            let secret = invitation.secret.reveal();
+            let began = Instant::now();
+            // One whose answer is lost may have joined, and would be left in the list.
+            while let Err(error) = stint_dispatch::join(&target.route, &secret, &identity).await {
+                let may_pass = matches!(error, stint_work::Error::Unavailable(_));
+                ensure!(may_pass && began.elapsed() < WAIT_MAX, "a worker cannot join: {error}");
+            }
+            let link = stint_dispatch::connect(target.route.clone(), identity);
+            let cluster = Arc::clone(&link.cluster);
+            anyhow::Ok((Worker::start(link, self.config.clone())?, cluster))
+        };
+        let joining = stream::iter(0..count).take_while(|_| ready(!target.is_stopped()));
+        let all: Vec<_> = joining.map(|_| one()).buffer_unordered(AT_ONCE_MAX).collect().await;
+        let (joined, failed): (Vec<_>, Vec<_>) = all.into_iter().partition(Result::is_ok);
+        self.workers.extend(joined.into_iter().flatten());
+        failed.into_iter().next().transpose()?;
+        let ours =
+            v0::ListWorkersRequest { r#where: self.label.clone(), limit: 1, ..Default::default() };
+        let began = Instant::now();
+        loop {
+            let live = client.page_workers(ours.clone()).await?.live.unwrap_or_default();
+            if live >= u64::try_from(self.workers.len())? {
+                return Ok(());
+            }
+            ensure!(began.elapsed() < WAIT_MAX, "only {live} of {count} workers have come to life");
+            sleep(LOOK_PAUSE).await;
+        }
+    }
+
+    /// A job that only these workers may run.
+    pub(super) fn job(&self, action: &str) -> v0::SubmitJobRequest {
+        let (action, r#where) = (action.to_owned(), self.label.clone());
+        v0::SubmitJobRequest { action, r#where, ..Default::default() }
+    }
+
+    /// When the next run of [`BRIEF`] or [`ENDLESS`] began.
+    pub(super) async fn next_start(&mut self) -> anyhow::Result<Instant> {
+        let start = timeout(WAIT_MAX, self.starts.recv()).await;
+        start.ok().flatten().context("a job has not begun on any worker")
+    }
+
+    /// A job that ran twice must not pass for the next.
+    pub(super) fn forget_starts(&mut self) {
+        while self.starts.try_recv().is_ok() {}
+    }
+
+    /// How many runs of [`ENDLESS`] have been ended.
+    pub(super) fn broken_runs(&self) -> u64 {
+        self.broken.load(Ordering::Relaxed)
+    }
+
+    /// Where each worker is connected, or was last.
+    pub(super) fn replicas(&self) -> Vec<String> {
+        self.workers
+            .iter()
+            .filter_map(|(_, cluster)| cluster.addresses().into_iter().next())
+            .collect()
+    }
+
+    /// Leaves no worker in the cluster's list.
+    pub(super) async fn leave(self, client: &Client) -> anyhow::Result<()> {
+        print::note(&format!("revoking {} workers", self.workers.len()));
+        let leaving =
+            stream::iter(self.workers).map(async |(worker, cluster): (Worker, Cluster)| {
+                worker.shutdown().await;
+                client.revoke_worker(&cluster.me().to_string()).await.map(drop)
+            });
+        let left: Vec<_> = leaving.buffer_unordered(AT_ONCE_MAX).collect().await;
+        let left: Result<(), _> = left.into_iter().collect();
+        left.with_context(|| format!("some workers with the label {} are left", self.label))
+    }
+}
+
+#[derive(Debug)]
+struct Runs {
+    started: mpsc::UnboundedSender<Instant>,
+    broken: Arc<AtomicU64>,
+}
+
+impl Runner for Runs {
+    fn run(
+        &self,
+        job: &Job,
+        _: &Attempt,
+        _: RunOutput,
+    ) -> Pin<Box<dyn Future<Output = i32> + Send>> {
+        self.started.send(Instant::now()).ok();
+        if job.spec.action != ENDLESS {
+            return Box::pin(ready(0));
+        }
+        let counted = Counted(Arc::clone(&self.broken));
+        Box::pin(async move {
+            let _counted = counted;
+            pending().await
+        })
+    }
+}
+
+/// Counts the end of a run.
+struct Counted(Arc<AtomicU64>);
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
