@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::harness::program::{Run, stint};
-use crate::harness::{Cluster, Options};
+use crate::harness::{Cluster, Options, wait_for};
 
 const ACTIONS: &str = "[actions.process]\ncommand = [\"true\"]\n\
     [actions.lines]\ncommand = [\"seq\", \"200\"]\n";
@@ -106,6 +106,29 @@ fn idle_replicas_and_single_jobs_are_measured() {
     let [accepted, running, done] =
         ["submitP50Ms", "runningP50Ms", "doneP50Ms"].map(|name| number(&latency, name));
     assert!(accepted <= running && running <= done, "{latency}");
+}
+
+#[test]
+fn batches_and_workers_are_measured_and_leave_nothing_behind() {
+    let cluster = cluster();
+    cluster.invite_workers(&[]);
+    cluster.submit(0, r#"{"action":"noop","scheduledAt":"2100-01-01T00:00:00Z"}"#);
+    let batch = figures(&cluster, &["batch", "--jobs", "250", "--size", "100"]);
+    assert_eq!((&batch["batches"], &batch["accepted"]), (&3.0.into(), &250.0.into()), "{batch}");
+
+    let kill = cluster.pid(2).to_string();
+    let small = ["workers", "--count", "30", "--clients", "2", "--seconds", "1", "--kill", &kill];
+    let workers = figures(&cluster, &small);
+    for name in ["memoryBytes", "runningP50Ms", "doneInAllPerSecond", "moved", "moveMs"] {
+        assert!(number(&workers, name) > 0.0, "{name} in {workers}");
+    }
+    assert!(number(&workers, "cpuOfReplicasIdleMs") >= 0.0, "{workers}");
+    assert_eq!(workers["runsEnded"], 0.0, "{workers}");
+    assert_eq!(jobs_left(&cluster), 1, "only the job of somebody else");
+    wait_for("its workers to be gone", || {
+        let listed = cluster.get(0, "/api/v0/workers")?.body;
+        if listed.contains("bench-") { Err(listed) } else { Ok(()) }
+    });
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //! starts those jobs.
 
 pub(crate) mod beats;
-mod faults;
+pub(crate) mod faults;
 mod hung;
+mod machines;
 mod repeated;
 mod stopped;

@@ -105,7 +105,7 @@ fn table(results: &[(Cell, Result<String, String>)]) -> String {
         }
     };
     let mut text = String::from(
-        "\n| | leader | follower | majority | all | worker |\n|---|---|---|---|---|---|\n",
+        "\n| | leader | follower | majority | all | worker | machine |\n|---|---|---|---|---|---|---|\n",
     );
     for fault in FAULTS {
         let row = TARGETS.map(|target| of((fault, target)));

@@ -48,12 +48,17 @@ impl Beats {
     pub(crate) fn start(&self, cluster: &Cluster, body: &str) -> (String, usize) {
         let id = cluster.submit(0, body);
         let job = cluster.wait_for_status(0, &id, "running");
+        self.wait_for(&id);
+        (id, index_of(cluster, &job))
+    }
+
+    /// Waits until this job beats.
+    pub(crate) fn wait_for(&self, id: &str) {
         wait_for("beats of both processes", || {
-            let beats = self.leases(&id).len();
+            let beats = self.leases(id).len();
             let is_hidden = self.dir.join(format!("{id}.hidden")).exists();
             if beats >= 4 && is_hidden { Ok(()) } else { Err((beats, is_hidden)) }
         });
-        (id, index_of(cluster, &job))
     }
 
     /// The leases in the order in which they beat.

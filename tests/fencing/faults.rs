@@ -10,7 +10,7 @@ use super::beats::Beats;
 
 /// One way to lose a worker for longer than its lease lasts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// kill -9; it starts again when its jobs run elsewhere.
     Killed,
     /// kill -9, and it starts again at once.
@@ -32,7 +32,7 @@ pub(super) enum Fault {
 pub(super) const JOB: &str = r#"{"action":"beat"}"#;
 
 /// Loses the worker of a job that beats, and looks whether its next run was fenced from the first.
-pub(super) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
+pub(crate) fn suffer(cluster: &mut Cluster, beats: &Beats, fault: Fault) {
     let (id, victim) = beats.start(cluster, JOB);
     let other = (victim + 1) % cluster.replicas.len();
     let mut frozen = None;

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::certificates::{Authority, peer_name};
 use super::hosts::Hosts;
 use super::http::{self, Answer};
-use super::program::STINT;
+use super::program::under_test;
 use super::{tls, wait_for};
 
 /// What a test wants of its cluster beyond the defaults.
@@ -132,7 +132,7 @@ impl Cluster {
                     config: base.with_extension("toml"),
                     log: base.with_extension("log"),
                     data_dir: options.data_dirs.get(i - 1).cloned().unwrap_or(base),
-                    program: STINT.into(),
+                    program: under_test(),
                     child: None,
                 }
             })
@@ -192,7 +192,8 @@ impl Cluster {
         let answer = self.get(i, "/api/v0/workers")?;
         let json = answer.json();
         let workers = json.get("workers").and_then(Value::as_array).cloned().unwrap_or_default();
-        let live = workers.iter().filter(|worker| worker["status"] == "running").count();
+        let workers = workers.iter().filter(|worker| worker["kind"] != "machine");
+        let live = workers.filter(|worker| worker["status"] == "running").count();
         if live == count { Ok(()) } else { Err(format!("{answer:?}\n{}", self.log_tail(i))) }
     }
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::program::STINT;
+use super::program::under_test;
 
 /// Where Debian and others put it.
 const FAKETIME: &[&str] = &[
@@ -65,12 +65,14 @@ impl Hosts {
     /// The program on this machine.
     pub(crate) fn command(&self, i: usize) -> Command {
         let mut command = self.inside(i);
-        command
-            .arg("env")
-            .arg(format!("LD_PRELOAD={}", self.faketime))
-            .arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.clocks[i].display()))
-            .args(["FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"])
-            .arg(STINT);
+        if self.clocks[i].exists() {
+            command
+                .arg("env")
+                .arg(format!("LD_PRELOAD={}", self.faketime))
+                .arg(format!("FAKETIME_TIMESTAMP_FILE={}", self.clocks[i].display()))
+                .args(["FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1"]);
+        }
+        command.arg(under_test());
         command
     }
 
@@ -96,15 +98,20 @@ impl Hosts {
         self.filter(i, &["-A", "INPUT", "-s", &self.host(to), "-j", "DROP"]);
     }
 
+    /// From now on that other one hears nothing of it.
+    pub(crate) fn mute(&self, i: usize, to: usize) {
+        self.filter(i, &["-A", "OUTPUT", "-d", &self.host(to), "-j", "DROP"]);
+    }
+
     /// From now on each packet to it is lost with this probability, those of clients too.
     pub(crate) fn lose(&self, i: usize, probability: &str) {
         let random = ["-m", "statistic", "--mode", "random", "--probability", probability];
         self.filter(i, &[&["-A", "INPUT"], random.as_slice(), &["-j", "DROP"]].concat());
     }
 
-    /// It hears everything again.
+    /// It hears everything again, and is heard.
     pub(crate) fn hear(&self, i: usize) {
-        self.filter(i, &["-F", "INPUT"]);
+        self.filter(i, &["-F"]);
     }
 
     fn filter(&self, i: usize, rule: &[&str]) {
@@ -120,6 +127,11 @@ impl Hosts {
         let new = self.clocks[i].with_extension("new");
         fs::write(&new, format!("{off_seconds:+}\n")).expect("a file");
         fs::rename(&new, &self.clocks[i]).expect("a file");
+    }
+
+    /// What starts from now on has the real clock, which costs less.
+    pub(crate) fn use_real_clocks(&self) {
+        self.clocks.iter().for_each(|file| fs::remove_file(file).expect("a file"));
     }
 
     fn space(&self, i: usize) -> String {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::cluster::{Cluster, Options, Replica, certify, config, path};
-use super::program::{Run, STINT, stint_of};
+use super::program::{Run, stint_of, under_test};
 use super::wait_for;
 
 /// Where a new replica is, if not where its number says.
@@ -36,7 +36,7 @@ impl Cluster {
             config: base.with_extension("toml"),
             log: base.with_extension("log"),
             data_dir: place.data_dir.clone().unwrap_or(base),
-            program: STINT.into(),
+            program: under_test(),
             child: None,
         };
         fs::write(&replica.config, config(&replica, &[], options)).expect("a config file");

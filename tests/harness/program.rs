@@ -1,10 +1,15 @@
 //! Running the program under test to its end, as a person or a script does.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// The program under test.
 pub(crate) const STINT: &str = env!("CARGO_BIN_EXE_stint-under-test");
+
+/// The same, or the copy that `STINT_UNDER_TEST` names: a long test must outlast the next build.
+pub(crate) fn under_test() -> PathBuf {
+    std::env::var_os("STINT_UNDER_TEST").map_or_else(|| STINT.into(), PathBuf::from)
+}
 
 /// What a run of the program gave.
 #[derive(Debug, Clone)]
@@ -31,7 +36,7 @@ pub(crate) fn stint_told(args: &[&str], told: &str) -> Run {
 
 /// Runs `stint ARGS...` to its end.
 pub(crate) fn stint(args: &[&str]) -> Run {
-    stint_of(Path::new(STINT), args)
+    stint_of(&under_test(), args)
 }
 
 /// The same of another build.

@@ -110,7 +110,8 @@ pub(crate) fn tick(told: &v0::CronTick) -> TickRecord {
         (None, _) => panic!("what became of it? {told:?}"),
     };
     let (first, last) = (at(told.first.as_ref()), at(told.last.as_ref()));
-    TickRecord { first, last, count: told.count, at: at(told.decided_at.as_ref()), fate }
+    let worker = (!told.worker_id.is_empty()).then(|| id(&told.worker_id));
+    TickRecord { first, last, count: told.count, at: at(told.decided_at.as_ref()), fate, worker }
 }
 
 /// A job as a watch tells it: nobody says what is still to be done with it.

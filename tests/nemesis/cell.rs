@@ -25,8 +25,8 @@ use super::verdict::Found;
 /// How long a fault lasts: longer than leases and elections.
 const HOLD: Duration = Duration::from_secs(4);
 
-/// How many jobs beat meanwhile.
-const BEATS: usize = 3;
+/// Where jobs beat meanwhile.
+const BEATS: [&str; 4] = ["!machine", "!machine", "!machine", "machine"];
 
 /// A cluster that serves one cell after the other.
 pub(super) struct Stage {
@@ -66,14 +66,7 @@ impl Stage {
         let mut dice = Dice::new(seed);
         let door = Door::of(&self.site);
         let name = format!("{}.{seed}", name_of(cell));
-        let body = format!(
-            r#"{{"action":"beat","capacityMap":{{"slots":1}},"parameters":{{"CELL":"{name}"}}}}"#
-        );
-        let beat = |n| door.submit(&format!("beat-{n}-{name}"), &body);
-        let beating: Vec<_> = (0..BEATS).map(beat).collect();
-        for id in &beating {
-            self.site.cluster.wait_for_status(0, id, "running");
-        }
+        let beating = self.start_beats(&door, &name);
         let mut load = Load::start(&door, &name, seed);
         wait_for("the clients to be served", || match load.notes.known().len() {
             0..5 => Err("not yet"),
@@ -92,6 +85,9 @@ impl Stage {
 
         self.settle_members(&door, &change);
         self.site.cluster.wait_until_whole();
+        for machine in &self.site.machines {
+            machine.wait_until(&self.site.cluster, "running");
+        }
         load.end();
         self.end_beats(&beating, &load.notes);
         self.wait_for_rest(&door, &name);
@@ -172,6 +168,18 @@ impl Stage {
                 self.site.cluster.starts_voting(0, 3);
             }
         }
+    }
+
+    fn start_beats(&self, door: &Door, name: &str) -> Vec<String> {
+        let beat = |(n, place)| {
+            let (needs, cell) = (json!({"slots": 1}), json!({"CELL": name}));
+            let job =
+                json!({"action": "beat", "where": place, "capacityMap": needs, "parameters": cell});
+            let id = door.submit(&format!("beat-{n}-{name}"), &job.to_string());
+            self.beats.wait_for(&id);
+            id
+        };
+        BEATS.into_iter().enumerate().map(beat).collect()
     }
 
     /// Cancels the jobs that beat, and waits until they are over.

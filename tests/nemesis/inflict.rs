@@ -5,6 +5,8 @@ use rustix::process::Signal;
 use crate::harness::dice::Dice;
 use crate::harness::freezer::{Frozen, freezers};
 use crate::harness::guardians::{guardians, signal};
+use crate::harness::machine::Machine;
+use crate::harness::mishap::{Befallen, Mishap, Way};
 use crate::harness::wait_for;
 
 use super::matrix::{Cell, Fault, Target};
@@ -13,11 +15,12 @@ use super::site::Site;
 /// A fault that was made, and what it takes to end it.
 pub(super) struct Inflicted {
     fault: Fault,
-    /// The places of the replicas that it has befallen.
+    /// The places of the replicas, or that of the machine, that it has befallen.
     pub(super) victims: Vec<usize>,
     frozen: Vec<Frozen>,
     stopped: Vec<u32>,
     is_of_worker: bool,
+    of_machine: Option<Befallen>,
 }
 
 /// By how much a clock jumps of which the others know that it is wrong.
@@ -37,24 +40,57 @@ pub(super) fn victims(site: &Site, target: Target, dice: &mut Dice) -> Vec<usize
         // Of three replicas two, of four as well.
         Target::Majority => vec![leader, other],
         Target::All => (0..site.count()).collect(),
-        Target::Worker => vec![runner(site).unwrap_or(other)],
+        Target::Worker => {
+            let ids = site.cluster.replicas.iter().map(|replica| replica.id.clone());
+            vec![runner(site, ids).unwrap_or(other)]
+        }
+        Target::Machine => vec![runner(site, site.machines.iter().map(Machine::id)).unwrap_or(0)],
     }
 }
 
-/// Some replica that runs something.
-fn runner(site: &Site) -> Option<usize> {
+/// One of these workers that runs something.
+fn runner(site: &Site, mut ids: impl Iterator<Item = String>) -> Option<usize> {
     let listed = site.cluster.get(0, "/api/v0/jobs?action=beat&running=true&limit=10").ok()?.json();
-    let worker = listed["jobs"][0]["workerID"].as_str()?.to_owned();
-    site.cluster.replicas.iter().position(|replica| replica.id == worker)
+    let jobs = listed["jobs"].as_array()?;
+    ids.position(|id| jobs.iter().any(|job| job["workerID"] == id))
+}
+
+/// What a fault is to a machine.
+fn mishap(fault: Fault) -> Mishap {
+    match fault {
+        Fault::Kill => Mishap::Killed,
+        Fault::Stop => Mishap::Stopped,
+        Fault::KillWhole => Mishap::KilledWhole,
+        Fault::StopWhole => Mishap::StoppedWhole,
+        Fault::Freeze => Mishap::Frozen,
+        Fault::Partition => Mishap::CutFromAll(Way::Both),
+        Fault::OneWay => Mishap::CutFromAll(Way::In),
+        Fault::Bridge => Mishap::CutFromOne(Way::Both),
+        Fault::Loss => Mishap::Lossy,
+        Fault::Clock => Mishap::Jumped(ONE_JUMPS),
+        Fault::Restart => Mishap::Terminated,
+        Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back => {
+            panic!("no machine has {fault}")
+        }
+    }
 }
 
 impl Inflicted {
     pub(super) fn new(site: &mut Site, (fault, target): Cell, dice: &mut Dice) -> Self {
         let victims = victims(site, target, dice);
         let is_of_worker = target == Target::Worker;
-        let mut made =
-            Self { fault, victims, frozen: Vec::new(), stopped: Vec::new(), is_of_worker };
-        if is_of_worker {
+        let mut made = Self {
+            fault,
+            victims,
+            frozen: Vec::new(),
+            stopped: Vec::new(),
+            is_of_worker,
+            of_machine: None,
+        };
+        if target == Target::Machine {
+            let machine = &mut site.machines[made.victims[0]];
+            made.of_machine = Some(mishap(fault).befall(machine, &site.cluster));
+        } else if is_of_worker {
             made.befall_worker(site);
         } else {
             made.befall(site);
@@ -156,6 +192,9 @@ impl Inflicted {
 
     /// Ends it, and starts what it has ended.
     pub(super) fn heal(mut self, site: &mut Site) {
+        if let Some(befallen) = self.of_machine {
+            return befallen.heal(&mut site.machines[self.victims[0]], &site.cluster);
+        }
         self.frozen.clear();
         signal(&self.stopped, Signal::CONT);
         if self.is_of_worker {

@@ -49,6 +49,8 @@ pub(super) enum Target {
     All,
     /// Of one replica the part that runs jobs: the guardians of its runs.
     Worker,
+    /// A worker without a vote. Its bridge is the other replicas, when it is cut from its own.
+    Machine,
 }
 
 /// One fault and one target.
@@ -73,11 +75,17 @@ pub(super) const FAULTS: [Fault; 16] = [
     Fault::Restart,
 ];
 
-pub(super) const TARGETS: [Target; 5] =
-    [Target::Leader, Target::Follower, Target::Majority, Target::All, Target::Worker];
+pub(super) const TARGETS: [Target; 6] = [
+    Target::Leader,
+    Target::Follower,
+    Target::Majority,
+    Target::All,
+    Target::Worker,
+    Target::Machine,
+];
 
 /// Each fault once, or twice where its targets have little in common: for each commit.
-pub(super) const SUBSET: [Cell; 18] = [
+pub(super) const SUBSET: [Cell; 20] = [
     (Fault::Kill, Target::Leader),
     (Fault::Kill, Target::All),
     (Fault::Stop, Target::Majority),
@@ -96,6 +104,8 @@ pub(super) const SUBSET: [Cell; 18] = [
     (Fault::Wipe, Target::Follower),
     (Fault::Back, Target::Follower),
     (Fault::Restart, Target::All),
+    (Fault::Kill, Target::Machine),
+    (Fault::OneWay, Target::Machine),
 ];
 
 /// Why there is no such cell.
@@ -118,6 +128,9 @@ pub(super) fn senseless(cell: Cell) -> Option<&'static str> {
         }
         (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Worker) => {
             Some("a worker's notes are on its replica's disk: see follower")
+        }
+        (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Machine) => {
+            Some("a machine's disk has nothing of the cluster")
         }
         _ => None,
     }

@@ -1,15 +1,18 @@
-//! The cluster that the faults befall: replicas with a machine, a clock and a disk each.
+//! The cluster that the faults befall: replicas with a machine, a clock and a disk each, and two workers
+//! without a vote.
 
 use std::path::{Path, PathBuf};
 
 use crate::fencing::beats::Beats;
 use crate::harness::disk::{Disk, copy};
 use crate::harness::joining::Place;
+use crate::harness::machine::Machine;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
 
 /// The cluster ends before its disks.
 pub(super) struct Site {
+    pub(super) machines: Vec<Machine>,
     pub(super) cluster: Cluster,
     pub(super) options: Options,
     /// The number of the newest replica: an id is given once.
@@ -36,13 +39,19 @@ impl Site {
             tls: true,
             is_closed: true,
             has_hosts: true,
-            spare_hosts: 1,
+            spare_hosts: 3,
             data_dirs: disks.iter().map(|disk| disk.mount.join("data")).collect(),
             lease_ttl: "2s",
             ..Options::default()
         };
         let cluster = Cluster::start(&options);
-        Self { cluster, options, newest: 3, disks }
+        let file = format!(
+            "[worker]\nlease_ttl = \"2s\"\nlabels.machine = \"\"\ncapacity = {}\n{}",
+            options.capacity, options.actions
+        );
+        let machines =
+            [4, 5].map(|host| Machine::new(&cluster, &file).on(host).start(&cluster)).into();
+        Self { machines, cluster, options, newest: 3, disks }
     }
 
     /// Which replicas there are, by their places.

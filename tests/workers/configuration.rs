@@ -1,0 +1,96 @@
+//! A machine's file, and what its supervisor hears.
+
+use std::os::unix::net::UnixDatagram;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::{job_that_is, list_says, small};
+use crate::harness::PATIENCE;
+use crate::harness::cluster::path;
+use crate::harness::machine::Machine;
+use crate::harness::program::stint;
+
+#[test]
+fn a_file_is_checked_and_each_mistake_has_its_line() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("worker.toml");
+    let config = |verb: &str, text: &str| {
+        std::fs::write(&file, text).unwrap();
+        stint(&["config", verb, "--config", path(&file), "--set=machine.data_dir=data"])
+    };
+    let example = include_str!("../../deploy/worker.example.toml");
+    let run = config("check", example);
+    assert!(run.out.contains("a worker can start") && run.err.contains("not joined"), "{run:?}");
+    let run = config("show", &example.replace("\n#     ", "\n"));
+    assert!(run.out.contains("keep_images") && !run.out.contains("[raft]"), "{run:?}");
+    for (text, words) in [
+        ("[machine]\naddress = 'a:1'", "addresses"),
+        ("[machine]\naddresses = ['a']", "a host and a port"),
+        ("[machine]\nid = 'web-1'", "12 lower-case hexadecimal digits"),
+        ("\n[tls]\nkey = 'own.key'", "certificate and key"),
+        ("[worker]\nenabled = false", "nothing to do"),
+        ("[worker]\nlabels = { 'a b' = 'c' }", "worker.labels"),
+        ("[worker]\ncontainers = { volumes = ['../up'] }", "worker.containers.volumes"),
+        ("[actions.a]\ncommand = ['/not/there']", "/not/there"),
+    ] {
+        let run = config("check", text);
+        assert_eq!(run.code, Some(2), "{text}: {run:?}");
+        assert!(run.err.contains("worker.toml:2:") && run.err.contains(words), "{text}: {run:?}");
+    }
+    for (invitation, words) in [("", "stint worker invite"), ("stint_abc", "copied whole")] {
+        let run =
+            stint(&["worker", "run", "--data-dir", path(dir.path()), "--invitation", invitation]);
+        assert!(run.code == Some(2) && run.err.contains(words), "{run:?}");
+    }
+}
+
+#[test]
+fn a_missing_program_is_told_and_a_reload_mends_it_under_the_same_lease() {
+    let cluster = small();
+    let file = |program: &str, zone: &str| {
+        format!(
+            "[worker]\nlease_ttl = '1m'\nlabels.zone = '{zone}'\n[actions.own]\ncommand = ['{program}']\n"
+        )
+    };
+    let machine = Machine::new(&cluster, &file("/not/there", "eu")).start(&cluster);
+    let epoch = machine.wait_until(&cluster, "running")["epoch"].clone();
+    machine.writes("log", "/not/there");
+    list_says(&cluster, "/not/there");
+
+    machine.write("worker.toml", "[worker");
+    machine.signal(Signal::HUP);
+    machine.writes("log", "nothing changes");
+    machine.write("worker.toml", &file("true", "us"));
+    machine.signal(Signal::HUP);
+    job_that_is(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));
+    let worker = machine.wait_for(&cluster, "no warning", |worker| worker["warnings"][0].is_null());
+    assert_eq!(worker["epoch"], epoch);
+}
+
+#[test]
+fn systemd_hears_that_a_machine_is_ready_and_alive_and_stops() {
+    let cluster = small();
+    let mut machine = Machine::told(&["--set=log.format=json"]);
+    let socket = UnixDatagram::bind(machine.file("notify")).unwrap();
+    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    machine.variables = vec![
+        ("STINT_INVITATION", cluster.invite_workers(&[]).remove(1)),
+        ("NOTIFY_SOCKET", path(&machine.file("notify")).to_owned()),
+        ("WATCHDOG_USEC", "3000000".to_owned()),
+    ];
+    let hears = |word: &str| {
+        let mut bytes = [0; 64];
+        let is_it =
+            |_| socket.recv(&mut bytes).map(|_| bytes.starts_with(word.as_bytes())).unwrap();
+        assert!((0..PATIENCE.as_secs()).any(is_it), "{word}");
+    };
+    machine.spawn(&cluster);
+    hears("READY=1");
+    hears("WATCHDOG=1");
+    machine.signal(Signal::TERM);
+    hears("STOPPING=1");
+    drop(socket);
+    assert_eq!(machine.wait_until_ended(), Some(0));
+    assert!(machine.read("log").lines().all(|line| line.starts_with('{')));
+}

@@ -1,0 +1,58 @@
+//! A machine whose replica goes.
+
+use serde_json::json;
+
+use super::{job_that_is, text};
+use crate::harness::machine::Machine;
+use crate::harness::records::lines;
+use crate::harness::{Cluster, Options, wait_for};
+
+const COUNTER: &str = r#"
+worker.lease_ttl = "30s"
+[actions.count]
+working_dir = "."
+shell = 'i=0; until [ -e enough ]; do i=$((i + 1)); echo $i; sleep 0.1; done; echo $i > last'
+"#;
+
+#[test]
+fn a_machine_finds_the_other_replicas_and_moves_without_losing_a_job_or_a_line() {
+    let mut cluster = Cluster::for_machines(Options { tls: true, ..Options::default() }).started();
+    let mut machine = Machine::new(&cluster, COUNTER);
+    // It knows the first replica only, which is not there yet.
+    let first = machine.args[1].find(',').expect("several addresses");
+    machine.args[1].truncate(first);
+    cluster.kill(0);
+    machine.spawn(&cluster);
+    machine.writes("log", "cannot connect");
+    cluster.spawn(0);
+    let epoch = machine.wait_until(&cluster, "running")["epoch"].clone();
+    let job = job_that_is(&cluster, "running", &json!({"action": "count"}));
+
+    for how in ["kill", "pause", "stop"] {
+        let own = machine.replica(&cluster);
+        match how {
+            "kill" => cluster.kill(own),
+            "pause" => cluster.pause(own),
+            _ => assert_eq!(cluster.stop(own), Some(0)),
+        }
+        wait_for("it to move", || (machine.replica(&cluster) != own).then_some(()).ok_or(how));
+        if how == "pause" {
+            cluster.resume(own);
+        } else {
+            cluster.spawn(own);
+        }
+        cluster.wait_until_ready(own);
+    }
+    machine.write("enough", "");
+    let job = cluster.wait_for_status(0, text(&job["id"]), "done");
+    assert_eq!(job["attempt"], 1, "{job}");
+    assert_eq!(machine.wait_until(&cluster, "running")["epoch"], epoch);
+    let number = |text: &String| text.trim().parse::<u32>().unwrap();
+    let counted: Vec<_> = lines(&cluster, 0, text(&job["id"])).iter().map(number).collect();
+    assert_eq!(counted, (1..=number(&machine.read("last"))).collect::<Vec<_>>());
+
+    machine.writes("data/identity.json", &cluster.replicas[2].address);
+    machine.stop();
+    cluster.kill(0);
+    machine.start(&cluster);
+}

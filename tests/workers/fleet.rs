@@ -1,0 +1,229 @@
+//! Forty machines, each in a network namespace of its own, run the jobs of an applied file while they and the
+//! replicas are killed, stopped and cut off.
+//!
+//! `STINT_FLEET_SECONDS` says for how long, `STINT_FLEET_SEED` with which dice. Nothing here asks the cluster
+//! while faults last, or depends on how fast it is.
+
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use stint_client::Client;
+
+use crate::harness::dice::Dice;
+use crate::harness::machine::Machine;
+use crate::harness::mishap::{Befallen, Mishap, Way};
+use crate::harness::records::{is_over, ms_of, now_ms};
+use crate::harness::watcher::Watcher;
+use crate::harness::{Cluster, Options, PATIENCE, number, wait_for};
+
+const MACHINES: usize = 40;
+
+/// Each step brings one machine a mishap.
+const STEP: Duration = Duration::from_secs(2);
+
+/// Steps that a mishap lasts at most: some end within the lease of five steps, some after it.
+const MISHAP_STEPS_MAX: u64 = 10;
+
+/// One replica is killed or cut off in so many steps, for three of them.
+const REPLICA_STEPS: u64 = 8;
+
+const MISHAPS: [Mishap; 11] = [
+    Mishap::Killed,
+    Mishap::CutFromAll(Way::Both),
+    Mishap::Restarted,
+    Mishap::CutFromAll(Way::In),
+    Mishap::Stopped,
+    Mishap::CutFromAll(Way::Out),
+    Mishap::KilledWhole,
+    Mishap::CutFromOne(Way::Both),
+    Mishap::StoppedWhole,
+    Mishap::CutFromOne(Way::In),
+    Mishap::Lossy,
+];
+
+/// An action with its schedule.
+struct Planned {
+    action: &'static str,
+    period_seconds: u64,
+    /// Of a first attempt, two seconds each.
+    beats: u32,
+    placement: &'static str,
+    is_everywhere: bool,
+}
+
+const PLAN: [Planned; 3] = [
+    Planned {
+        action: "brief",
+        period_seconds: 2,
+        beats: 0,
+        placement: "where = 'zone != 0'",
+        is_everywhere: false,
+    },
+    // Longer than a lease, so that a run which is not fenced meets the next.
+    Planned {
+        action: "long",
+        period_seconds: 2,
+        beats: 9,
+        placement: "prefer = 'spread'",
+        is_everywhere: false,
+    },
+    Planned { action: "each", period_seconds: 30, beats: 1, placement: "", is_everywhere: true },
+];
+
+/// All processes of a run hold the lock of its job, which the kernel gives to no other while one is left.
+const SCRIPT: &str = r#"
+say() { echo "$STINT_JOB_ID $STINT_LEASE $STINT_WORKER_ID $1" >> written; }
+exec 9>> "$STINT_JOB_ID.lock"
+flock -n 9 || say overlaps
+say begins
+echo "attempt $STINT_ATTEMPT"
+[ "$STINT_ATTEMPT" -gt 1 ] && beats=1
+while [ "$beats" -gt 0 ]; do sleep 2; say beats; beats=$((beats - 1)); done
+say ends
+"#;
+
+#[test]
+#[ignore = "takes a minute or an hour, root and network namespaces"]
+fn forty_machines_under_kills_and_cuts_run_each_tick_as_one_job_and_one_run_at_a_time() {
+    let length = Duration::from_secs(number("STINT_FLEET_SECONDS", 30));
+    let seed = number("STINT_FLEET_SEED", u64::from(std::process::id()));
+    say(&format!("{length:?}, STINT_FLEET_SEED={seed}"));
+    let options =
+        Options { tls: true, has_hosts: true, spare_hosts: MACHINES, ..Options::default() };
+    let cluster = Cluster::for_machines(options);
+    cluster.hosts().use_real_clocks();
+    let mut cluster = cluster.started();
+    let client = Client::builder().endpoints(cluster.endpoints()).deadline(2 * PATIENCE);
+    let client = client.token(cluster.admin.clone().unwrap()).ca_certificate(cluster.ca().unwrap());
+    let watcher = Watcher::start(client.build().unwrap(), &["jobs", "crons"]);
+    cluster.apply(&file(cluster.dir(), false));
+    let mut machines = gather(&cluster);
+
+    cluster.apply(&file(cluster.dir(), true));
+    let from = now_ms();
+    harass(&mut cluster, &mut machines, &watcher, Dice::new(seed), length);
+    let until = now_ms();
+
+    (0..3).for_each(|i| cluster.wait_until_ready(i));
+    for machine in &machines {
+        machine.wait_until(&cluster, "running");
+    }
+    for planned in &PLAN {
+        pause_after(&cluster, planned, until);
+    }
+    let mut jobs = Vec::new();
+    for Planned { action, .. } in &PLAN {
+        jobs.extend(wait_for("all jobs to be over", || {
+            // An hour's list is too dear to be asked for without a pause.
+            std::thread::sleep(STEP / 4);
+            let jobs = cluster.list(0, &format!("action={action}"))?;
+            jobs.iter().find(|job| !is_over(job)).map(ToString::to_string).map_or(Ok(jobs), Err)
+        }));
+    }
+    let marker = cluster.submit(0, r#"{"action":"noop"}"#);
+    wait_for("the watch to have come as far", || {
+        let told = watcher.told();
+        let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
+        events.any(|event| event.name == marker).then_some(()).ok_or(told.len())
+    });
+    let wrong = verdict::judge(cluster.dir(), &jobs, &watcher.told(), from + 1..until);
+    watcher.end();
+    let shown = wrong[..wrong.len().min(30)].join("\n");
+    assert!(wrong.is_empty(), "{} things are wrong:\n{shown}", wrong.len());
+}
+
+fn file(dir: &Path, has_schedules: bool) -> String {
+    let one = |Planned { action, period_seconds, beats, placement, is_everywhere }| {
+        let schedule = format!(
+            "[[actions.{action}.schedules]]\nschedule = '*/{period_seconds} * * * * *'\n\
+             missed_window = '10m'\neverywhere = {is_everywhere}\n"
+        );
+        format!(
+            "[actions.{action}]\nworking_dir = '{}'\nshell = '''beats={beats}{SCRIPT}'''\n{placement}\n{}",
+            dir.display(),
+            if has_schedules { &schedule } else { "" }
+        )
+    };
+    PLAN.map(one).concat()
+}
+
+/// All machines, by one invitation.
+fn gather(cluster: &Cluster) -> Vec<Machine> {
+    let invited = cluster.invite_workers(&["--uses", &MACHINES.to_string()]);
+    let mut machines: Vec<_> = (0..MACHINES).map(|i| Machine::told(&invited).on(3 + i)).collect();
+    for (i, machine) in machines.iter_mut().enumerate() {
+        machine.args.push(format!("--set=worker.labels.zone={}", i % 4));
+        machine.spawn(cluster);
+    }
+    super::is_offered(cluster, "each", MACHINES);
+    machines
+}
+
+/// Makes faults for so long, and leaves none.
+fn harass(
+    cluster: &mut Cluster,
+    machines: &mut [Machine],
+    watcher: &Watcher,
+    mut dice: Dice,
+    length: Duration,
+) {
+    let ids: Vec<_> = machines.iter().map(Machine::id).collect();
+    let mut ill: BTreeMap<usize, (u64, Befallen)> = BTreeMap::new();
+    let (began, mut replica) = (Instant::now(), 0);
+    for (step, mishap) in (0_u64..).zip(MISHAPS.into_iter().cycle()) {
+        std::thread::sleep(STEP);
+        let is_over = began.elapsed() >= length && step % REPLICA_STEPS > 3;
+        for (i, (_, befallen)) in ill.extract_if(.., |_, (end, _)| *end <= step || is_over) {
+            befallen.heal(&mut machines[i], cluster);
+        }
+        assert!((0..3).all(|i| !cluster.has_ended(i)), "a replica has ended by itself");
+        if is_over {
+            let rounds = step.div_ceil(REPLICA_STEPS);
+            return say(&format!("{step} faults of machines, {rounds} of replicas"));
+        }
+        let busy = ids.iter().position(|id| Some(id) == last_to_claim(watcher).as_ref());
+        let drawn = dice.index(MACHINES);
+        let others = (0..MACHINES).map(|next| (drawn + next) % MACHINES);
+        let mut all = busy.filter(|_| step % 3 != 2).into_iter().chain(others);
+        let victim = all.find(|i| !ill.contains_key(i)).expect("most are well");
+        let end = step + 1 + dice.below(MISHAP_STEPS_MAX);
+        ill.insert(victim, (end, mishap.befall(&mut machines[victim], cluster)));
+        match (step % REPLICA_STEPS, step / REPLICA_STEPS % 2) {
+            (0, 0) => cluster.kill(replica),
+            (3, 0) => cluster.spawn(replica),
+            (0, _) => cluster.hosts().cut(replica),
+            (3, _) => cluster.hosts().mend(replica),
+            (4, _) => replica = dice.index(3),
+            _ => {}
+        }
+        if step % 150 == 149 {
+            say(&format!("{} s, {} events", began.elapsed().as_secs(), watcher.told().len()));
+        }
+    }
+}
+
+/// The worker that has most likely just begun a long job.
+fn last_to_claim(watcher: &Watcher) -> Option<String> {
+    let told = watcher.told();
+    let mut jobs = told.iter().rev().filter_map(|(_, event)| event.as_ref()?.job.as_ref());
+    let job = jobs.find(|job| job.action == "long" && job.status == "running" && job.attempt == 1);
+    job.map(|job| job.worker_id.clone())
+}
+
+/// Pauses a schedule once its ticks until then are decided.
+fn pause_after(cluster: &Cluster, planned: &Planned, until: u64) {
+    let path = format!("/api/v0/crons/{}", planned.action);
+    wait_for("the last tick", || {
+        let cron = cluster.get(0, &path)?.json();
+        (cron["nextRun"].as_str().map(ms_of) >= Some(until)).then_some(()).ok_or(cron.to_string())
+    });
+    cluster.tell(&["cron", "pause", planned.action]);
+}
+
+#[expect(clippy::print_stderr, reason = "a long check says what it has seen")]
+fn say(text: &str) {
+    eprintln!("fleet: {text}");
+}

@@ -1,0 +1,132 @@
+//! Three witnesses that have to agree: the watch, the list of jobs, and what the processes have written.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::ops::Range;
+use std::path::Path;
+
+use rustix::fs::{FlockOperation, flock};
+use serde_json::Value;
+use stint_core::{CapacityMap, LeaseId};
+use stint_promises::{History, KEPT, LEASE, TABLE, check_beats, check_order};
+
+use super::{MACHINES, PLAN, Planned, say};
+use crate::harness::records::{end, entries, ms_of, tick};
+use crate::harness::watcher::Told;
+use crate::workers::text;
+
+/// A line that a run has written.
+struct Line<'a> {
+    lease: u64,
+    worker: &'a str,
+    word: &'a str,
+}
+
+/// All that is wrong. The schedules were in force for at least `span_ms`.
+pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u64>) -> Vec<String> {
+    let events = told.iter().filter_map(|(_, event)| event.as_ref());
+    let mut wrong = check_order(events.map(|event| (event.index, event.number)));
+    let history = History {
+        entries: entries(told, &CapacityMap::default()),
+        finals: jobs.iter().map(|job| end("the list", job)).collect(),
+        rest_from: Some(0),
+        is_told: true,
+        ..History::default()
+    };
+    wrong.extend(stint_promises::judge(&history, &[LEASE, TABLE, KEPT]));
+    let ticks: usize =
+        PLAN.iter().map(|planned| check_ticks(planned, jobs, told, &span_ms, &mut wrong)).sum();
+
+    let written = fs::read_to_string(dir.join("written")).expect("jobs have run");
+    let mut of_job: BTreeMap<&str, Vec<Line<'_>>> = BTreeMap::new();
+    for line in written.lines() {
+        let [job, lease, worker, word] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("no run writes this: {line}")
+        };
+        let lease = lease.parse().expect("a lease");
+        of_job.entry(job).or_default().push(Line { lease, worker, word });
+    }
+    let workers: BTreeSet<_> = of_job.values().flatten().map(|line| line.worker).collect();
+    for job in jobs {
+        let lines = of_job.remove(text(&job["id"])).unwrap_or_default();
+        wrong.extend(check_runs(dir, job, &lines).iter().map(|what| format!("{what}: {job}")));
+    }
+    wrong.extend(of_job.keys().map(|job| format!("job {job} has run, and is in no list")));
+    let runs = written.matches("begins").count();
+    let broken = runs - written.matches("ends").count();
+    if broken == 0 {
+        wrong.push("no fault has met a run".to_owned());
+    }
+    say(&format!(
+        "{ticks} ticks, {} jobs, {runs} runs on {} machines, {broken} of them broken off, {} events with {} gaps",
+        jobs.len(),
+        workers.len(),
+        told.len(),
+        told.iter().filter(|(_, event)| event.is_none()).count()
+    ));
+    wrong
+}
+
+/// Each tick is one job; with `everywhere`, one job or one reason for each machine. Says how many there were.
+fn check_ticks(
+    planned: &Planned,
+    jobs: &[Value],
+    told: &[Told],
+    span_ms: &Range<u64>,
+    wrong: &mut Vec<String>,
+) -> usize {
+    let (action, period_ms) = (planned.action, planned.period_seconds * 1_000);
+    let mut served: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+    for job in jobs.iter().filter(|job| job["action"] == action) {
+        let worker = job["pinnedWorkerID"].as_str().unwrap_or_default();
+        served.entry(ms_of(text(&job["cronTick"]))).or_default().push(worker);
+    }
+    let events = told.iter().filter_map(|(_, event)| event.as_ref());
+    let records =
+        events.filter(|event| event.name == action).filter_map(|event| event.tick.as_ref());
+    for skipped in records.filter(|it| !it.skip_reason.is_empty() && !it.worker_id.is_empty()) {
+        served.entry(tick(skipped).last.as_ms()).or_default().push(&skipped.worker_id);
+    }
+    // Reasons are known from the watch alone.
+    let has_gap = told.iter().any(|(_, event)| event.is_none());
+    let most = if planned.is_everywhere { MACHINES } else { 1 };
+    let expected = if has_gap { 1..=most } else { most..=most };
+    let ticks = span_ms.start.div_ceil(period_ms)..span_ms.end.div_ceil(period_ms);
+    for at in ticks.clone().map(|number| number * period_ms) {
+        let all = served.remove(&at).unwrap_or_default();
+        let different = all.iter().collect::<BTreeSet<_>>().len();
+        if different != all.len() || !expected.contains(&different) {
+            wrong.push(format!("{action}: tick {at} has {} jobs or reasons: {all:?}", all.len()));
+        }
+    }
+    wrong.extend(served.range(span_ms.clone()).map(|(at, _)| format!("{action}: {at} is no tick")));
+    ticks.count()
+}
+
+/// The runs of one job: one after the other, each under a lease of its own, the last one to its end.
+fn check_runs(dir: &Path, job: &Value, lines: &[Line<'_>]) -> Vec<String> {
+    let attempts = job["attempts"].as_array().cloned().unwrap_or_default();
+    let is_of =
+        |line: &Line<'_>, it: &Value| it["lease"] == line.lease && it["workerID"] == line.worker;
+    let begun = lines.iter().filter(|line| line.word == "begins").map(|line| line.lease);
+    let pinned = job["pinnedWorkerID"].as_str().unwrap_or_default();
+    let last = lines.last().zip(attempts.last());
+    let lock = File::open(dir.join(format!("{}.lock", text(&job["id"]))));
+    let is_free =
+        lock.is_ok_and(|lock| flock(lock, FlockOperation::NonBlockingLockExclusive).is_ok());
+    let facts = [
+        (job["status"] == "done", "it is not done"),
+        (lines.iter().all(|line| line.word != "overlaps"), "a run met a process of another"),
+        (lines.iter().all(|line| attempts.iter().any(|it| is_of(line, it))), "a run had no lease"),
+        (begun.is_sorted_by(|one, next| one < next), "a lease was run twice"),
+        (pinned.is_empty() || lines.iter().all(|line| line.worker == pinned), "it ran elsewhere"),
+        (
+            last.is_some_and(|(line, it)| line.word == "ends" && is_of(line, it)),
+            "its last run has no end",
+        ),
+        (is_free, "a process is left, or none began"),
+    ];
+    let mut wrong = check_beats(&lines.iter().map(|line| LeaseId(line.lease)).collect::<Vec<_>>());
+    wrong.extend(facts.into_iter().filter(|(holds, _)| !holds).map(|(_, what)| what.to_owned()));
+    wrong
+}

@@ -1,0 +1,84 @@
+//! `where`, `prefer` and `everywhere`, on real machines.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use super::{is_offered, job_that_is, small, text};
+use crate::harness::machine::Machine;
+use crate::harness::records::ms_of;
+use crate::harness::{Cluster, wait_for};
+
+fn labeled(cluster: &Cluster, labels: &str) -> Machine {
+    Machine::told(&cluster.invite_workers(&["--labels", labels])).start(cluster)
+}
+
+#[test]
+fn a_job_waits_for_its_label_and_runs_where_action_and_job_both_allow() {
+    let cluster = small();
+    cluster.apply("[actions.train]\ncommand = ['true']\nwhere = 'gpu'\n");
+    let _plain = labeled(&cluster, "zone=eu");
+    let id = cluster.submit(0, r#"{"action":"train","where":"zone != us"}"#);
+    wait_for("the missing label to be named", || {
+        let job = cluster.job(0, &id).to_string();
+        if job.contains(r#""label":"gpu""#) { Ok(()) } else { Err(job) }
+    });
+    let far = labeled(&cluster, "gpu=a100,zone=us");
+    assert_eq!(job_that_is(&cluster, "done", &json!({"action": "train"}))["workerID"], far.id());
+    assert_eq!(cluster.job(0, &id)["status"], "waiting");
+    let near = labeled(&cluster, "gpu=h100,zone=eu");
+    assert_eq!(cluster.wait_for_status(0, &id, "done")["workerID"], near.id());
+    let listed = cluster.tell(&["worker", "list", "--where", "zone == us"]);
+    assert!(listed.contains(&far.id()) && !listed.contains(&near.id()), "{listed}");
+}
+
+#[test]
+fn jobs_are_spread_or_packed_or_stay_on_the_same_machine() {
+    let cluster = small();
+    let _machines = ["a=1", "b=1", "c=1"].map(|labels| labeled(&cluster, labels));
+    for (prefer, expected) in [("spread", 3), ("pack", 1), ("same", 1)] {
+        let job = json!({"action": "sleep", "parameters": {"seconds": "600"}, "prefer": prefer});
+        let jobs = [(); 3].map(|()| job_that_is(&cluster, "running", &job));
+        let workers: BTreeSet<_> = jobs.iter().map(|job| text(&job["workerID"])).collect();
+        // A preference holds for two seconds, which a busy machine may stand still.
+        let is_late = jobs.iter().any(|job| {
+            ms_of(text(&job["attempts"][0]["startedAt"]))
+                >= ms_of(text(&job["scheduledAt"])) + 2_000
+        });
+        assert!(workers.len() == expected || is_late, "{prefer}: {workers:?}");
+    }
+}
+
+#[test]
+fn a_tick_of_everywhere_gives_each_matching_machine_a_job_or_a_reason() {
+    let cluster = small();
+    let action = "[actions.rotate]\ncommand = ['true']\nwhere = 'role == web'\n";
+    cluster.apply(action);
+    let mut web = [(); 4].map(|()| labeled(&cluster, "role=web"));
+    let _other = labeled(&cluster, "role=db");
+    is_offered(&cluster, "rotate", web.len());
+    cluster.tell(&["worker", "drain", &web[2].id()]);
+    web[3].stop();
+    let schedule = "[[actions.rotate.schedules]]\nschedule = '*/2 * * * * *'\neverywhere = true\n";
+    cluster.apply(&format!("{action}{schedule}"));
+
+    let mut records = wait_for("a tick", || {
+        let history = cluster.get(0, "/api/v0/crons/rotate/history")?.json();
+        history["history"]
+            .as_array()
+            .filter(|all| !all.is_empty())
+            .cloned()
+            .ok_or(history.to_string())
+    });
+    let tick = records[records.len() - 1]["first"].clone();
+    records.retain(|record| record["first"] == tick);
+    assert_eq!(records.len(), web.len(), "{records:?}");
+    for (machine, reason) in web.iter().zip(["", "", "worker_draining", "worker_gone"]) {
+        let record = records.iter().find(|record| record["workerID"] == machine.id()).unwrap();
+        assert_eq!(record["skipReason"].as_str().unwrap_or_default(), reason, "{record}");
+        if reason.is_empty() {
+            let job = cluster.wait_for_status(0, text(&record["jobID"]), "done");
+            assert_eq!(job["workerID"], machine.id());
+        }
+    }
+}
