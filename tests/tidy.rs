@@ -40,9 +40,11 @@ const HOUSE: &[Room] = &[
         ours: &["core", "failpoint", "measure", "proto", "schedule", "storage", "tls"],
         alone: &["openraft"],
     },
+    Room { dir: "work", ours: &["core"], alone: &[] },
+    Room { dir: "dispatch", ours: &["core", "consensus", "proto", "tls", "work"], alone: &[] },
     Room {
         dir: "worker",
-        ours: &["core", "consensus", "declare", "failpoint", "text", "tls"],
+        ours: &["core", "declare", "failpoint", "text", "tls", "work"],
         alone: &["nix", "fork", "lettre", "mail-builder"],
     },
     Room {
@@ -77,6 +79,8 @@ const HOUSE: &[Room] = &[
             "tls",
             "trace",
             "consensus",
+            "work",
+            "dispatch",
             "worker",
             "gateway",
             "client",

@@ -29,6 +29,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "stint/v0/attention.proto",
         "stint/log/v1/log.proto",
         "stint/peer/v1/peer.proto",
+        "stint/work/v1/work.proto",
     ];
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     let mut root = PathBuf::from("../../proto");

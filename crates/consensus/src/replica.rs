@@ -210,6 +210,11 @@ impl Replica {
         crate::measures::of(&self.0.inner)
     }
 
+    /// Who has led when it last heard of it. Cheap enough to be asked for each request.
+    pub fn leader(&self) -> Option<WorkerId> {
+        self.0.inner.metrics().current_leader.and_then(WorkerId::new)
+    }
+
     /// Whether it leads, as far as it knows.
     pub fn is_leader(&self) -> bool {
         self.0.inner.raft.is_leader()

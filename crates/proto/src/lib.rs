@@ -36,3 +36,11 @@ pub mod peer {
         tonic::include_proto!("stint.peer.v1");
     }
 }
+
+/// What workers on machines without a vote and replicas say to each other.
+pub mod work {
+    /// The first version of the protocol.
+    pub mod v1 {
+        tonic::include_proto!("stint.work.v1");
+    }
+}

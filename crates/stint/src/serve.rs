@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use stint_consensus::Replica;
 use stint_core::{TokenHash, WorkerId};
+use stint_dispatch::Dispatcher;
 use stint_gateway::{Gateway, ProcessInfo};
 use stint_storage::Store;
 use stint_trace::Traces;
@@ -53,6 +54,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     process_info.configured(config::told(&layers)?);
     config.doors.process_info = Arc::clone(&process_info);
     let certificates = Certificates::load(&config)?;
+    stint_gateway::raise_open_files();
     let clients = bind("client_address", config.client_address)?;
     let peers = bind("peer_address", config.peer_address)?;
     let opened = Store::open(&config.data_dir, config.identity());
@@ -160,9 +162,12 @@ async fn start(
         tracing::info!("callers need a token; this replica does not bring the first one");
     }
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
-    let doors = stint_gateway::Config { is_open, traces: traces.clone(), ..config.doors };
+    let dispatcher = Dispatcher::start(replica.clone());
+    let workers = Some(dispatcher.service());
+    let doors = stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.doors };
     let gateway = Gateway::start(clients, replica.clone(), doors, certificates.clients)?;
-    let worker = config.worker.map(|worker| Worker::start(replica.clone(), worker)).transpose()?;
+    let worker =
+        config.worker.map(|worker| Worker::start(dispatcher.link(), worker)).transpose()?;
     Ok(Parts { replica, gateway, worker, traces, first_token, reset_token, data_dir })
 }
 

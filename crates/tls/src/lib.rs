@@ -2,7 +2,7 @@
 //!
 //! It is a crate of its own because peers, the gateway and the tests of both need the same certificates,
 //! names and reload. It knows nothing of what is said on a connection. [`Server`] is the side towards
-//! clients, who show no certificate; [`Peers`] is both sides between replicas, who each show one. Both
+//! clients and workers; [`Peers`] is both sides between replicas, who each show one. Both
 //! read their files again while they run. Start at [`Peers`]; the names in certificates are in `name.rs`.
 #![deny(missing_docs)]
 

@@ -101,6 +101,7 @@ fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>,
                 // It is in memory as it is; what is bounded is what is made of it.
                 let parameters = job.spec.parameters.iter().flatten();
                 bytes += parameters.map(|(name, value)| name.len() + value.len()).sum::<usize>();
+                bytes += job.result.as_ref().map_or(0, |result| result.text_bytes());
                 job
             }
             // It may have been deleted since its key was read.

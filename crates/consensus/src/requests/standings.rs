@@ -7,9 +7,6 @@ use crate::limits::RETRIES_FOLLOWED_MAX;
 use crate::replica::Replica;
 use crate::requests::read::decoded;
 
-/// The status of a job, and which one retries it.
-type Standing = (Status, Option<JobId>);
-
 impl Replica {
     /// The status of each of these jobs, or of the last that retries it; `None` of those that are not kept.
     /// As this replica knows it: after [`Self::barrier`] that is linearizable.
@@ -21,9 +18,9 @@ impl Replica {
             if open.is_empty() {
                 break;
             }
-            let found = self.each(open.iter().map(|(_, job)| *job).collect()).await?;
-            let retries = open.into_iter().zip(found).filter_map(|((of, _), found)| {
-                let (status, retried_by) = found?;
+            let look = |of, job: &Job| (of, job.status, job.retried_by);
+            let found = self.look_at_jobs(open, look).await?;
+            let retries = found.into_iter().filter_map(|(of, status, retried_by)| {
                 *standings.get_mut(of)? = Some(status);
                 Some((of, retried_by?))
             });
@@ -32,24 +29,30 @@ impl Replica {
         Ok(standings)
     }
 
-    async fn each(&self, jobs: Vec<JobId>) -> Result<Vec<Option<Standing>>, Error> {
-        let of = |job: &Job| (job.status, job.retried_by);
+    /// What `look` says of each of these jobs that is kept, live or over; it is given the number that came
+    /// with the id. One record of history is in memory at a time. After [`Self::barrier`] it is linearizable.
+    pub async fn look_at_jobs<T: Send + 'static>(
+        &self,
+        jobs: Vec<(usize, JobId)>,
+        look: impl Fn(usize, &Job) -> T + Send + 'static,
+    ) -> Result<Vec<T>, Error> {
         let live: Vec<_> = {
             let view = self.inner().applied.read();
             let find = |id: &JobId| view.state.job(*id).or_else(|| view.leaving.get(id));
-            jobs.iter().map(|id| find(id).map(|job| of(job))).collect()
+            jobs.iter().map(|(_, id)| find(id).cloned()).collect()
         };
         let state = self.inner().applied.store().state.clone();
         let found = self.inner().blocking(move || {
-            let look = |(id, live): (JobId, Option<Standing>)| {
-                if live.is_some() {
-                    return Ok(Ok(live));
+            let ids: Vec<_> = jobs.iter().map(|(_, id)| id.to_bytes()).collect();
+            let mut found = Vec::new();
+            for (((of, id), live), is_over) in jobs.into_iter().zip(live).zip(state.has(&ids)?) {
+                if let Some(job) = live {
+                    found.push(Ok(look(of, &job)));
+                } else if is_over && let Some(body) = state.get(&id.to_bytes())? {
+                    found.push(decoded(&body).map(|job| look(of, &job)));
                 }
-                let body = state.get(&id.to_bytes())?;
-                let job = body.map(|body| decoded(&body)).transpose();
-                Ok(job.map(|job| job.map(|job| of(&job))))
-            };
-            jobs.into_iter().zip(live).map(look).collect::<Result<Vec<_>, _>>()
+            }
+            Ok(found)
         });
         found.await?.into_iter().collect()
     }

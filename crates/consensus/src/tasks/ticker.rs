@@ -141,16 +141,19 @@ async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
             }
         }
     }
-    for (worker, epoch, renewal) in over {
-        if failpoint!("consensus::ticker::expire").is_err() {
-            continue;
-        }
-        tracing::warn!(%worker, %epoch, "no renewal: the worker's lease is over");
-        match inner.propose(Command::Expire { worker, epoch, renewal }, None).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(refusal)) => tracing::info!(%refusal, "an expiry was void"),
-            Err(error) => tracing::warn!(%error, "an expiry could not be proposed"),
-        }
-    }
+    // A cut network ends hundreds of leases at once, and ticks wait meanwhile.
+    futures_util::future::join_all(over.into_iter().map(|lease| end(inner, lease))).await;
     ends.into_iter().min()
+}
+
+async fn end(inner: &Inner, (worker, epoch, renewal): (WorkerId, Epoch, u64)) {
+    if failpoint!("consensus::ticker::expire").is_err() {
+        return;
+    }
+    tracing::warn!(%worker, %epoch, "no renewal: the worker's lease is over");
+    match inner.propose(Command::Expire { worker, epoch, renewal }, None).await {
+        Ok(Ok(_)) => {}
+        Ok(Err(refusal)) => tracing::info!(%refusal, "an expiry was void"),
+        Err(error) => tracing::warn!(%error, "an expiry could not be proposed"),
+    }
 }

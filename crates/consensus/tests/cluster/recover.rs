@@ -109,7 +109,7 @@ async fn where_the_log_is_damaged_too_or_nobody_answers_nothing_is_changed() {
     }
     cluster.leader_among(&others).await;
     for segment in fs::read_dir(dir.join("log")).expect("the log").flatten() {
-        fs::write(segment.path(), [0xa5; 1 << 16]).expect("a segment");
+        fs::write(segment.path(), vec![0xa5; 1 << 16]).expect("a segment");
     }
     let refused = recovered(&cluster, number).await.expect_err("its log is damaged, too");
     let words = refused.to_string();

@@ -1,0 +1,140 @@
+//! A machine's end: the cluster as a worker reaches it over the network.
+
+mod route;
+mod search;
+mod stream;
+
+use std::sync::Arc;
+
+use stint_consensus::wire::{decode_answer, encode_command};
+use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
+use stint_proto::work::v1::{self as pb, from_worker, to_worker};
+use stint_work::{Background, Call, Catalog, Compacted, Error, Host, Link, Reach, Want};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::limits::{CALL_TIMEOUT, CALLS_MAX, NEWS_MAX, OUTPUT_BYTES_PER_WORKER_MAX};
+use crate::wire::{self, Identity};
+
+pub use route::{Route, Tls};
+use stream::{Asked, Carrier};
+
+/// Makes `identity` a worker of the cluster, by the secret of an invitation. To repeat it is safe.
+///
+/// # Errors
+/// [`Error::Refused`] with the cluster's reason, [`Error::Unavailable`] if no replica answers for a while.
+pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Result<(), Error> {
+    let joining = search::first(route, &route.addresses, Some(CALL_TIMEOUT), |mut client| {
+        let request = identity.sign(pb::JoinRequest { invitation: invitation.to_owned() });
+        async move { client.join(request).await }
+    });
+    joining.await.map(drop)
+}
+
+/// The link of a machine that has joined. It finds a replica, and another whenever that is gone, until it is
+/// dropped. Must be called within a runtime.
+pub fn connect(route: Route, identity: Identity) -> Link {
+    let (tell, news) = mpsc::channel(NEWS_MAX);
+    let (calls, asked) = mpsc::channel(CALLS_MAX);
+    let (wants, wanted) = watch::channel(Want::Jobs);
+    let (learned, addresses) = watch::channel(route.addresses.clone());
+    let me = identity.worker;
+    let carrier =
+        Carrier { route, identity, asked, wanted, tell, learned, clock_ahead: 0, misses: 0 };
+    let carrier = AbortOnDropHandle::new(tokio::spawn(carrier.run()));
+    let output = Semaphore::new(OUTPUT_BYTES_PER_WORKER_MAX);
+    Link {
+        cluster: Arc::new(Remote { me, calls, wants, addresses, output, _carrier: carrier }),
+        news,
+    }
+}
+
+struct Remote {
+    me: WorkerId,
+    calls: mpsc::Sender<Asked>,
+    wants: watch::Sender<Want>,
+    addresses: watch::Receiver<Vec<String>>,
+    output: Semaphore,
+    _carrier: AbortOnDropHandle<()>,
+}
+
+impl Remote {
+    async fn ask(&self, kind: from_worker::Kind, is_vital: bool) -> Result<to_worker::Kind, Error> {
+        let (answer, answered) = oneshot::channel();
+        let asking = async {
+            self.calls.send(Asked { kind, is_vital, answer }).await.ok()?;
+            answered.await.ok()
+        };
+        match timeout(CALL_TIMEOUT, asking).await {
+            Ok(Some(to_worker::Kind::Unavailable(why))) => Err(Error::Unavailable(why)),
+            Ok(Some(to_worker::Kind::Refused(why))) => Err(Error::Refused(why)),
+            Ok(Some(answer)) => Ok(answer),
+            Ok(None) | Err(_) => Err(Error::Unavailable("no replica has answered".to_owned())),
+        }
+    }
+}
+
+impl Reach for Remote {
+    fn me(&self) -> WorkerId {
+        self.me
+    }
+
+    fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>> {
+        let (proposal, has_lines) = (encode_command(&command), command.line_count() > 0);
+        let is_vital = matches!(command, Command::Heartbeat { .. } | Command::Register(_));
+        Box::pin(async move {
+            let _room = if has_lines {
+                self.output.acquire_many(wire::weight(&proposal)).await.ok()
+            } else {
+                None
+            };
+            let answer = self.ask(from_worker::Kind::Propose(proposal), is_vital).await?;
+            let to_worker::Kind::Answer(answer) = answer else { return Err(unexpected()) };
+            decode_answer(&answer).map_err(Error::Unavailable)
+        })
+    }
+
+    fn want(&self, want: Want) {
+        self.wants.send_replace(want);
+    }
+
+    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
+        Box::pin(async move {
+            let question = from_worker::Kind::Catalog(pb::CatalogRequest { known, after });
+            let answer = self.ask(question, false).await?;
+            let to_worker::Kind::Catalog(page) = answer else { return Err(unexpected()) };
+            Ok(wire::catalog_of(page))
+        })
+    }
+
+    fn background(&self, job: JobId) -> Call<'_, Background> {
+        Box::pin(async move {
+            let answer =
+                self.ask(from_worker::Kind::Background(job.to_bytes().into()), false).await?;
+            let to_worker::Kind::Background(answer) = answer else { return Err(unexpected()) };
+            let pb::Background { last_note, is_failing, output } = answer;
+            Ok(Background { last_note, is_failing, output })
+        })
+    }
+
+    fn compact(&self, job: JobId) -> Call<'_, Compacted> {
+        Box::pin(async move {
+            let answer = self.ask(from_worker::Kind::Compact(job.to_bytes().into()), false).await?;
+            let to_worker::Kind::Compacted(step) = answer else { return Err(unexpected()) };
+            Ok(wire::compacted_of(step))
+        })
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.addresses.borrow().clone()
+    }
+
+    fn host(&self) -> Option<&dyn Host> {
+        None
+    }
+}
+
+fn unexpected() -> Error {
+    Error::Unavailable("the replica's answer is of another kind than the question".to_owned())
+}

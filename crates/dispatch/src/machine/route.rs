@@ -1,0 +1,80 @@
+//! The way from a machine to the replicas, and one connection over it.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use hyper_util::rt::TokioIo;
+use stint_proto::work::v1::work_client::WorkClient;
+use stint_tls::{Carrier, Files, Network, Outgoing};
+use tokio::net::TcpStream;
+use tonic::Status;
+use tonic::transport::{Channel, Endpoint};
+
+use crate::limits::CONNECT_TIMEOUT;
+
+pub(super) type Client = WorkClient<Channel>;
+
+/// How a machine gets to the replicas.
+#[derive(Debug, Clone, Default)]
+pub struct Route {
+    /// Client addresses of some of them, as `host:port`. They tell of the others.
+    pub addresses: Vec<String>,
+    /// Which of those others it may call; `None` is all.
+    pub may_learn: Option<fn(&str) -> bool>,
+    /// `None` is plain text.
+    pub tls: Option<Tls>,
+    /// What connections run over, unless that is TCP.
+    pub network: Option<Arc<dyn Network>>,
+}
+
+/// The files of an encrypted connection. They are read for each, so that renewed ones are used.
+#[derive(Debug, Clone, Default)]
+pub struct Tls {
+    /// The authority that signs for the replicas; `None` is those of the system.
+    pub ca: Option<PathBuf>,
+    /// What the machine shows, where the cluster asks for it.
+    pub certificate: Option<Files>,
+}
+
+impl Tls {
+    /// Reads the files.
+    pub fn load(&self) -> Result<Outgoing, stint_tls::Error> {
+        Outgoing::to_replicas(self.ca.as_deref(), self.certificate.as_ref())
+    }
+}
+
+impl Route {
+    pub(super) async fn open(&self, address: &str) -> Result<Client, Status> {
+        // Encryption is the connector's, so that the scheme says nothing of it.
+        let endpoint = Endpoint::from_shared(format!("http://{address}"))
+            .map_err(|_| Status::failed_precondition("it is no address: write host:port"))?;
+        let (route, address) = (self.clone(), address.to_owned());
+        let connector = tower::service_fn(move |_| route.clone().dial(address.clone()));
+        let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
+        let channel = endpoint.connect_with_connector(connector).await;
+        channel.map(Client::new).map_err(|error| Status::unavailable(cause(&error)))
+    }
+
+    async fn dial(self, address: String) -> io::Result<TokioIo<Box<dyn Carrier>>> {
+        if let Some(network) = self.network {
+            return Ok(TokioIo::new(network.connect(&address).await?));
+        }
+        let stream = TcpStream::connect(&address).await?;
+        stream.set_nodelay(true)?;
+        let Some(tls) = self.tls else { return Ok(TokioIo::new(Box::new(stream))) };
+        let outgoing = tokio::task::spawn_blocking(move || tls.load()).await?;
+        let outgoing = outgoing.map_err(|error| io::Error::other(error.to_string()))?;
+        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+        Ok(TokioIo::new(Box::new(outgoing.connect(stream, host.trim_matches(['[', ']'])).await?)))
+    }
+}
+
+/// Why a call failed, without the layers that it came through.
+pub(super) fn reason(status: &Status) -> String {
+    std::error::Error::source(status).map_or_else(|| status.message().to_owned(), cause)
+}
+
+fn cause(error: &(dyn std::error::Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}

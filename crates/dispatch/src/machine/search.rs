@@ -1,0 +1,93 @@
+//! Finding a replica that takes a machine.
+//!
+//! Each address is tried by itself, again and again, so that one which never answers holds up no other: the
+//! worker's lease does not wait.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use stint_work::Error;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tonic::{Code, Status};
+
+use super::route::{Client, Route, reason};
+use crate::limits::{CALL_TIMEOUT, HEAD_START, PAUSE_MAX, PAUSE_MIN};
+
+/// The first of `addresses` at which `call` succeeds. Goes on for `limit`, or for ever, unless the cluster
+/// refuses.
+pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
+    route: &Route,
+    addresses: &[String],
+    limit: Option<Duration>,
+    call: impl Fn(Client) -> Called,
+) -> Result<(String, T), Error> {
+    let call = &call;
+    let attempt = |address: String, pause: Duration| async move {
+        sleep(pause).await;
+        let calling = Box::pin(async { call(route.open(&address).await?).await });
+        let outcome = timeout(CALL_TIMEOUT, calling).await;
+        (address, pause, outcome.unwrap_or_else(|_| Err(Status::unavailable("it does not answer"))))
+    };
+    let end = Instant::now() + limit.unwrap_or_default();
+    let (mut untried, mut attempts) = (addresses.iter(), FuturesUnordered::new());
+    let mut failures = Failures::default();
+    while !addresses.iter().all(|address| failures.is_refused_by(address)) {
+        attempts.extend(untried.next().map(|address| attempt(address.clone(), Duration::ZERO)));
+        let (address, pause, outcome) = tokio::select! {
+            biased;
+            Some(ended) = attempts.next() => ended,
+            () = sleep(HEAD_START), if untried.len() > 0 => continue,
+            () = sleep_until(end), if limit.is_some() => {
+                return Err(Error::Unavailable(failures.in_words()));
+            }
+        };
+        match outcome {
+            Ok(answer) => return Ok((address, answer)),
+            Err(status) => failures.note(&address, &status)?,
+        }
+        attempts.push(attempt(address, (pause * 2).clamp(PAUSE_MIN, PAUSE_MAX)));
+    }
+    Err(Error::Refused(failures.in_words()))
+}
+
+/// How each address has failed last, and whether that was a refusal.
+#[derive(Default)]
+struct Failures(BTreeMap<String, (String, bool)>);
+
+impl Failures {
+    /// An error is what the whole cluster would say.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others may pass")]
+    fn note(&mut self, address: &str, status: &Status) -> Result<(), Error> {
+        let is_ours = status.metadata().contains_key(crate::wire::VERDICT);
+        let failure = match status.code() {
+            Code::Unauthenticated if is_ours => return Err(Error::Forgotten),
+            Code::InvalidArgument if is_ours => return Err(Error::Refused(reason(status))),
+            Code::FailedPrecondition | Code::PermissionDenied => (reason(status), true),
+            Code::Unauthenticated | Code::Unimplemented => {
+                ("it is no replica, or of a version that takes no workers".to_owned(), true)
+            }
+            _ => (reason(status), false),
+        };
+        if self.0.get(address).is_none_or(|(_, was_refusal)| *was_refusal != failure.1) {
+            tracing::warn!(address, why = failure.0, "the worker cannot connect to a replica");
+        }
+        self.0.insert(address.to_owned(), failure);
+        Ok(())
+    }
+
+    fn is_refused_by(&self, address: &str) -> bool {
+        self.0.get(address).is_some_and(|(_, is_refusal)| *is_refusal)
+    }
+
+    fn in_words(&self) -> String {
+        let mut by_reason = BTreeMap::<&str, Vec<&str>>::new();
+        for (address, (why, _)) in &self.0 {
+            by_reason.entry(why).or_default().push(address);
+        }
+        let all =
+            by_reason.iter().map(|(why, addresses)| format!("{}: {why}", addresses.join(", ")));
+        all.reduce(|all, one| format!("{all}; {one}")).unwrap_or("no replica answers".to_owned())
+    }
+}

@@ -1,0 +1,206 @@
+//! A machine's one stream, and the next when that is gone.
+//!
+//! A replica is left when it is silent, and also when it speaks but gets no renewal into the log: it may be cut
+//! off from the others, or only one direction of the connection may work.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use stint_proto::work::v1::{self as pb, from_worker, to_worker};
+use stint_work::{News, Want};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Streaming;
+
+use super::route::{Route, reason};
+use super::search;
+use crate::limits::{NEWS_MAX, PATIENCE_MAX, PAUSE_MIN};
+use crate::wire::{self, Identity};
+
+/// A call that waits to be sent.
+pub(super) struct Asked {
+    pub(super) kind: from_worker::Kind,
+    /// The worker's lease depends on it.
+    pub(super) is_vital: bool,
+    pub(super) answer: oneshot::Sender<to_worker::Kind>,
+}
+
+/// What outlasts streams.
+pub(super) struct Carrier {
+    pub(super) route: Route,
+    pub(super) identity: Identity,
+    pub(super) asked: mpsc::Receiver<Asked>,
+    pub(super) wanted: watch::Receiver<Want>,
+    pub(super) tell: mpsc::Sender<News>,
+    /// All addresses, with that of the stream first.
+    pub(super) learned: watch::Sender<Vec<String>>,
+    /// In minutes, as the worker was told last.
+    pub(super) clock_ahead: i64,
+    /// Streams in a row that were left with a renewal unanswered. The next has longer: all replicas may be slow.
+    pub(super) misses: u32,
+}
+
+/// One stream. Who waits for an answer when it is dropped hears that there is none.
+struct Stream {
+    address: String,
+    up: mpsc::Sender<pb::FromWorker>,
+    down: Streaming<pb::ToWorker>,
+    last_call: u64,
+    waiting: BTreeMap<u64, oneshot::Sender<to_worker::Kind>>,
+    /// When those of them were sent that the lease depends on.
+    vital: BTreeMap<u64, Instant>,
+    heard_at: Instant,
+    patience: Duration,
+}
+
+impl Carrier {
+    pub(super) async fn run(mut self) {
+        let mut left = None;
+        loop {
+            let began = Instant::now();
+            let mut stream = match self.attach(left.as_deref()).await {
+                Ok(stream) => stream,
+                Err(error) => return self.tell(News::Stopped(error)).await,
+            };
+            tracing::info!(address = stream.address, "the worker is connected to a replica");
+            let why = loop {
+                if let Err(why) = self.carry(&mut stream).await {
+                    break why;
+                }
+            };
+            tracing::warn!(address = stream.address, why, "the worker leaves its replica");
+            self.misses += u32::from(!stream.vital.is_empty());
+            left = Some(stream.address.clone());
+            drop(stream);
+            sleep_until(began + PAUSE_MIN).await;
+        }
+    }
+
+    /// Workers begin at different replicas, and come back last to the one that they have left.
+    async fn attach(&self, left: Option<&str>) -> Result<Stream, stint_work::Error> {
+        let mut addresses = self.learned.borrow().clone();
+        addresses.retain(|address| Some(address.as_str()) != left);
+        let id = usize::try_from(self.identity.worker.get()).unwrap_or_default();
+        let first = id.checked_rem(addresses.len()).unwrap_or_default();
+        addresses.rotate_left(first);
+        addresses.extend(left.map(str::to_owned));
+        let found = search::first(&self.route, &addresses, None, |mut client| {
+            let (up, said) = mpsc::channel(NEWS_MAX);
+            let request = self.identity.sign(ReceiverStream::new(said));
+            async move { Ok((up, client.attach(request).await?.into_inner())) }
+        });
+        let (address, (up, down)) = found.await?;
+        let (waiting, vital, heard_at) = (BTreeMap::new(), BTreeMap::new(), Instant::now());
+        Ok(Stream {
+            address,
+            up,
+            down,
+            last_call: 0,
+            waiting,
+            vital,
+            heard_at,
+            patience: PATIENCE_MAX,
+        })
+    }
+
+    /// Carries one message, or says why the stream is of no more use.
+    async fn carry(&mut self, stream: &mut Stream) -> Result<(), String> {
+        let grace = stream.patience * self.misses.min(2);
+        let since =
+            stream.vital.values().map(|sent| *sent + grace).fold(stream.heard_at, Instant::min);
+        tokio::select! {
+            biased;
+            Some(asked) = self.asked.recv() => stream.ask(asked),
+            Ok(()) = self.wanted.changed() => {
+                let has_room = *self.wanted.borrow_and_update() == Want::Jobs;
+                stream.send(0, from_worker::Kind::HasRoom(has_room))
+            }
+            heard = stream.down.message() => {
+                let message = heard.map_err(|status| reason(&status))?;
+                self.hear(stream, message.ok_or("it has ended the stream")?).await
+            }
+            () = sleep_until(since + stream.patience) => Err("it does not answer in time".to_owned()),
+        }
+    }
+
+    async fn hear(&mut self, stream: &mut Stream, message: pb::ToWorker) -> Result<(), String> {
+        stream.heard_at = Instant::now();
+        if stream.vital.get(&message.call).is_some_and(|sent| sent.elapsed() < stream.patience) {
+            self.misses = 0;
+        }
+        let news = match message.kind {
+            kind if message.call > 0 => return stream.answered(message.call, kind),
+            Some(to_worker::Kind::Pulse(pulse)) => {
+                stream.patience = Duration::from_millis(pulse.patience_ms).min(PATIENCE_MAX);
+                self.learn(&stream.address, &pulse.addresses);
+                self.compare_clocks(pulse.now_ms)
+            }
+            kind => kind.and_then(wire::news_of),
+        };
+        if let Some(news) = news {
+            self.tell(news).await;
+        }
+        Ok(())
+    }
+
+    /// The addresses that it was given stay: those by which replicas know each other may not lead there from here.
+    fn learn(&self, current: &str, members: &[String]) {
+        if members.is_empty() {
+            return;
+        }
+        let mut all = vec![current.to_owned()];
+        let members =
+            members.iter().filter(|address| self.route.may_learn.is_none_or(|may| may(address)));
+        for address in self.route.addresses.iter().chain(members) {
+            if !all.contains(address) {
+                all.push(address.clone());
+            }
+        }
+        self.learned.send_replace(all);
+    }
+
+    /// A difference near the edge of a minute is not told again and again.
+    fn compare_clocks(&mut self, cluster_ms: u64) -> Option<News> {
+        let own_ms = wire::ms(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
+        let seconds = own_ms.checked_signed_diff(cluster_ms)? / 1_000;
+        ((seconds - self.clock_ahead * 60).abs() >= 45).then(|| {
+            self.clock_ahead = (seconds + 30).div_euclid(60);
+            News::ClockAhead(self.clock_ahead)
+        })
+    }
+
+    async fn tell(&self, news: News) {
+        // A worker that has stopped listening may still say goodbye.
+        self.tell.send(news).await.ok();
+    }
+}
+
+impl Stream {
+    fn ask(&mut self, asked: Asked) -> Result<(), String> {
+        if asked.answer.is_closed() {
+            return Ok(());
+        }
+        self.last_call += 1;
+        self.waiting.insert(self.last_call, asked.answer);
+        if asked.is_vital {
+            self.vital.insert(self.last_call, Instant::now());
+        }
+        self.send(self.last_call, asked.kind)
+    }
+
+    fn send(&self, call: u64, kind: from_worker::Kind) -> Result<(), String> {
+        let message = pb::FromWorker { call, kind: Some(kind) };
+        self.up.try_send(message).map_err(|_| "it takes no more messages".to_owned())
+    }
+
+    fn answered(&mut self, call: u64, kind: Option<to_worker::Kind>) -> Result<(), String> {
+        match (self.vital.remove(&call), self.waiting.remove(&call), kind) {
+            (Some(_), _, Some(to_worker::Kind::Unavailable(why))) => return Err(why),
+            // Whoever asked may have given up.
+            (_, Some(waiting), Some(kind)) => drop(waiting.send(kind)),
+            _ => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,85 @@
+//! Which machines a replica takes, and how operators hear of those that it does not.
+
+use std::collections::VecDeque;
+
+use sha2::{Digest as _, Sha256};
+use stint_consensus::Replica;
+use stint_core::{State, TokenHash, WORKER_REFUSED, WorkerId};
+use tokio::time::Instant;
+
+use crate::limits::{REFUSAL_KEPT, REFUSALS_MAX};
+
+/// What the cluster keeps of a secret.
+pub(super) fn hash(secret: &str) -> TokenHash {
+    TokenHash(Sha256::digest(secret).into())
+}
+
+/// Whether this is the token of that machine. How long it takes to compare hashes tells nothing of a secret.
+pub(super) fn is_known(state: &State, worker: WorkerId, token: TokenHash) -> bool {
+    let machine = state.worker(worker).and_then(|worker| worker.machine.as_ref());
+    machine.is_some_and(|machine| machine.token == token)
+}
+
+/// A worker may be one minor version older or newer than its replica.
+pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
+    let numbers = |version: &str| {
+        let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
+        Some((parts.next()??, parts.next()??))
+    };
+    let (age, remedy) = match (numbers(worker), numbers(replica)) {
+        (Some(its), Some(ours)) if its.0 == ours.0 && its.1.abs_diff(ours.1) <= 1 => return Ok(()),
+        (its, ours) if its < ours => ("old", "upgrade the worker"),
+        _ => ("new", "upgrade the replicas first"),
+    };
+    Err(format!(
+        "the worker's version {worker} is too {age} for a replica of version {replica}, which takes workers one \
+         minor version apart: {remedy}"
+    ))
+}
+
+/// The machines that were turned away lately. Strangers can cause these, so they are not in the log.
+#[derive(Default)]
+pub(super) struct Refusals(VecDeque<(WorkerId, Instant, String)>);
+
+impl Refusals {
+    pub(super) fn note(&mut self, replica: &Replica, worker: WorkerId, text: String) {
+        let now = Instant::now();
+        self.0.retain(|(former, _, said)| *former != worker || *said != text);
+        self.0.push_front((worker, now, text));
+        self.0.truncate(REFUSALS_MAX);
+        self.show(replica, now);
+    }
+
+    /// The machine has joined after all.
+    pub(super) fn forget(&mut self, worker: WorkerId) {
+        self.0.retain(|(former, ..)| *former != worker);
+    }
+
+    pub(super) fn show(&mut self, replica: &Replica, now: Instant) {
+        self.0.retain(|(_, at, _)| now < *at + REFUSAL_KEPT);
+        let notices =
+            self.0.iter().map(|(worker, _, text)| format!("{WORKER_REFUSED}{worker} {text}"));
+        replica.notice("refused workers", notices.collect());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_worker_may_be_one_minor_version_apart_and_any_other_is_told_both_versions() {
+        for version in ["1.9.7", "1.10.0", "1.11.0-rc.1"] {
+            assert_eq!(check_version(version, "1.10.2"), Ok(()));
+        }
+        for (version, age) in
+            [("1.8.9", "old"), ("0.10.2", "old"), ("", "old"), ("1.12.0", "new"), ("2.10.0", "new")]
+        {
+            let told = check_version(version, "1.10.2").unwrap_err();
+            assert!(
+                told.contains(&format!("{version} is too {age} for a replica of version 1.10.2")),
+                "{told}"
+            );
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! One step of a job that compacts history. The worker sets the pace; what goes is chosen where history lies.
+
+use stint_consensus::Replica;
+use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
+use stint_core::{COMPACTION_ACTION, Command, Compaction, JobId, Refusal, WorkerId};
+use stint_work::{Compacted, Error, Removed};
+
+use super::failed;
+
+pub(super) async fn step(
+    replica: &Replica,
+    worker: WorkerId,
+    job: JobId,
+) -> Result<Compacted, Error> {
+    let held = replica.with_state(|state| {
+        let run = state.job(job).filter(|job| job.spec.action == COMPACTION_ACTION)?.run()?;
+        (run.worker == worker).then(|| (run.epoch, run.lease, state.settings().retention()))
+    });
+    let Some((epoch, lease, rule)) = held else {
+        return Err(Error::Refused(format!(
+            "job {job} is no compaction that worker {worker} holds"
+        )));
+    };
+    let Some(by) = rule else { return Ok(Compacted::default()) };
+    let found = replica.outdated(by, COMPACTED_PER_ENTRY_MAX).await.map_err(failed)?;
+    let stint_consensus::Outdated { ids, tombstones, lines, bytes } = found;
+    let jobs = u64::try_from(ids.len()).unwrap_or(u64::MAX) - tombstones;
+    if !ids.is_empty() {
+        let command =
+            Command::Compact(Box::new(Compaction { worker, epoch, job, lease, by, jobs: ids }));
+        match replica.propose(command).await.map_err(failed)? {
+            Ok(_) => {}
+            Err(why @ Refusal::OtherRetention) => return Err(Error::Unavailable(why.to_string())),
+            Err(why) => return Err(Error::Refused(why.to_string())),
+        }
+    }
+    Ok(Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } })
+}

@@ -1,0 +1,91 @@
+//! The cluster as a replica's own worker reaches it: by a call.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_consensus::Replica;
+use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
+use stint_work::{Background, Call, Catalog, Compacted, Host, Reach, Want};
+
+use super::{Seat, compaction, failed, questions};
+
+pub(super) struct Local(pub(super) Seat);
+
+impl Local {
+    fn replica(&self) -> &Replica {
+        &self.0.hub().replica
+    }
+}
+
+impl Reach for Local {
+    fn me(&self) -> WorkerId {
+        self.replica().id()
+    }
+
+    fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
+        if self.replica().with_state(State::level) < Level::FIFTH {
+            for_older_replicas(&mut command);
+        }
+        Box::pin(async move { self.replica().propose(command).await.map_err(failed) })
+    }
+
+    fn want(&self, want: Want) {
+        self.0.want(want);
+    }
+
+    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
+        Box::pin(async move { Ok(questions::catalog(self.replica(), self.me(), known, &after)) })
+    }
+
+    fn background(&self, job: JobId) -> Call<'_, Background> {
+        Box::pin(questions::background(self.replica(), self.me(), job))
+    }
+
+    fn compact(&self, job: JobId) -> Call<'_, Compacted> {
+        Box::pin(compaction::step(self.replica(), self.me(), job))
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        questions::addresses(self.replica())
+    }
+
+    fn host(&self) -> Option<&dyn Host> {
+        Some(self)
+    }
+}
+
+impl Host for Local {
+    fn disk_hangs_for(&self) -> Option<Duration> {
+        self.replica().disk_hangs_for()
+    }
+
+    fn warn(&self, warning: Option<String>) {
+        self.replica().notice("its worker", warning.into_iter().collect());
+    }
+}
+
+/// Leaves out what the log cannot hold during an upgrade.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are as old as workers")]
+fn for_older_replicas(command: &mut Command) {
+    match command {
+        Command::Register(new) => without_labels(&mut new.profile, &mut new.actions),
+        Command::Offer(new) => without_labels(&mut new.profile, &mut new.actions),
+        Command::Finish { runs, .. } => {
+            for run in runs.iter_mut().filter(|run| run.result.is_some()) {
+                tracing::warn!(job = %run.job, "a result is not kept until all replicas are upgraded");
+                run.result = None;
+            }
+        }
+        _ => {}
+    }
+}
+
+/// An action's `where` holds all the same: a worker that it leaves out does not offer it.
+fn without_labels(profile: &mut Option<Arc<Profile>>, actions: &mut BTreeMap<String, ActionOffer>) {
+    let profile = profile.take().unwrap_or_default();
+    actions.retain(|_, offer| {
+        let selector = offer.placement.take().and_then(|placement| placement.selector.clone());
+        selector.is_none_or(|selector| selector.matches(&profile.labels))
+    });
+}

@@ -1,0 +1,76 @@
+//! The renewals of all machines of one replica ride in one entry for each interval.
+//!
+//! To wait is safe: a worker counts its lease from before it asked, and the leader from when it sees the entry.
+
+use std::time::Duration;
+
+use stint_consensus::Replica;
+use stint_core::{Command, Epoch, Refusal, Reply, WorkerId};
+use stint_work::Error;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+
+use super::failed;
+use crate::limits::{RENEWAL_WAIT_MAX, RENEWAL_WAIT_PART, RENEWALS_MAX};
+
+type Answer = Result<Result<Reply, Refusal>, Error>;
+
+pub(super) struct Renewals(mpsc::Sender<Renewal>);
+
+struct Renewal {
+    life: (WorkerId, Epoch),
+    /// It waits for others no longer.
+    by: Instant,
+    answer: oneshot::Sender<Answer>,
+}
+
+impl Renewals {
+    pub(super) fn start(replica: Replica, tasks: &mut JoinSet<()>) -> Self {
+        let (renewals, asked) = mpsc::channel(RENEWALS_MAX);
+        tasks.spawn(gather(replica, asked));
+        Self(renewals)
+    }
+
+    /// Answers as a heartbeat would be answered.
+    pub(super) async fn renew(&self, life: (WorkerId, Epoch), lease: Duration) -> Answer {
+        let (answer, answered) = oneshot::channel();
+        let by = Instant::now() + (lease / RENEWAL_WAIT_PART).min(RENEWAL_WAIT_MAX);
+        self.0.send(Renewal { life, by, answer }).await.map_err(|_| Error::ReplicaStopped)?;
+        answered.await.unwrap_or(Err(Error::ReplicaStopped))
+    }
+}
+
+/// An entry that hangs at a dead leader does not hold up the next.
+async fn gather(replica: Replica, mut asked: mpsc::Receiver<Renewal>) {
+    let mut entries = JoinSet::new();
+    while let Some(first) = asked.recv().await {
+        let (mut by, mut all) = (first.by, vec![first]);
+        while all.len() < RENEWALS_MAX
+            && let Ok(Some(next)) = timeout_at(by, asked.recv()).await
+        {
+            by = by.min(next.by);
+            all.push(next);
+        }
+        while entries.try_join_next().is_some() {}
+        entries.spawn(propose(replica.clone(), all));
+    }
+}
+
+async fn propose(replica: Replica, all: Vec<Renewal>) {
+    let command = Command::Renew(all.iter().map(|renewal| renewal.life).collect());
+    let answers = match replica.propose(command).await {
+        Ok(Ok(Reply::Renewed(each))) => {
+            each.into_iter().map(|one| Ok(one.map(|()| Reply::Ok))).collect()
+        }
+        Ok(other) => vec![
+            Err(Error::Unavailable(format!("renewals were answered with {other:?}")));
+            all.len()
+        ],
+        Err(error) => vec![Err(failed(error)); all.len()],
+    };
+    for (renewal, answer) in all.into_iter().zip(answers) {
+        // Its stream may have ended.
+        drop(renewal.answer.send(answer));
+    }
+}

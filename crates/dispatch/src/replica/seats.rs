@@ -1,0 +1,206 @@
+//! The workers that are attached to one replica, and what each of them is told.
+//!
+//! A worker may have several seats: a stream that it has given up can linger, and a copy of its identity must not
+//! push it out. The log tells their lives apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_consensus::Replica;
+use stint_core::{Event, Job, LeaseId, Level, State, Status, Timestamp, Worker, WorkerId};
+use stint_work::{Error, News, Standing, Want};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::line::{Line, SeatId};
+use crate::limits::SEATS_PER_WORKER_MAX;
+
+#[derive(Default)]
+pub(super) struct Seats {
+    listeners: BTreeMap<SeatId, Listener>,
+    last_number: u64,
+    /// Those that have missed something. They hear nothing until they can be told all anew.
+    behind: BTreeSet<SeatId>,
+    line: Line,
+    is_closed: bool,
+}
+
+struct Listener {
+    news: mpsc::Sender<News>,
+    /// The latest lease that it was told of.
+    told: LeaseId,
+}
+
+impl Seats {
+    pub(super) fn attach(
+        &mut self,
+        replica: &Replica,
+        worker: WorkerId,
+        news: mpsc::Sender<News>,
+    ) -> SeatId {
+        for old in self.of(worker).into_iter().rev().skip(SEATS_PER_WORKER_MAX - 1) {
+            self.detach(old);
+        }
+        self.last_number += 1;
+        let seat = SeatId { worker, number: self.last_number };
+        if !self.is_closed {
+            self.listeners.insert(seat, Listener { news, told: LeaseId::default() });
+            let time = replica.now();
+            replica.with_state(|state| self.tell_anew(state, time, seat));
+        }
+        seat
+    }
+
+    pub(super) fn detach(&mut self, seat: SeatId) {
+        self.listeners.remove(&seat);
+        self.behind.remove(&seat);
+        self.line.remove(seat);
+    }
+
+    /// Ends the news of all, now and to come.
+    pub(super) fn close(&mut self) {
+        *self = Self { is_closed: true, ..Self::default() };
+    }
+
+    pub(super) fn want(&mut self, seat: SeatId, want: Want) {
+        if self.listeners.contains_key(&seat) {
+            self.line.join(seat, want);
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are nothing to workers")]
+    pub(super) fn hear(&mut self, state: &State, time: Timestamp, event: &Event) {
+        match event {
+            Event::Claimed(job) => {
+                self.tell_holder(job, |_| claimed(state, job));
+                if has_preference(state, job) {
+                    // The next one may prefer another worker now.
+                    self.line.open(&job.spec.action);
+                }
+            }
+            Event::CancelRequested(job) => self.tell_holder(job, News::Canceled),
+            Event::WorkerLost(job) | Event::AwaitsChildren(job) | Event::Ended(job) => {
+                self.tell_holder(job, News::Lost);
+            }
+            Event::WorkerChanged(worker) => self.tell(worker.id, &standing(worker, time)),
+            Event::WorkerRemoved(worker) if worker.machine.is_some() => {
+                // Their streams end, and they are told why when they come again.
+                self.of(worker.id).into_iter().for_each(|seat| self.detach(seat));
+            }
+            Event::Due(job) => match job.policy.pinned_to() {
+                Some(worker) => self.of(worker).into_iter().for_each(|seat| self.line.stir(seat)),
+                None => self.line.open(&job.spec.action),
+            },
+            Event::QueueResumed(action) => self.line.open(action),
+            Event::LimitFreed | Event::RulesDeclared => self.line.open_all(),
+            Event::ActionsDeclared { .. } => {
+                for seat in self.listeners.keys().copied().collect::<Vec<_>>() {
+                    self.send(seat, News::Declared);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The replica has missed events.
+    pub(super) fn fall_behind(&mut self) {
+        self.behind.extend(self.listeners.keys());
+    }
+
+    /// Tells all anew to those that are behind, once they have read most of what waited for them.
+    pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
+        for seat in self.behind.clone() {
+            let has_room =
+                |Listener { news, .. }: &Listener| news.capacity() > news.max_capacity() / 10 * 9;
+            if self.listeners.get(&seat).is_some_and(has_room) {
+                self.behind.remove(&seat);
+                self.tell_anew(state, time, seat);
+            }
+        }
+    }
+
+    /// Offers claims to workers that would get something. Returns when the first open offer lapses.
+    pub(super) fn offer(&mut self, state: &State, now: Instant) -> Option<Instant> {
+        // A worker counts its room by the jobs that it has heard of.
+        let is_ready = |seat: SeatId| {
+            let both = self.listeners.get(&seat).zip(state.worker(seat.worker));
+            both.is_some_and(|(listener, worker)| {
+                let has_labels = worker.profile.is_some() || state.level() < Level::FIFTH;
+                has_labels && worker.runs.values().all(|lease| *lease <= listener.told)
+            })
+        };
+        for (seat, max) in self.line.offer(state, now, is_ready) {
+            self.send(seat, News::Offered { max });
+        }
+        self.line.lapse_at()
+    }
+
+    pub(super) fn tell(&mut self, worker: WorkerId, news: &News) {
+        for seat in self.of(worker) {
+            self.send(seat, news.clone());
+        }
+    }
+
+    fn tell_holder(&mut self, job: &Job, news: impl Fn(LeaseId) -> News) {
+        let Some(attempt) = job.attempts.last() else { return };
+        for seat in self.of(attempt.worker) {
+            self.send(seat, news(attempt.lease));
+        }
+    }
+
+    fn tell_anew(&mut self, state: &State, time: Timestamp, seat: SeatId) {
+        let Some(worker) = state.worker(seat.worker) else {
+            return self.send(seat, News::Declared);
+        };
+        self.send(seat, standing(worker, time));
+        // The oldest has to come first: a worker takes no lease below the last that it has heard of.
+        let runs: BTreeMap<_, _> = worker.runs.iter().map(|(job, lease)| (*lease, *job)).collect();
+        self.send(seat, News::Anew { epoch: worker.epoch, leases: runs.keys().copied().collect() });
+        for (lease, job) in runs {
+            let job = state.job(job).expect("what a worker runs is not over");
+            self.send(seat, claimed(state, job));
+            if job.status == Status::CancelRequest {
+                self.send(seat, News::Canceled(lease));
+            }
+        }
+    }
+
+    /// Whatever concerns a worker may also change what it would get.
+    fn send(&mut self, seat: SeatId, news: News) {
+        let Some(listener) = self.listeners.get_mut(&seat) else { return };
+        if let News::Claimed { job, .. } = &news {
+            listener.told = listener.told.max(job.lease().unwrap_or_default());
+        }
+        if !self.behind.contains(&seat)
+            && let Err(mpsc::error::TrySendError::Full(_)) = listener.news.try_send(news)
+        {
+            self.behind.insert(seat);
+        }
+        self.line.stir(seat);
+    }
+
+    fn of(&self, worker: WorkerId) -> Vec<SeatId> {
+        let all = SeatId { worker, number: 0 }..=SeatId { worker, number: u64::MAX };
+        self.listeners.range(all).map(|(seat, _)| *seat).collect()
+    }
+}
+
+fn claimed(state: &State, job: &Arc<Job>) -> News {
+    News::Claimed { job: Arc::clone(job), is_notification: state.notification_of(job).is_some() }
+}
+
+fn standing(worker: &Worker, time: Timestamp) -> News {
+    if worker.is_revoked() {
+        return News::Stopped(Error::Revoked);
+    }
+    let stops_at = worker.draining.and_then(|draining| draining.stops_at);
+    let stops_in =
+        stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
+    News::Standing(Standing { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+fn has_preference(state: &State, job: &Job) -> bool {
+    let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
+    job.policy.placement.iter().chain(of_action).any(|placement| placement.prefer.is_some())
+}

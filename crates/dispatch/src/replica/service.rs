@@ -1,0 +1,93 @@
+//! The two calls of a machine: to join, and to attach.
+
+use std::net::SocketAddr;
+
+use futures_util::stream::{self, BoxStream};
+use stint_consensus::VERSION;
+use stint_core::{Command, MachinesChange, MachinesRefusal, Refusal};
+use stint_proto::work::v1::work_server::{Work, WorkServer};
+use stint_proto::work::v1::{self as pb, to_worker};
+use tonic::metadata::MetadataValue;
+use tonic::service::Routes;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::session::{Caller, Session};
+use super::{Dispatcher, admission};
+use crate::limits::MESSAGE_BYTES_MAX;
+use crate::wire::{Identity, VERDICT};
+
+pub(super) fn routes(dispatcher: Dispatcher) -> Routes {
+    Routes::new(WorkServer::new(Service(dispatcher)).max_decoding_message_size(MESSAGE_BYTES_MAX))
+}
+
+struct Service(Dispatcher);
+
+#[tonic::async_trait]
+impl Work for Service {
+    async fn join(
+        &self,
+        request: Request<pb::JoinRequest>,
+    ) -> Result<Response<pb::JoinResponse>, Status> {
+        let caller = self.caller(&request)?;
+        let (hub, Caller { worker, token, .. }) = (&self.0.hub, caller);
+        let invitation = admission::hash(&request.get_ref().invitation);
+        let refused = |why: Refusal| verdict(Status::invalid_argument(caller.refuse(hub, &why)));
+        hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        // A stranger gets nothing into the log.
+        let now = hub.replica.now();
+        hub.replica
+            .with_state(|state| state.may_admit(invitation, worker, token, now))
+            .map_err(refused)?;
+        let command =
+            Command::Machines(Box::new(MachinesChange::Admit { invitation, worker, token }));
+        let answer = hub.replica.propose(command).await;
+        answer.map_err(|error| Status::unavailable(error.to_string()))?.map_err(refused)?;
+        hub.refusals.lock().forget(worker);
+        tracing::info!(%worker, from = caller.whence(), "a worker has joined");
+        Ok(Response::new(pb::JoinResponse {}))
+    }
+
+    type AttachStream = BoxStream<'static, Result<pb::ToWorker, Status>>;
+
+    async fn attach(
+        &self,
+        request: Request<Streaming<pb::FromWorker>>,
+    ) -> Result<Response<Self::AttachStream>, Status> {
+        let (hub, caller) = (&self.0.hub, self.caller(&request)?);
+        // What this replica tells must not be older than what the last one told: the worker would end its runs.
+        hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        if caller.is_known(hub) {
+            return Ok(Response::new(Session::serve(&self.0, caller, request.into_inner())));
+        }
+        let former = hub.replica.with_state(|state| state.check_not_former(caller.worker));
+        if let Err(Refusal::Machines(MachinesRefusal::Revoked(_))) = former {
+            let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
+            return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
+        }
+        Err(verdict(Status::unauthenticated(caller.refuse(hub, &stint_work::Error::Forgotten))))
+    }
+}
+
+impl Service {
+    /// Who a request claims to be from, if this replica can speak with it.
+    fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
+        let hub = &self.0.hub;
+        let (identity, version) = Identity::of(request.metadata()).ok_or_else(|| {
+            Status::failed_precondition("a worker has to name its id, cluster, version and token")
+        })?;
+        let address = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
+        let caller =
+            Caller { worker: identity.worker, token: admission::hash(&identity.token), address };
+        let fits = if identity.cluster == hub.replica.cluster() {
+            admission::check_version(version, VERSION)
+        } else {
+            Err("the worker was invited by another cluster: check its addresses, or give it an invitation of this one".to_owned())
+        };
+        fits.map(|()| caller).map_err(|why| Status::failed_precondition(caller.refuse(hub, &why)))
+    }
+}
+
+fn verdict(mut status: Status) -> Status {
+    status.metadata_mut().insert(VERDICT, MetadataValue::from_static("final"));
+    status
+}

@@ -1,0 +1,164 @@
+//! What workers say and hear as the messages of `stint.work.v1`, and back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_consensus::VERSION;
+use stint_consensus::wire::{decode_job, encode_job};
+use stint_core::{Epoch, LeaseId, Retention, Span, WorkerId, WorkerStatus};
+use stint_proto::work::v1::{self as pb, to_worker::Kind};
+use stint_work::{Catalog, Compacted, Error, Listed, News, Removed, Standing};
+use tonic::Request;
+use tonic::metadata::MetadataMap;
+
+use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX, VERSION_BYTES_MAX};
+
+/// Marks a refusal that any replica would repeat. A proxy or an older replica may answer with the same code, and
+/// no worker is to end its jobs for that.
+pub(crate) const VERDICT: &str = "stint-verdict";
+
+/// Who a machine is. It draws id and token itself, before it joins.
+#[derive(Clone)]
+pub struct Identity {
+    /// Its id.
+    pub worker: WorkerId,
+    /// The cluster that has invited it.
+    pub cluster: [u8; 16],
+    /// Its secret, of which the cluster keeps the hash.
+    pub token: String,
+}
+
+impl Identity {
+    /// A request in its name.
+    pub(crate) fn sign<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        for (name, value) in [
+            ("stint-worker", self.worker.to_string()),
+            ("stint-cluster", format!("{:032x}", u128::from_be_bytes(self.cluster))),
+            ("stint-version", VERSION.to_owned()),
+            ("authorization", format!("Bearer {}", self.token)),
+        ] {
+            // The replica says what is missing.
+            if let Ok(value) = value.parse() {
+                request.metadata_mut().insert(name, value);
+            }
+        }
+        request
+    }
+
+    /// Whom a request claims to be from, and the version that it runs.
+    pub(crate) fn of(metadata: &MetadataMap) -> Option<(Self, &str)> {
+        let text = |name: &str| metadata.get(name)?.to_str().ok();
+        let identity = Self {
+            worker: text("stint-worker")?.parse().ok()?,
+            cluster: u128::from_str_radix(text("stint-cluster")?, 16).ok()?.to_be_bytes(),
+            token: text("authorization")?.strip_prefix("Bearer ")?.to_owned(),
+        };
+        Some((identity, text("stint-version").filter(|text| text.len() <= VERSION_BYTES_MAX)?))
+    }
+}
+
+/// What a proposal of lines counts as against the bounds on output.
+pub(crate) fn weight(proposal: &[u8]) -> u32 {
+    let bytes = proposal.len().clamp(BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX);
+    u32::try_from(bytes).expect("the bound is small")
+}
+
+pub(crate) fn ms(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// `None` for what ends a stream, or is never told to a machine.
+pub(crate) fn news(news: News) -> Option<Kind> {
+    Some(match news {
+        News::Anew { epoch, leases } => {
+            let leases = leases.iter().map(|lease| lease.0).collect();
+            Kind::Anew(pb::Anew { epoch: epoch.0, leases })
+        }
+        News::Standing(Standing { epoch, status, stops_in }) => Kind::Standing(pb::Standing {
+            epoch: epoch.0,
+            is_dead: status == WorkerStatus::Dead,
+            has_left: status == WorkerStatus::Shutdown,
+            stops_in_ms: stops_in.map(ms),
+        }),
+        News::Offered { max } => Kind::Offered(max),
+        News::Claimed { job, is_notification } => {
+            Kind::Claimed(pb::Claimed { job: encode_job(&job), is_notification })
+        }
+        News::Canceled(lease) => Kind::Canceled(lease.0),
+        News::Lost(lease) => Kind::Lost(lease.0),
+        News::Declared => Kind::Declared(true),
+        News::Stopped(Error::Revoked) => Kind::Revoked(true),
+        News::Stopped(_) | News::Upgraded | News::ClockAhead(_) => return None,
+    })
+}
+
+/// `None` for what is no news.
+pub(crate) fn news_of(kind: Kind) -> Option<News> {
+    Some(match kind {
+        Kind::Anew(pb::Anew { epoch, leases }) => {
+            News::Anew { epoch: Epoch(epoch), leases: leases.into_iter().map(LeaseId).collect() }
+        }
+        Kind::Standing(standing) => News::Standing(Standing {
+            epoch: Epoch(standing.epoch),
+            status: match (standing.is_dead, standing.has_left) {
+                (true, _) => WorkerStatus::Dead,
+                (false, true) => WorkerStatus::Shutdown,
+                (false, false) => WorkerStatus::Running,
+            },
+            stops_in: standing.stops_in_ms.map(Duration::from_millis),
+        }),
+        Kind::Offered(max) => News::Offered { max },
+        Kind::Claimed(pb::Claimed { job, is_notification }) => match decode_job(&job) {
+            Ok(job) => News::Claimed { job: Arc::new(job), is_notification },
+            // It would hold the job for ever, and never run it.
+            Err(why) => News::Stopped(Error::Refused(format!(
+                "version {VERSION} cannot read a job of this cluster ({why}): upgrade this worker"
+            ))),
+        },
+        Kind::Canceled(lease) => News::Canceled(LeaseId(lease)),
+        Kind::Lost(lease) => News::Lost(LeaseId(lease)),
+        Kind::Declared(_) => News::Declared,
+        Kind::Revoked(_) => News::Stopped(Error::Revoked),
+        Kind::Answer(_)
+        | Kind::Catalog(_)
+        | Kind::Compacted(_)
+        | Kind::Background(_)
+        | Kind::Unavailable(_)
+        | Kind::Refused(_)
+        | Kind::Pulse(_) => return None,
+    })
+}
+
+pub(crate) fn catalog(Catalog { number, actions, has_more }: Catalog) -> pb::Catalog {
+    let listed = |Listed { name, definition, is_leaving, is_for_others }| pb::Listed {
+        name,
+        definition,
+        is_leaving,
+        is_for_others,
+    };
+    pb::Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
+}
+
+pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> Catalog {
+    let listed = |pb::Listed { name, definition, is_leaving, is_for_others }| Listed {
+        name,
+        definition,
+        is_leaving,
+        is_for_others,
+    };
+    Catalog { number, actions: actions.into_iter().map(listed).collect(), has_more }
+}
+
+pub(crate) fn compacted(step: Compacted) -> pb::Compacted {
+    let Removed { jobs, tombstones, lines, bytes } = step.removed;
+    let Retention { to_keep, max_age } = step.rule.unwrap_or_default();
+    let (is_enabled, max_age_ms) = (step.rule.is_some(), max_age.map(Span::as_ms));
+    pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, tombstones, lines, bytes }
+}
+
+pub(crate) fn compacted_of(step: pb::Compacted) -> Compacted {
+    let pb::Compacted { is_enabled, to_keep, max_age_ms, jobs, tombstones, lines, bytes } = step;
+    let rule = is_enabled.then(|| Retention { to_keep, max_age: max_age_ms.map(Span::from_ms) });
+    Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } }
+}
