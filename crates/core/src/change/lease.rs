@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use crate::change::{family, finish, machines, notify, offer};
+use crate::change::{family, finish, machines, notify};
 use crate::record::bounds::{at_most, capacity_within_limits, count, kept_profile};
 use crate::record::{
     Answer, AttemptEnd, CapacityMap, Draining, Epoch, Event, Events, JobId, Occasion, OnWorkerLoss,
@@ -84,7 +84,6 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         profile,
         machine: former.as_ref().and_then(|worker| worker.machine.clone()),
     };
-    offer::leave_to_replicas(&mut worker);
     worker.renew(state.now);
     state.put_worker(worker);
     for job in jobs_of(state, new.worker, Status::WorkerDead) {

@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use crate::change::{action_config, lease};
 use crate::record::bounds::{kept_profile, refused_within_limits};
 use crate::record::{
-    ActionOffer, AllLeftOut, Answer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Defaults, Events,
-    JobSpec, LeftOut, Level, Mismatch, Offer, Parameters, Refusal, Reply, Worker, can_be_told,
-    offers_within_limits,
+    ActionOffer, AllLeftOut, Answer, BUILT_IN_ACTIONS, Defaults, Events, JobSpec, LeftOut, Level,
+    Mismatch, Offer, Parameters, Refusal, Reply, can_be_told, offers_within_limits,
 };
 use crate::state::State;
 
@@ -29,17 +28,9 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
         worker.offer_number = new.number;
         worker.capacity_declared = new.capacity;
         worker.profile = profile;
-        leave_to_replicas(worker);
     });
     lease::announce(state, events, id);
     Ok(Reply::Ok)
-}
-
-/// A machine has no history to compact, whatever it offers.
-pub(crate) fn leave_to_replicas(worker: &mut Worker) {
-    if worker.machine.is_some() {
-        worker.actions.remove(COMPACTION_ACTION);
-    }
 }
 
 /// What a job has been given beside what its submitter wrote.

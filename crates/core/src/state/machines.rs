@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::record::{
-    COMPACTION_ACTION, FormerMachine, MachineInvitation, MachinesRefusal, Refusal, Timestamp,
-    TokenHash, WorkerId, WorkerStatus, limits,
+    FormerMachine, MachineInvitation, MachinesRefusal, Refusal, Timestamp, TokenHash, WorkerId,
+    WorkerStatus, limits,
 };
 use crate::state::{Roster, State};
 
@@ -100,9 +100,9 @@ impl State {
             && invitations.values().all(|one| one.used <= one.uses)
             && former.len() <= limits::FORMER_MACHINES_MAX
             && former.iter().all(|one| !self.workers.contains_key(&one.id))
-            && self.workers().filter(|worker| worker.machine.is_some()).all(|machine| {
-                !machine.actions.contains_key(COMPACTION_ACTION)
-                    && (machine.status == WorkerStatus::Running || !machine.is_revoked())
-            })
+            && self
+                .workers()
+                .filter(|worker| worker.machine.is_some())
+                .all(|machine| machine.status == WorkerStatus::Running || !machine.is_revoked())
     }
 }

@@ -5,8 +5,8 @@ use stint_core::MachinesRefusal::{
     NotAMachine, OtherInvitation, Revoked,
 };
 use stint_core::{
-    ActionOffer, COMPACTION_ACTION, Change, Command, Epoch, Event, Level, MembersChange, Refusal,
-    Reply, SettingsChange, Timeout, Timestamp, TokenHash, limits,
+    ActionOffer, Change, Command, Epoch, Event, Level, MembersChange, Refusal, Reply,
+    SettingsChange, Timeout, Timestamp, TokenHash, limits,
 };
 
 use super::cluster::{ACTION, Cluster, job, new_job, number, registration, worker};
@@ -89,15 +89,14 @@ fn a_copied_identity_waits_for_the_lease_of_the_original_and_a_restart_does_not(
 }
 
 #[test]
-fn a_machine_neither_compacts_nor_says_what_the_action_of_a_replica_is() {
+fn a_machine_does_not_say_what_the_action_of_a_replica_is() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.rule([stint_core::DeclaredChange::RemoveAction { name: ACTION.into() }]);
     cluster.ok(Command::Register(registration(9)));
     let mut new = cluster.life_of(1, "", 1);
     let own = ActionOffer { description: "mine".into(), ..ActionOffer::default() };
-    new.actions = [ACTION, COMPACTION_ACTION].map(|name| (name.to_owned(), own.clone())).into();
+    new.actions = [(ACTION.to_owned(), own)].into();
     cluster.ok(Command::Register(new));
-    assert!(!cluster.state.offers(COMPACTION_ACTION));
     assert_eq!(cluster.state.offer(ACTION), Some(&ActionOffer::default()));
 }
 
