@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::Path;
 
 use sha2::{Digest as _, Sha256};
-use stint_consensus::{Error, Replica};
 use stint_core::{Attempt, Command, JobId, RUN_TOKEN_PREFIX, TokenHash};
+use stint_work::{Cluster, Error};
 use tokio::sync::watch;
 
 use crate::limits::PAUSE_MIN;
@@ -59,7 +59,7 @@ impl Access {
 /// Draws a token for a run and has the cluster know it. It costs an entry of the log, so only
 /// actions that say so have one.
 pub(crate) async fn give(
-    replica: &Replica,
+    cluster: &Cluster,
     job: JobId,
     attempt: &Attempt,
     orders: &mut watch::Receiver<Orders>,
@@ -81,7 +81,7 @@ pub(crate) async fn give(
     };
     loop {
         let answer = tokio::select! {
-            answer = replica.propose(command.clone()) => answer,
+            answer = cluster.propose(command.clone()) => answer,
             new = orders::next(orders) => return Given::NotWanted(new),
         };
         match answer {
@@ -90,7 +90,7 @@ pub(crate) async fn give(
                 tracing::debug!(%job, %refusal, "a run gets no token");
                 return Given::Lost;
             }
-            Err(Error::ShuttingDown) => return Given::Lost,
+            Err(Error::ReplicaStopped) => return Given::Lost,
             Err(error) => tracing::debug!(%job, %error, "a run has no token yet; trying again"),
         }
         tokio::select! {
@@ -98,14 +98,5 @@ pub(crate) async fn give(
             new = orders::next(orders) => return Given::NotWanted(new),
         }
     }
-    Given::Access(Access { addresses: addresses(replica), token, ca: None })
-}
-
-/// The doors of all replicas, this one's first: a process on the same machine reaches it if any.
-fn addresses(replica: &Replica) -> String {
-    let status = replica.status();
-    let mut members: Vec<_> = status.members.iter().collect();
-    members.sort_by_key(|member| member.id != status.id);
-    let addresses = members.into_iter().map(|member| member.member.client_address.as_str());
-    addresses.collect::<Vec<_>>().join(",")
+    Given::Access(Access { addresses: cluster.addresses().join(","), token, ca: None })
 }

@@ -1,6 +1,6 @@
 //! The agent: one loop that hears what happens and does what is due.
 //!
-//! It acts on what its replica has applied, never on the answer to a claim: an answer can be lost,
+//! It acts on what a replica has applied, never on the answer to a claim: an answer can be lost,
 //! an applied entry cannot. After each thing that it hears it looks at what is due now, so that
 //! nothing depends on the order in which things are heard.
 
@@ -9,16 +9,16 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_consensus::{Error, Events, Happening, Replica};
-use stint_core::{Exit, LeaseId, WorkerId};
+use stint_core::{Epoch, Exit, LeaseId, WorkerId};
 use stint_declare::Action;
-use tokio::sync::{oneshot, watch};
+use stint_work::{Cluster, Error, News, Want};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::inventory::Inventory;
-use crate::limits::{LEFTOVER_PAUSE, PAUSE_MIN};
+use crate::limits::{ENDED_MAX, LEFTOVER_PAUSE, PAUSE_MIN};
 use crate::proc::Mark;
 use crate::run::{Context, sleep_until};
 
@@ -27,15 +27,17 @@ mod declared;
 mod farewell;
 mod life;
 mod offer;
+mod profile;
 mod work;
 
 use answers::Answer;
 use declared::{Declared, Looked};
 use farewell::Farewell;
 use life::{Arrival, Life, Renewal};
-use offer::News;
+use offer::Untold;
+use profile::{Findings, Inspected};
 
-/// The worker of one replica at work.
+/// A worker at work.
 pub(crate) struct Agent {
     me: WorkerId,
     config: Config,
@@ -46,20 +48,25 @@ pub(crate) struct Agent {
     former_actions: BTreeMap<String, Arc<Action>>,
     /// What it runs of the actions that are declared for the whole cluster.
     declared: Declared,
-    news: News,
+    untold: Untold,
+    findings: Findings,
     context: Context,
-    events: Events,
+    heard: mpsc::Receiver<News>,
     shutdown: oneshot::Receiver<()>,
 
     life: Life,
+    /// The life that has ended last.
+    last_epoch: Option<Epoch>,
     arrival: Option<Arrival>,
     renewal: Renewal,
     inventory: Inventory,
     runs: JoinSet<Option<Exit>>,
     /// The largest lease that it has heard of. Numbers only grow: what is not above is known.
     last_lease: LeaseId,
-    /// Something has happened since it last looked whether there is work for it.
-    wants_work: bool,
+    /// What it has asked for, and has had no offer since.
+    wanted: Option<Want>,
+    /// So many jobs it has just been offered.
+    offered: Option<u32>,
 
     proposals: JoinSet<Answer>,
     in_flight: InFlight,
@@ -80,7 +87,7 @@ pub(crate) struct Agent {
     farewell: Option<Farewell>,
     /// When what runs is to be stopped, because an operator has given this worker so long to drain.
     drained_at: Option<Instant>,
-    /// The replica has stopped, and this is why.
+    /// Why it cannot go on.
     stopped: Option<Error>,
 }
 
@@ -114,11 +121,12 @@ struct Searched {
 
 /// What an agent hears.
 enum Wake {
-    Happened(Result<Vec<Happening>, Error>),
+    Heard(Vec<News>),
     Answered(Answer),
     RunEnded(Id, Result<Option<Exit>, JoinError>),
     Searched(Searched),
-    Looked(Looked),
+    Looked(Option<Looked>),
+    Inspected(Inspected),
     LeaseLapsed,
     ShutdownAsked,
     Reconfigured,
@@ -128,28 +136,32 @@ enum Wake {
 impl Agent {
     pub(crate) fn new(
         context: Context,
+        heard: mpsc::Receiver<News>,
         mut configs: watch::Receiver<Config>,
         shutdown: oneshot::Receiver<()>,
     ) -> Self {
         let config = configs.borrow_and_update().clone();
         Self {
-            me: context.replica.id(),
+            me: context.cluster.me(),
             actions: shared(&config.actions),
             former_actions: BTreeMap::new(),
             declared: Declared::unseen(),
-            news: News::default(),
+            untold: Untold::default(),
+            findings: Findings::new(&config, context.cluster.host().is_none()),
             config,
             configs,
-            events: context.replica.events(None),
+            heard,
             context,
             shutdown,
             life: Life::Settling,
+            last_epoch: None,
             arrival: None,
             renewal: Renewal::new(),
             inventory: Inventory::default(),
             runs: JoinSet::new(),
             last_lease: LeaseId::default(),
-            wants_work: false,
+            wanted: None,
+            offered: None,
             proposals: JoinSet::new(),
             in_flight: InFlight::default(),
             paused_until: None,
@@ -165,7 +177,7 @@ impl Agent {
         }
     }
 
-    /// Works until it is asked to stop, or until the replica has stopped.
+    /// Works until it is asked to stop, or until it cannot go on.
     pub(crate) async fn work(mut self) -> Result<(), Error> {
         loop {
             self.act(Instant::now());
@@ -179,19 +191,20 @@ impl Agent {
         self.proposals.shutdown().await;
         self.runs.shutdown().await;
         self.searches.shutdown().await;
+        self.leave_if_revoked().await;
         self.stopped.take().map_or(Ok(()), Err)
     }
 
-    fn replica(&self) -> &Replica {
-        &self.context.replica
+    fn cluster(&self) -> &Cluster {
+        &self.context.cluster
     }
 
     /// Waits for the next thing to hear. Nothing is lost if one is heard and others are ready.
     async fn next_wake(&mut self) -> Wake {
-        let timer = self.next_timer();
+        let (timer, mut news) = (self.next_timer(), Vec::new());
         tokio::select! {
             () = self.context.lease.lapsed() => Wake::LeaseLapsed,
-            happened = self.events.next(), if self.stopped.is_none() => Wake::Happened(happened),
+            _ = self.heard.recv_many(&mut news, ENDED_MAX), if self.stopped.is_none() => Wake::Heard(news),
             Some(ended) = self.runs.join_next_with_id() => match ended {
                 Ok((task, exit)) => Wake::RunEnded(task, Ok(exit)),
                 Err(error) => Wake::RunEnded(error.id(), Err(error)),
@@ -199,6 +212,7 @@ impl Agent {
             answer = next(&mut self.proposals) => Wake::Answered(answer),
             searched = next(&mut self.searches) => Wake::Searched(searched),
             looked = next(self.declared.looks()) => Wake::Looked(looked),
+            inspected = next(&mut self.findings.inspections) => Wake::Inspected(inspected),
             _ = &mut self.shutdown, if self.farewell.is_none() => Wake::ShutdownAsked,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = sleep_until(timer) => Wake::TimerDue,
@@ -207,13 +221,13 @@ impl Agent {
 
     fn hear(&mut self, wake: Wake) {
         match wake {
-            Wake::Happened(Ok(happenings)) => self.hear_events(&happenings),
-            Wake::Happened(Err(Error::Compacted { .. })) => self.reconcile(),
-            Wake::Happened(Err(error)) => self.hear_stop(error),
+            Wake::Heard(news) if news.is_empty() => self.hear_stop(Error::ReplicaStopped),
+            Wake::Heard(news) => news.into_iter().for_each(|news| self.hear_news(news)),
             Wake::Answered(answer) => self.hear_answer(answer),
             Wake::RunEnded(task, result) => self.hear_end(task, result),
             Wake::Searched(searched) => self.hear_search(searched),
             Wake::Looked(looked) => self.hear_look(looked),
+            Wake::Inspected(inspected) => self.hear_inspection(inspected),
             Wake::LeaseLapsed => self.check_lease(),
             Wake::ShutdownAsked => self.begin_farewell(),
             Wake::Reconfigured => self.reconfigure(),
@@ -221,10 +235,10 @@ impl Agent {
         }
     }
 
-    /// The replica applies and proposes nothing any more.
+    /// It will hear nothing any more.
     fn hear_stop(&mut self, error: Error) {
         if self.stopped.is_none() {
-            self.end_life("its replica has stopped");
+            self.end_life(&error.to_string());
             self.stopped = Some(error);
         }
     }
@@ -239,6 +253,7 @@ impl Agent {
         self.end_drain(now);
         self.report();
         self.look(now);
+        self.inspect(now);
         self.offer();
         self.claim();
         self.leave(now);
@@ -248,7 +263,7 @@ impl Agent {
     fn next_timer(&self) -> Option<Instant> {
         [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
             .into_iter()
-            .chain([self.drained_at, self.declared.look_due()])
+            .chain([self.drained_at, self.declared.look_due(), self.findings.inspection_due()])
             .flatten()
             .min()
     }

@@ -1,4 +1,4 @@
-//! The built-in action that compacts the history of jobs: proposes what is to go, step by step.
+//! The built-in action that compacts the history of jobs: has its replica remove what is to go, step by step.
 //!
 //! What goes is decided by the settings in the log, checked again where each step is applied. A
 //! step that is refused because they have changed is chosen anew; one under a lost lease ends the run.
@@ -6,9 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_consensus::Outdated;
-use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
-use stint_core::{Command, Compaction, Exit, Job, Line, Refusal, Retention, Stream};
+use stint_core::{Exit, Job, Line, Retention, Stream};
+use stint_work::{Compacted, Error, Removed};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -26,43 +25,6 @@ struct Run {
     next_line: u64,
     started: Instant,
     removed: Removed,
-}
-
-/// What a run has removed so far.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Removed {
-    jobs: u64,
-    tombstones: u64,
-    lines: u64,
-    bytes: u64,
-}
-
-impl Removed {
-    fn add(&mut self, step: &Outdated) {
-        let all = u64::try_from(step.ids.len()).unwrap_or(u64::MAX);
-        self.jobs += all - step.tombstones;
-        self.tombstones += step.tombstones;
-        self.lines += step.lines;
-        self.bytes += step.bytes;
-    }
-
-    fn text(&self) -> String {
-        let Self { jobs, tombstones, lines, bytes } = self;
-        format!(
-            "removed {jobs} jobs with {lines} lines of output, and what was left of {tombstones} \
-             deleted jobs: {bytes} bytes of records"
-        )
-    }
-}
-
-/// What became of one step.
-enum Step {
-    /// It is done, or has to be chosen anew.
-    Again,
-    /// There is nothing more to remove.
-    Done,
-    /// The cluster could not be asked: try again a little later.
-    Later,
 }
 
 /// Removes what the settings of the cluster do not want to be kept. Nothing if the lease was lost.
@@ -85,23 +47,29 @@ pub(crate) async fn compact(
 
 impl Run {
     async fn run(&mut self) -> Result<Exit, Lost> {
-        let text = self.retention().map_or_else(
-            || "the job history is not compacted: jobHistoryCompactionEnabled is false".to_owned(),
-            told,
-        );
-        self.say(text).await?;
-        let mut rest = Duration::ZERO;
+        let (mut rest, mut has_told) = (Duration::ZERO, false);
         while self.goes_on_after(rest).await? {
             let start = Instant::now();
-            // Others propose, too: at least half of the time is theirs.
-            rest = match self.step().await? {
-                Step::Again => start.elapsed().max(COMPACTION_REST_MIN),
-                Step::Later => APPEND_RETRY_PAUSE,
-                Step::Done => break,
+            let Some(Compacted { rule, removed }) = self.step().await? else {
+                rest = APPEND_RETRY_PAUSE;
+                continue;
             };
+            // Others propose, too: at least half of the time is theirs.
+            rest = start.elapsed().max(COMPACTION_REST_MIN);
+            if !std::mem::replace(&mut has_told, true) {
+                let off = "the job history is not compacted: jobHistoryCompactionEnabled is false";
+                self.say(rule.map_or(off.to_owned(), told)).await?;
+            }
+            if removed == Removed::default() {
+                break;
+            }
+            self.removed.jobs += removed.jobs;
+            self.removed.tombstones += removed.tombstones;
+            self.removed.lines += removed.lines;
+            self.removed.bytes += removed.bytes;
         }
         let seconds = self.started.elapsed().as_secs_f64();
-        let text = format!("{}, in {seconds:.1} s", self.removed.text());
+        let text = format!("{}, in {seconds:.1} s", summary(self.removed));
         self.say(text).await?;
         Ok(Exit { cause: self.stop.cause(), code: 0, signal: None })
     }
@@ -111,44 +79,18 @@ impl Run {
         Ok(orders::until_stopped(rest, &mut self.stop, &mut self.orders).await?.is_some())
     }
 
-    fn retention(&self) -> Option<Retention> {
-        self.channel.replica.with_state(|state| state.settings().retention())
-    }
-
-    async fn step(&mut self) -> Result<Step, Lost> {
-        let Some(by) = self.retention() else { return Ok(Step::Done) };
-        let replica = &self.channel.replica;
-        let outdated = match replica.outdated(by, COMPACTED_PER_ENTRY_MAX).await {
-            Ok(outdated) => outdated,
+    /// `None` if it is to be tried again a little later.
+    async fn step(&mut self) -> Result<Option<Compacted>, Lost> {
+        let step = self.channel.cluster.compact(self.channel.mark.job);
+        match orders::unless_lost(step, &mut self.orders).await? {
+            Ok(step) => Ok(Some(step)),
+            Err(Error::Unavailable(why)) => {
+                tracing::warn!(why, "a step of a compaction is not made yet");
+                Ok(None)
+            }
             Err(error) => {
-                tracing::warn!(%error, "the history cannot be read to be compacted");
-                return Ok(Step::Later);
-            }
-        };
-        if outdated.ids.is_empty() {
-            return Ok(Step::Done);
-        }
-        let command = Command::Compact(Box::new(Compaction {
-            worker: self.channel.worker,
-            epoch: self.channel.epoch,
-            job: self.channel.mark.job,
-            lease: self.channel.mark.lease,
-            by,
-            jobs: outdated.ids.clone(),
-        }));
-        match replica.propose(command).await {
-            Ok(Ok(_)) => {
-                self.removed.add(&outdated);
-                Ok(Step::Again)
-            }
-            Ok(Err(Refusal::OtherRetention)) => Ok(Step::Again),
-            Ok(Err(refusal)) => {
-                tracing::debug!(%refusal, "a step of a compaction was refused");
+                tracing::debug!(%error, "a step of a compaction was refused");
                 Err(Lost)
-            }
-            Err(error) => {
-                tracing::debug!(%error, "a step of a compaction is not made yet");
-                Ok(Step::Later)
             }
         }
     }
@@ -162,6 +104,13 @@ impl Run {
         self.next_line = line_count.unwrap_or(self.next_line);
         Ok(())
     }
+}
+
+fn summary(Removed { jobs, tombstones, lines, bytes }: Removed) -> String {
+    format!(
+        "removed {jobs} jobs with {lines} lines of output, and what was left of {tombstones} \
+         deleted jobs: {bytes} bytes of records"
+    )
 }
 
 fn told(by: Retention) -> String {
@@ -178,7 +127,7 @@ fn told(by: Retention) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stint_core::{JobId, Span};
+    use stint_core::Span;
 
     #[test]
     fn a_run_says_by_which_rule_and_what_it_removed() {
@@ -195,12 +144,9 @@ mod tests {
             assert_eq!(told(by), text);
         }
         assert!(told(by(None, None)).contains("keep all jobs"));
-        let mut removed = Removed::default();
-        let ids = vec![JobId::from_bytes([1; 16]); 3];
-        removed.add(&Outdated { ids, tombstones: 1, lines: 7, bytes: 900 });
-        assert_eq!(removed, Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 });
+        let removed = Removed { jobs: 2, tombstones: 1, lines: 7, bytes: 900 };
         let text = "removed 2 jobs with 7 lines of output, and what was left of 1 deleted jobs: \
                     900 bytes of records";
-        assert_eq!(removed.text(), text);
+        assert_eq!(summary(removed), text);
     }
 }

@@ -1,4 +1,4 @@
-//! How the worker of one replica works: what the operator says of it.
+//! How a worker works: what the operator says of it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -6,19 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{
-    ActionOffer, BUILT_IN_ACTIONS, CapacityMap, limits as core_limits, offers_within_limits,
+    ActionOffer, BUILT_IN_ACTIONS, CapacityMap, Labels, check_labels, limits as core_limits,
+    offers_within_limits,
 };
 use stint_declare::Action;
 
 use crate::accepts::Accepts;
 use crate::builtin;
+use crate::container::Containers;
 use crate::error::Error;
 use crate::limits;
 use crate::secrets::Secrets;
 use crate::simulated::Runner;
 use crate::webhook::Webhooks;
 
-/// How the worker of one replica works.
+/// How a worker works.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Where the worker notes what it runs, in a subdirectory `runs` that it creates.
@@ -32,6 +34,12 @@ pub struct Config {
     pub ca: Option<PathBuf>,
     /// What the worker has, unless an operator has set something else through the API.
     pub capacity: CapacityMap,
+    /// What it is, beside `os`, `arch`, `host` and `engine`, which it finds out by itself.
+    pub labels: Labels,
+    /// Where results are kept that are too large for the record of a job.
+    pub results_dir: Option<PathBuf>,
+    /// Its container engine, and what containers may have of this machine.
+    pub containers: Containers,
     /// The actions that it offers by name, beside the built-in ones.
     pub actions: BTreeMap<String, Action>,
     /// Which of the actions it runs that are declared for the whole cluster.
@@ -63,6 +71,9 @@ impl Config {
             program: None,
             ca: None,
             capacity: CapacityMap::default(),
+            labels: Labels::new(),
+            results_dir: None,
+            containers: Containers::default(),
             actions: BTreeMap::new(),
             accepts: Accepts::default(),
             notifiers: None,
@@ -89,6 +100,12 @@ impl Config {
             )));
         }
         in_range("the number of runs at once", self.runs_max, 1, limits::RUNS_MAX_LIMIT)?;
+        let mut labels = self.labels.clone();
+        for name in ["os", "arch", "host", "engine"] {
+            labels.entry(name.to_owned()).or_default();
+        }
+        check_labels(&labels).map_err(Error::Config)?;
+        self.containers.check().map_err(Error::Config)?;
         let count_max = core_limits::ACTIONS_PER_WORKER_MAX - BUILT_IN_ACTIONS.len();
         in_range("the number of actions", self.actions.len(), 0, count_max)?;
         let mut actions = self.actions.iter();

@@ -22,9 +22,9 @@ pub enum Error {
         /// Why it was refused.
         source: io::Error,
     },
-    /// The worker's replica has stopped, and a worker cannot work without it.
-    #[error("the worker's replica has stopped: {0}")]
-    ReplicaStopped(#[source] stint_consensus::Error),
+    /// Its replica has stopped, or its cluster does not have it any more.
+    #[error(transparent)]
+    Stopped(stint_work::Error),
     /// A bug of the worker ended it; its processes have been killed.
     #[error("the worker ended unexpectedly, which is a bug; its log says more")]
     Crashed,

@@ -1,12 +1,13 @@
 //! What this worker has of the cluster's jobs: runs that go on, and runs that are to be reported.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
-use stint_core::{Exit, Finished, JobId, LeaseId};
+use stint_core::{Exit, Finished, JobId, JobResult, LeaseId};
 use tokio::sync::watch;
 use tokio::task::Id;
 
-use crate::limits::{ENDED_MAX, FINISH_MAX};
+use crate::limits::{ENDED_MAX, FINISH_MAX, FINISH_RESULT_BYTES_MAX};
 use crate::orders::Orders;
 use crate::proc::Mark;
 
@@ -58,14 +59,19 @@ impl Inventory {
     }
 
     /// A run ended like this, which the cluster is to hear.
-    pub(crate) fn report(&mut self, mark: Mark, exit: Exit) {
+    pub(crate) fn report(&mut self, mark: Mark, exit: Exit, result: Option<Arc<JobResult>>) {
         self.unreported.insert(mark.lease);
-        self.ended.push_back(Finished { job: mark.job, lease: mark.lease, exit });
+        self.ended.push_back(Finished { job: mark.job, lease: mark.lease, exit, result });
     }
 
     /// What is to be reported next: few enough for one entry. `None` if there is nothing.
     pub(crate) fn take_ended(&mut self) -> Option<Vec<Finished>> {
-        let count = self.ended.len().min(FINISH_MAX);
+        let mut bytes = 0;
+        let fits = |run: &&Finished| {
+            bytes += run.result.as_deref().map_or(0, JobResult::text_bytes);
+            bytes <= FINISH_RESULT_BYTES_MAX
+        };
+        let count = self.ended.iter().take(FINISH_MAX).take_while(fits).count();
         (count > 0).then(|| self.ended.drain(..count).collect())
     }
 
@@ -114,12 +120,10 @@ impl Inventory {
         self.unreported.is_empty()
     }
 
-    /// How many more jobs may be claimed if at most `runs_max` are to run at once, and the state
-    /// says that this worker has `leases`: those that it has not heard of yet count too.
-    pub(crate) fn room(&self, runs_max: usize, leases: impl Iterator<Item = LeaseId>) -> usize {
-        let running = leases.filter(|lease| !self.unreported.contains(lease)).count();
+    /// How many more jobs may be claimed if at most `runs_max` are to run at once.
+    pub(crate) fn room(&self, runs_max: usize) -> usize {
         let unreported = ENDED_MAX.saturating_sub(self.unreported.len());
-        runs_max.saturating_sub(running.max(self.running.len())).min(unreported)
+        runs_max.saturating_sub(self.running.len()).min(unreported)
     }
 }
 

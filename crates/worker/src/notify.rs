@@ -6,15 +6,14 @@
 
 use std::sync::Arc;
 
-use stint_consensus::{Error, Replica};
-use stint_core::{Attempt, Exit, ExitCause, Job, JobId, Line, Notification, Stream};
+use stint_core::{Attempt, Exit, ExitCause, Job, Line, Notification, Stream};
 use stint_declare::{Action, Destination, Sender};
+use stint_work::{Background, Cluster};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::limits::{
-    APPEND_RETRY_PAUSE, MESSAGE_BYTES_MAX, MESSAGE_LINES_MAX, MESSAGE_READ_MAX, SENDING_GRACE,
-    STOP_TIMEOUT_DEFAULT,
+    APPEND_RETRY_PAUSE, MESSAGE_BYTES_MAX, MESSAGE_READ_MAX, SENDING_GRACE, STOP_TIMEOUT_DEFAULT,
 };
 use crate::orders::{self, Orders};
 use crate::pump::{Channel, Lost};
@@ -44,13 +43,12 @@ pub(crate) async fn send(
     (outbox, sender): (Outbox, Arc<Sender>),
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let replica = &context.replica;
-    let Some(what) = replica.with_state(|state| state.notification_of(&job)) else {
+    let cluster = &context.cluster;
+    let Some(what) = notification(&job) else {
         return Some(run::could_not_start("this version cannot read the notification".to_owned()));
     };
     let page_url = sender.page_url.as_deref().or(outbox.page_url.as_deref());
-    let reading =
-        async { (was_sent(replica, &job).await, gather(replica, &job, what, page_url).await) };
+    let reading = gather(cluster, &job, what, page_url);
     let (is_sent, mut message) = match unless_ordered(reading, &mut orders).await {
         Ok(read) => read,
         Err(standing) => return standing.before_it_began(),
@@ -77,7 +75,7 @@ pub(crate) async fn send(
         let (notifier, why) = (&message.what.notifier, answer.lines.first().map(|line| &line.text));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
-    answer.record(Channel::of(replica, job.id, &attempt), job.line_count, &mut orders).await
+    answer.record(Channel::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
 }
 
 /// Runs the command of an action that is a notifier, with the message in its parameters.
@@ -88,9 +86,9 @@ pub(crate) async fn command(
     (what, page_url): (Notification, Option<String>),
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let reading = gather(&context.replica, &job, what, page_url.as_deref());
+    let reading = gather(&context.cluster, &job, what, page_url.as_deref());
     let message = match unless_ordered(reading, &mut orders).await {
-        Ok(message) => message,
+        Ok((_, message)) => message,
         Err(standing) => return standing.before_it_began(),
     };
     let (mut job, mut action) = (Arc::unwrap_or_clone(job), Arc::unwrap_or_clone(action));
@@ -144,56 +142,44 @@ async fn with_grace<T>(
     }
 }
 
-/// Whether an earlier attempt has recorded its success, and lost its worker before it could end the job.
-async fn was_sent(replica: &Replica, job: &Job) -> bool {
-    let Some(last) = job.line_count.checked_sub(1) else { return false };
-    let read = timeout(MESSAGE_READ_MAX, replica.lines(job, last, 1)).await;
-    matches!(read, Ok(Ok(lines)) if lines == [(last, note(SENT))])
+/// The notification in the parameters of a job that the cluster says is one.
+pub(crate) fn notification(job: &Job) -> Option<Notification> {
+    Notification::from_parameters(job.spec.parameters.as_ref()?)
 }
 
-/// The message of a notification. It goes without the job's lines rather than not at all.
+/// Whether an earlier attempt has recorded its success, and lost its worker before it could end the job; and the
+/// message, which goes without the job's lines rather than not at all.
 async fn gather(
-    replica: &Replica,
+    cluster: &Cluster,
     job: &Job,
     mut what: Notification,
     page_url: Option<&str>,
-) -> Message {
-    // While a retry waited, later news may have overtaken it.
-    if job.former.is_some() {
-        let health = replica.with_state(|state| state.health(&what.subject).cloned());
-        what.is_failing = health.map_or(what.is_failing, |health| health.is_failing());
-    }
-    let output = match what.job {
-        Some(id) => output_of(replica, id).await,
-        None => std::mem::take(&mut what.output),
-    };
-    Message::new(job.first(), what, &output, page_url)
-}
-
-async fn output_of(replica: &Replica, id: JobId) -> String {
+) -> (bool, Message) {
+    let mut known = Background::default();
     let reading = async {
         loop {
-            match last_lines(replica, id).await {
-                Ok(lines) => return lines.join("\n"),
-                Err(error) => tracing::debug!(job = %id, %error, "its last lines are not read yet"),
+            match cluster.background(job.id).await {
+                Ok(background) => known = background,
+                Err(error) => {
+                    tracing::debug!(job = %job.id, %error, "its last lines are not read yet");
+                }
+            }
+            if let Some(output) = known.output.take() {
+                return output;
             }
             tokio::time::sleep(APPEND_RETRY_PAUSE).await;
         }
     };
-    let read = timeout(MESSAGE_READ_MAX, reading).await;
-    read.unwrap_or_else(|_| "(stint could not read the output in time)".to_owned())
-}
-
-async fn last_lines(replica: &Replica, id: JobId) -> Result<Vec<String>, Error> {
-    let mut texts = Vec::new();
-    let Some(job) = replica.job(id).await? else { return Ok(texts) };
-    let mut next = job.line_count.saturating_sub(MESSAGE_LINES_MAX.into());
-    loop {
-        let lines = replica.lines(&job, next, usize::from(MESSAGE_LINES_MAX) - texts.len()).await?;
-        let Some((last, _)) = lines.last() else { return Ok(texts) };
-        next = last + 1;
-        texts.extend(lines.into_iter().map(|(_, line)| line.text));
+    let output = match timeout(MESSAGE_READ_MAX, reading).await {
+        _ if what.job.is_none() => std::mem::take(&mut what.output),
+        Ok(output) => output,
+        Err(_) => "(stint could not read the output in time)".to_owned(),
+    };
+    // While a retry waited, later news may have overtaken it.
+    if job.former.is_some() {
+        what.is_failing = known.is_failing.unwrap_or(what.is_failing);
     }
+    (known.last_note.as_deref() == Some(SENT), Message::new(job.first(), what, &output, page_url))
 }
 
 fn note(text: impl Into<String>) -> Line {

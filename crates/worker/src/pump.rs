@@ -2,10 +2,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 
-use stint_consensus::{Error, Replica};
 use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, WorkerId};
 use stint_failpoint::failpoint;
+use stint_work::{Cluster, Error};
 use tokio::sync::oneshot;
 
 use crate::limits::APPEND_RETRY_PAUSE;
@@ -19,7 +20,7 @@ pub(crate) struct Lost;
 /// Where the lines of one run go.
 #[derive(Clone)]
 pub(crate) struct Channel {
-    pub(crate) replica: Replica,
+    pub(crate) cluster: Cluster,
     pub(crate) worker: WorkerId,
     pub(crate) epoch: Epoch,
     pub(crate) mark: Mark,
@@ -27,9 +28,9 @@ pub(crate) struct Channel {
 
 impl Channel {
     /// That of this attempt of the job.
-    pub(crate) fn of(replica: &Replica, job: JobId, attempt: &Attempt) -> Self {
+    pub(crate) fn of(cluster: &Cluster, job: JobId, attempt: &Attempt) -> Self {
         let Attempt { worker, epoch, lease, .. } = *attempt;
-        Self { replica: replica.clone(), worker, epoch, mark: Mark { lease, job } }
+        Self { cluster: Arc::clone(cluster), worker, epoch, mark: Mark { lease, job } }
     }
 }
 
@@ -96,7 +97,7 @@ pub(crate) async fn append_lines(
             lines: lines.clone(),
         };
         let proposed = match failpoint!("worker::pump::append") {
-            Ok(()) => channel.replica.propose(command).await,
+            Ok(()) => channel.cluster.propose(command).await,
             Err(why) => Err(Error::Unavailable(why.to_string())),
         };
         match proposed {

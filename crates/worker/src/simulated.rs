@@ -65,7 +65,7 @@ pub(crate) async fn command(
     if standing != Orders::default() {
         return standing.before_it_began();
     }
-    let channel = Channel::of(&context.replica, job.id, &attempt);
+    let channel = Channel::of(&context.cluster, job.id, &attempt);
     let (tell, told) = mpsc::unbounded_channel();
     let (_guarded, until) = context.lease.guard(channel.mark, &Arc::new(Link(tell)))?;
     let (pipes, output) = match pipes() {
@@ -128,7 +128,7 @@ impl Guarded<'_> {
                         self.killed_at = Instant::now() + left;
                     }
                     Some(
-                        Order::Terminate | Order::Kill | Order::Launch(_) | Order::Start,
+                        Order::Terminate | Order::Kill | Order::Launch(_) | Order::Start | Order::Pause | Order::Resume | Order::Hold(..),
                     )
                     | None => return None,
                 },

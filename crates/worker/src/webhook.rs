@@ -134,7 +134,7 @@ pub(crate) async fn deliver(
     let Some(answered) = orders::until_stopped(posting, &mut stop, &mut orders).await.ok()? else {
         return Some(Exit { cause: stop.cause(), code: 0, signal: None });
     };
-    let channel = Channel::of(&context.replica, job.id, &attempt);
+    let channel = Channel::of(&context.cluster, job.id, &attempt);
     answered.unwrap_or_else(Answer::failure).record(channel, job.line_count, &mut orders).await
 }
 

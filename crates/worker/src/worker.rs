@@ -1,10 +1,10 @@
-//! The handle on the worker of one replica.
+//! The handle on a worker.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stint_consensus::Replica;
 use stint_declare::Action;
+use stint_work::Link;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -17,7 +17,7 @@ use crate::lease::Lease;
 use crate::orphans::Notes;
 use crate::run::Context;
 
-/// The worker of one replica, at work from its start on.
+/// A worker, at work from its start on.
 ///
 /// Dropping it without [`Worker::shutdown`] kills what it runs and tells the cluster nothing.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub struct Worker {
     agent: JoinHandle<()>,
     shutdown: Option<oneshot::Sender<()>>,
     config: watch::Sender<Config>,
-    failure: watch::Receiver<Option<stint_consensus::Error>>,
+    failure: watch::Receiver<Option<stint_work::Error>>,
 }
 
 impl Worker {
@@ -35,7 +35,7 @@ impl Worker {
     /// # Errors
     /// [`Error::Config`] if the configuration cannot be worked by, [`Error::Io`] if the operating
     /// system refuses a directory or a timer.
-    pub fn start(replica: Replica, config: Config) -> Result<Self, Error> {
+    pub fn start(link: Link, config: Config) -> Result<Self, Error> {
         config.check()?;
         let notes = Arc::new(Notes::open(&config.data_dir)?);
         let lease = if config.runner.is_some() { Ok(Lease::simulated()) } else { Lease::new() };
@@ -52,17 +52,13 @@ impl Worker {
             })?,
             None => Program::find(),
         };
-        let program = Arc::new(program);
-        let ca = config.ca.as_deref().map(Arc::from);
-        let runner = config.runner.clone();
-        let secrets = config.secrets();
-        let lease = Arc::new(lease);
-        let context = Context { replica, lease, notes, program, ca, runner, secrets };
+        let context =
+            Context::new(link.cluster, Arc::new(lease), notes, Arc::new(program), &config);
         warn_of_limits(&config, &context.notes.cgroups);
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
-        let agent = Agent::new(context, configs, asked);
+        let agent = Agent::new(context, link.news, configs, asked);
         let agent = tokio::spawn(async move {
             if let Err(error) = agent.work().await {
                 failed.send_replace(Some(error));
@@ -90,12 +86,12 @@ impl Worker {
         }
     }
 
-    /// Returns when the worker has ended by itself, with why: [`Error::ReplicaStopped`] or
+    /// Returns when the worker has ended by itself, with why: [`Error::Stopped`] or
     /// [`Error::Crashed`]. What it ran has been killed by then.
     pub async fn failed(&self) -> Error {
         let mut failure = self.failure.clone();
         let failed = failure.wait_for(Option::is_some).await.ok().and_then(|error| error.clone());
-        failed.map_or(Error::Crashed, Error::ReplicaStopped)
+        failed.map_or(Error::Crashed, Error::Stopped)
     }
 }
 

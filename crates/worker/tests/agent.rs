@@ -8,6 +8,8 @@ mod ends;
 mod harness;
 #[path = "agent/lease.rs"]
 mod lease;
+#[path = "agent/machines.rs"]
+mod machines;
 #[path = "agent/pids.rs"]
 mod pids;
 #[path = "agent/runs.rs"]

@@ -1,8 +1,10 @@
 //! What the agent proposes, and what it does with the answers.
 
-use stint_consensus::Error;
+use std::sync::Arc;
+
 use stint_core::{Command, Epoch, Finished, Refusal, Reply};
 use stint_failpoint::Injected;
+use stint_work::{Error, Host};
 use tokio::time::Instant;
 
 use crate::clock::Boottime;
@@ -34,12 +36,12 @@ pub(super) struct Answer {
 impl Agent {
     /// Proposes `command`, unless a test wants that this fails at the place where it is asked for.
     pub(super) fn propose(&mut self, place: Result<(), Injected>, ask: Ask, command: Command) {
-        let (replica, epoch) = (self.replica().clone(), self.life.epoch());
+        let (cluster, epoch) = (Arc::clone(self.cluster()), self.life.epoch());
         let is_unfit = self.is_unfit_for(&ask);
         self.proposals.spawn(async move {
             let result = match place {
                 Ok(()) if is_unfit => Err(Error::Unavailable("its disk hangs".to_owned())),
-                Ok(()) => replica.propose(command).await,
+                Ok(()) => cluster.propose(command).await,
                 Err(why) => Err(Error::Unavailable(why.to_string())),
             };
             Answer { epoch, ask, result }
@@ -49,7 +51,7 @@ impl Agent {
     /// A replica whose disk hangs can still follow the log from memory, but no run starts or ends without the
     /// disk. So the worker takes no more jobs, and after the length of a lease leaves its own to others.
     fn is_unfit_for(&self, ask: &Ask) -> bool {
-        self.replica().disk_hangs_for().is_some_and(|hangs| match ask {
+        self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match ask {
             Ask::Register | Ask::Claim => true,
             Ask::Renew { .. } => hangs >= self.config.ttl,
             Ask::Confirm | Ask::Finish(_) | Ask::Offer | Ask::Leave => false,
@@ -86,15 +88,13 @@ impl Agent {
             Ask::Confirm => {
                 if let Life::Arrived(epoch) = self.life {
                     self.life = Life::Living(epoch);
-                    self.wants_work = true;
                 }
             }
             Ask::Renew { sent } => self.renewed(sent),
-            // What it has got, or met and found to be expired, was in the way of more.
-            Ask::Claim => self.wants_work = true,
+            // What it has got is in the news.
+            Ask::Claim => {}
             Ask::Finish(runs) => {
                 self.inventory.forget(&runs);
-                self.wants_work = true;
                 if let Reply::Finished(answers) = reply {
                     for refusal in answers.iter().filter_map(|answer| answer.as_ref().err()) {
                         // Said twice, because the first answer was lost; or no longer ours to say.
@@ -103,9 +103,8 @@ impl Agent {
                 }
             }
             Ask::Offer => {
-                self.news.answered(true);
+                self.untold.answered(true);
                 tracing::info!(worker = %self.me, "the cluster knows what the worker offers now");
-                self.wants_work = true;
             }
             Ask::Leave => self.left(),
         }
@@ -123,7 +122,7 @@ impl Agent {
                 self.life = self.life.epoch().map_or(self.life, Life::Arrived);
             }
             (Ask::Offer, Refusal::OverLimit { .. }) => {
-                self.news.answered(true);
+                self.untold.answered(true);
                 tracing::error!(%refusal, "the cluster does not take what the worker offers now");
             }
             (Ask::Confirm | Ask::Renew { .. } | Ask::Claim | Ask::Finish(_) | Ask::Offer, _) => {
@@ -135,7 +134,7 @@ impl Agent {
     /// It may or may not have been carried out. Everything that a worker asks for can be asked for
     /// again: what a claim gave, its replica tells.
     fn failed(&mut self, ask: Ask, error: &Error) {
-        if let Error::ShuttingDown = error {
+        if !matches!(error, Error::Unavailable(_)) {
             self.hear_stop(error.clone());
             return;
         }
@@ -148,10 +147,9 @@ impl Agent {
                 self.renewal.at = self.renewal.at.min(next);
                 return;
             }
-            Ask::Claim => self.wants_work = true,
             Ask::Finish(runs) => self.inventory.put_back(runs),
-            Ask::Offer => self.news.answered(false),
-            Ask::Register | Ask::Confirm | Ask::Leave => {}
+            Ask::Offer => self.untold.answered(false),
+            Ask::Register | Ask::Confirm | Ask::Claim | Ask::Leave => {}
         }
         self.paused_until = now.checked_add(self.pause);
         self.pause = (self.pause * 2).min(PAUSE_MAX);

@@ -11,19 +11,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
-use stint_core::{DeclaredAction, DeclaredOffer, SENDER_PREFIX, State};
+use stint_core::{DeclaredOffer, SENDER_PREFIX};
 use stint_declare::{Action, Problem, Sender};
+use stint_work::{Catalog, Cluster, Listed};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::accepts::Accepts;
-use crate::limits::SENDERS_LOOK_PAUSE;
+use crate::container::Containers;
+use crate::limits::{APPEND_RETRY_PAUSE, SENDERS_LOOK_PAUSE};
 use crate::notify::Outbox;
 
 use super::Agent;
-
-/// What the warnings of the status are about.
-const TOPIC: &str = "declared actions";
 
 /// Names that one warning has: enough to see what it is about.
 const NAMES_MAX: usize = 8;
@@ -35,6 +34,9 @@ pub(super) struct Declared {
     looked: u64,
     /// Those that it runs.
     accepted: BTreeMap<String, Arc<Action>>,
+    /// Those whose `where` leaves it out.
+    for_others: BTreeSet<String>,
+    warning: Option<String>,
     /// Those that it does not, with the reason.
     refused: BTreeMap<String, String>,
     /// The senders that it can read, refused or not: each message asks for itself whether it may be sent.
@@ -44,13 +46,15 @@ pub(super) struct Declared {
     /// They may have changed since it last looked.
     may_be_news: bool,
     /// At most one look: it reads texts and asks the disk.
-    looks: JoinSet<Looked>,
+    looks: JoinSet<Option<Looked>>,
 }
 
 /// What a look came to.
 #[derive(Debug)]
 pub(super) struct Looked {
     number: u64,
+    /// All that there are, if the cluster was asked.
+    all: Option<Vec<Listed>>,
     judged: Vec<(String, Result<Action, String>)>,
     /// All senders that can be read, and whether this worker sends for each.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
@@ -67,6 +71,11 @@ impl Declared {
         self.may_be_news = true;
     }
 
+    /// Whether it has looked at all that it has heard of.
+    pub(super) fn is_known(&self) -> bool {
+        !self.may_be_news && self.looks.is_empty()
+    }
+
     /// The action, if this worker runs it.
     pub(super) fn get(&self, name: &str) -> Option<&Arc<Action>> {
         self.accepted.get(name)
@@ -77,13 +86,19 @@ impl Declared {
         self.senders.get(name)
     }
 
-    pub(super) fn has_senders(&self) -> bool {
-        !self.senders.is_empty()
+    /// Those that it runs, unless their `where` leaves it out.
+    pub(super) fn for_this_worker(&self) -> impl Iterator<Item = (&String, &Arc<Action>)> {
+        self.accepted.iter().filter(|(name, _)| !self.for_others.contains(*name))
+    }
+
+    /// That some of them are hidden by the worker's own.
+    pub(super) fn warning(&self) -> Option<&String> {
+        self.warning.as_ref()
     }
 
     /// When it looks again though nothing is declared.
     pub(super) fn look_due(&self) -> Option<Instant> {
-        self.look_at
+        self.look_at.filter(|_| self.looks.is_empty())
     }
 
     /// Forgets how it has judged, because the rule is another one. What it ran until now.
@@ -93,7 +108,7 @@ impl Declared {
     }
 
     /// The next look that has ended.
-    pub(super) fn looks(&mut self) -> &mut JoinSet<Looked> {
+    pub(super) fn looks(&mut self) -> &mut JoinSet<Option<Looked>> {
         &mut self.looks
     }
 
@@ -161,10 +176,10 @@ impl Declared {
     }
 
     /// Lets go of those of which there will be no job any more.
-    fn forget_removed(&mut self, state: &State) {
-        let leaving: BTreeSet<_> = state.leaving_actions().map(|action| &action.name).collect();
-        let is_there =
-            |name: &String| state.declared_action(name).is_some() || leaving.contains(name);
+    fn forget_removed(&mut self, all: &[Listed]) {
+        let is_there = |name: &String| all.binary_search_by(|one| one.name.cmp(name)).is_ok();
+        let others = all.iter().filter(|one| one.is_for_others);
+        self.for_others = others.map(|one| one.name.clone()).collect();
         self.accepted.retain(|name, _| is_there(name));
         self.senders.retain(|name, _| is_there(name));
         self.refused.retain(|name, _| is_there(name));
@@ -180,40 +195,45 @@ impl Agent {
         }
         let may_be_news = std::mem::take(&mut self.declared.may_be_news);
         let (accepts, outbox) = (self.config.accepts.clone(), Outbox::of(&self.config));
+        let containers = self.config.containers.clone();
         let is_wanted = accepts != Accepts::Nothing || outbox.is_open();
-        let (number, news) =
-            if may_be_news { self.news_of_state(is_wanted) } else { (0, Vec::new()) };
-        if number > 0 || is_due {
-            let (number, senders) =
-                (number.max(self.declared.looked), self.declared.senders.clone());
-            let look = move || Looked::at(number, &news, senders, (&accepts, &outbox));
-            self.declared.look_at = None;
-            self.declared.looks.spawn_blocking(look);
-        }
-    }
-
-    /// The actions that it has not looked at, and up to which number; 0 if there is nothing to look at.
-    fn news_of_state(&mut self, is_wanted: bool) -> (u64, Vec<Arc<DeclaredAction>>) {
-        let replica = self.context.replica.clone();
-        let (own, declared) = (&self.actions, &mut self.declared);
-        let (number, news, hidden) = replica.with_state(|state| {
-            declared.forget_removed(state);
-            let hidden = own.keys().filter(|name| state.declared_action(name).is_some());
-            let hidden: Vec<_> = hidden.cloned().collect();
-            let all = state.declared_actions().chain(state.leaving_actions());
-            let is_new = |action: &&Arc<DeclaredAction>| action.number > declared.looked;
-            let is_asked = is_wanted && state.declared_number() > declared.looked;
-            let news: Vec<_> = all.filter(|_| is_asked).filter(is_new).map(Arc::clone).collect();
-            (if is_asked { state.declared_number() } else { 0 }, news, hidden)
+        let (cluster, looked) = (Arc::clone(self.cluster()), self.declared.looked);
+        let senders = self.declared.senders.clone();
+        self.declared.look_at = None;
+        self.declared.looks.spawn(async move {
+            let known = if is_wanted { looked } else { u64::MAX };
+            let catalog = if may_be_news { Some(fetch(&cluster, known).await?) } else { None };
+            let number = catalog.as_ref().filter(|_| is_wanted).map_or(looked, |all| all.number);
+            let all = catalog.map(|catalog| catalog.actions);
+            let is_quick = number == looked && senders.is_empty();
+            let look = move || Looked::at(number, all, senders, (&accepts, &containers, &outbox));
+            if is_quick { Some(look()) } else { tokio::task::spawn_blocking(look).await.ok() }
         });
-        replica.notice(TOPIC, warning(&hidden).into_iter().collect());
-        (number, news)
     }
 
     /// The cluster is to hear what it has seen.
-    pub(super) fn hear_look(&mut self, looked: Looked) {
-        if self.declared.take(looked) {
-            self.news.add();
+    pub(super) fn hear_look(&mut self, looked: Option<Looked>) {
+        let Some(mut looked) = looked else { return self.declared.note() };
+        if looked.number != self.declared.looked {
+            self.context.cool();
+        }
+        let all = looked.all.take();
+        let mut is_news = self.declared.take(looked);
+        if let Some(all) = all {
+            self.declared.forget_removed(&all);
+            self.findings.doubt();
+            let names = all.into_iter().filter(|one| !one.is_leaving).map(|one| one.name);
+            let hidden: Vec<_> = names.filter(|name| self.actions.contains_key(name)).collect();
+            if let Some(replica) = self.context.cluster.host() {
+                replica.warn(warning(&hidden, "replica"));
+            } else {
+                let former =
+                    std::mem::replace(&mut self.declared.warning, warning(&hidden, "worker"));
+                is_news |= former != self.declared.warning;
+            }
+        }
+        if is_news {
+            self.untold.add();
         }
         let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
         if Outbox::of(&self.config).is_open() && self.declared.senders.values().any(has_files) {
@@ -222,20 +242,37 @@ impl Agent {
     }
 }
 
+/// All pages, under the number of the first: later ones can only be newer. `None`, after a pause, if the cluster
+/// does not answer.
+async fn fetch(cluster: &Cluster, known: u64) -> Option<Catalog> {
+    let mut all = Catalog { number: u64::MAX, actions: Vec::new(), has_more: true };
+    while all.has_more {
+        let after = all.actions.last().map(|last| last.name.clone()).unwrap_or_default();
+        let Ok(page) = cluster.declared(known, after).await else {
+            tokio::time::sleep(APPEND_RETRY_PAUSE).await;
+            return None;
+        };
+        (all.number, all.has_more) = (all.number.min(page.number), page.has_more);
+        all.actions.extend(page.actions);
+    }
+    Some(all)
+}
+
 impl Looked {
-    /// Judges the `news`, and once more the `senders` that are known.
+    /// Judges those that come with a definition, and once more the `senders` that are known.
     fn at(
         number: u64,
-        news: &[Arc<DeclaredAction>],
+        all: Option<Vec<Listed>>,
         mut senders: BTreeMap<String, Arc<Sender>>,
-        (accepts, outbox): (&Accepts, &Outbox),
+        (accepts, containers, outbox): (&Accepts, &Containers, &Outbox),
     ) -> Self {
         let mut judged = Vec::new();
-        for one in news {
+        for one in all.iter().flatten() {
+            let Some(definition) = &one.definition else { continue };
             let name = one.name.clone();
             senders.remove(&name);
-            match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, &one.definition)) {
-                None => judged.push((name, judge(accepts, one))),
+            match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, definition)) {
+                None => judged.push((name, judge(accepts, containers, &one.name, definition))),
                 Some(Err(problems)) => judged.push((name, Err(unreadable(&problems)))),
                 Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
             }
@@ -244,7 +281,7 @@ impl Looked {
             let judged = outbox.judge(&sender);
             (name, sender, judged)
         });
-        Self { number, judged, senders: senders.collect() }
+        Self { number, all, judged, senders: senders.collect() }
     }
 }
 
@@ -254,16 +291,21 @@ fn unreadable(problems: &[Problem]) -> String {
     format!("this version cannot read it: {}", problems.join("; "))
 }
 
-fn judge(accepts: &Accepts, declared: &DeclaredAction) -> Result<Action, String> {
-    let name = &declared.name;
-    let action = Action::parse(name, &declared.definition).map_err(|all| unreadable(&all))?;
+fn judge(
+    accepts: &Accepts,
+    containers: &Containers,
+    name: &str,
+    definition: &str,
+) -> Result<Action, String> {
+    let action = Action::parse(name, definition).map_err(|all| unreadable(&all))?;
     action.check(name)?;
     accepts.judge(&action)?;
+    containers.offers(&action)?;
     Ok(action)
 }
 
 /// That some declared actions are others here.
-fn warning(hidden: &[String]) -> Option<String> {
+fn warning(hidden: &[String], whose: &str) -> Option<String> {
     let names: Vec<_> = hidden.iter().take(NAMES_MAX).map(|name| format!("\"{name}\"")).collect();
     let others = match hidden.len().saturating_sub(NAMES_MAX) {
         0 => String::new(),
@@ -271,7 +313,7 @@ fn warning(hidden: &[String]) -> Option<String> {
     };
     (!hidden.is_empty()).then(|| {
         format!(
-            "the cluster declares {}{others}, and this replica's own configuration has actions of the same \
+            "the cluster declares {}{others}, and this {whose}'s own configuration has actions of the same \
              name: here its own ones run. Remove them there, or rename them",
             names.join(", ")
         )
@@ -285,8 +327,8 @@ mod tests {
     #[test]
     fn a_warning_names_some_actions_and_counts_the_others() {
         let names = |count: usize| (0..count).map(|n| format!("a{n}")).collect::<Vec<_>>();
-        assert_eq!(warning(&[]), None);
-        let told = warning(&names(10)).unwrap();
+        assert_eq!(warning(&[], "worker"), None);
+        let told = warning(&names(10), "worker").unwrap();
         assert!(told.contains("\"a7\" and 2 more") && !told.contains("a8"), "{told}");
     }
 
@@ -296,7 +338,7 @@ mod tests {
             let action = result.map(|()| Action::new(command.clone())).map_err(str::to_owned);
             ((*name).to_owned(), action)
         });
-        Looked { number, judged: judged.collect(), senders: Vec::new() }
+        Looked { number, all: None, judged: judged.collect(), senders: Vec::new() }
     }
 
     #[test]

@@ -1,10 +1,9 @@
 //! Stopping: nothing new is claimed, what runs is ended, and the cluster is told. Draining, which is
 //! less: the worker stays, and what runs may have as long as it takes.
 
-use std::time::Duration;
-
-use stint_core::{Command, Worker};
+use stint_core::Command;
 use stint_failpoint::failpoint;
+use stint_work::Error;
 use tokio::time::Instant;
 
 use crate::limits::{DRAIN_GRACE, FAREWELL_MAX};
@@ -31,16 +30,6 @@ impl Farewell {
 }
 
 impl Agent {
-    /// An operator wants this worker to take no more jobs, which the log sees to, or wants that no
-    /// more. What it runs goes on; there may be an end to that.
-    pub(super) fn hear_of_drain(&mut self, worker: &Worker) {
-        let stops_at = worker.draining.and_then(|draining| draining.stops_at);
-        self.drained_at = stops_at.map(|at| {
-            let left = at.as_ms().saturating_sub(self.replica().now().as_ms());
-            Instant::now() + Duration::from_millis(left)
-        });
-    }
-
     /// Stops what runs, if a drain has taken as long as it may.
     pub(super) fn end_drain(&mut self, now: Instant) {
         if self.drained_at.is_none_or(|at| at > now) {
@@ -58,6 +47,7 @@ impl Agent {
     pub(super) fn begin_farewell(&mut self) {
         let runs = self.inventory.running().len();
         tracing::info!(runs, "the worker stops");
+        self.context.cool();
         let kill_at = Instant::now() + self.config.drain_limit;
         self.inventory.order_all(|orders| orders.end_by = Some(kill_at));
         self.farewell = Some(Farewell {
@@ -91,6 +81,15 @@ impl Agent {
             }
             // What a former life left is ended first, though it was not this one's doing.
             Life::Settling | Life::Arrived(_) | Life::Living(_) => {}
+        }
+    }
+
+    /// Nothing of it runs any more, so its jobs need not wait for the end of its lease.
+    pub(super) async fn leave_if_revoked(&mut self) {
+        let is_revoked = self.stopped == Some(Error::Revoked) && self.life == Life::Absent;
+        if let Some(epoch) = self.last_epoch.filter(|_| is_revoked) {
+            let leaving = self.context.cluster.propose(Command::Leave { worker: self.me, epoch });
+            drop(tokio::time::timeout(FAREWELL_MAX, leaving).await);
         }
     }
 

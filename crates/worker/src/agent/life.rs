@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use stint_core::{Command, Epoch, Incarnation, Registration, Span};
+use stint_core::{Command, Epoch, Incarnation, LeaseId, Registration, Span};
 use stint_failpoint::failpoint;
 use tokio::time::Instant;
 
@@ -80,17 +80,24 @@ impl Agent {
     /// Everything it runs is killed; when that is gone, it registers anew.
     pub(super) fn end_life(&mut self, why: &str) {
         if let Some(epoch) = self.life.epoch() {
+            self.last_epoch = Some(epoch);
             let runs = self.inventory.running().len();
             tracing::warn!(%epoch, runs, why, "the worker's life is over: it ends what it runs");
         }
         self.context.lease.end();
+        self.context.cool();
         self.inventory.order_all(|orders| orders.is_lost = true);
         self.inventory.forget_all();
         self.proposals.abort_all();
         self.in_flight = InFlight::default();
         self.life = Life::Settling;
         self.arrival = None;
-        self.news.forget();
+        // A cluster that has lost its latest entries in a disaster gives leases and declarations lower numbers again.
+        self.last_lease = LeaseId::default();
+        if self.cluster().host().is_none() {
+            self.declared.begin_anew();
+        }
+        self.untold.forget();
         self.renewal.has_begun = false;
         self.ended_marks.clear();
         self.search_at = Instant::now();
@@ -111,7 +118,12 @@ impl Agent {
             return;
         }
         let arrival = match self.arrival.map_or_else(|| arrive(self.context.lease.now()), Ok) {
-            Ok(arrival) => *self.arrival.insert(arrival),
+            Ok(arrival) => {
+                if self.arrival.replace(arrival).is_none() {
+                    self.untold.forget();
+                }
+                arrival
+            }
             Err(error) => {
                 tracing::error!(%error, "the system gives no random number; trying again");
                 self.paused_until = now.checked_add(PAUSE_MAX);
@@ -126,6 +138,7 @@ impl Agent {
             incarnation: arrival.incarnation,
             capacity: self.config.capacity.clone(),
             actions: self.config.offers(),
+            profile: Some(self.profile()),
             ttl: Span::from_ms(ttl_ms),
         };
         let place = failpoint!("worker::life::register");
@@ -136,9 +149,10 @@ impl Agent {
     pub(super) fn arrived(&mut self, epoch: Epoch) {
         tracing::info!(worker = %self.me, %epoch, "the worker is registered");
         self.life = Life::Arrived(epoch);
+        self.declared.note();
         if self.declared.offer().is_some() {
             // A registration says nothing of them.
-            self.news.add();
+            self.untold.add();
         }
         self.renewal.has_begun = false;
         if let Some(arrival) = self.arrival.take() {
@@ -151,8 +165,11 @@ impl Agent {
         }
     }
 
+    /// Not before the cluster knows which declared actions it runs: a tick of `everywhere` would pass it over
+    /// without a word.
     fn confirm(&mut self, epoch: Epoch) {
-        if !self.in_flight.is_life && self.paused_until.is_none() {
+        let has_offered = self.declared.is_known() && self.untold.is_empty();
+        if has_offered && !self.in_flight.is_life && self.paused_until.is_none() {
             self.in_flight.is_life = true;
             let place = failpoint!("worker::life::confirm");
             self.propose(place, Ask::Confirm, Command::Confirm { worker: self.me, epoch });

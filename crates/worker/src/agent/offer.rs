@@ -9,7 +9,7 @@ use super::{Agent, shared};
 
 /// What the cluster has not heard yet of what the worker offers.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct Untold {
     /// How often it was configured anew. An offer that reaches the log after a later one is void.
     number: u64,
     state: State,
@@ -26,13 +26,17 @@ enum State {
     UnderWayAndMore,
 }
 
-impl News {
+impl Untold {
     pub(super) fn add(&mut self) {
         self.number += 1;
         self.state = match self.state {
             State::Told | State::Untold => State::Untold,
             State::UnderWay | State::UnderWayAndMore => State::UnderWayAndMore,
         };
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.state == State::Told
     }
 
     /// Whether something is to be told now; it is under way then.
@@ -68,23 +72,25 @@ impl Agent {
         self.former_actions.append(&mut self.actions);
         self.actions = shared(&config.actions);
         self.config = config;
-        self.news.add();
-        self.wants_work = true;
+        self.untold.add();
+        self.findings.doubt();
+        self.context.cool();
     }
 
     /// Tells the cluster what it offers, under the life that it has: another registration would
     /// begin a new one, and end what runs.
     pub(super) fn offer(&mut self) {
         let Some(epoch) = self.life.epoch() else { return };
-        if self.paused_until.is_some() || !self.news.take() {
+        if self.paused_until.is_some() || !self.untold.take() {
             return;
         }
         let offer = Offer {
             worker: self.me,
             epoch,
-            number: self.news.number,
+            number: self.untold.number,
             capacity: self.config.capacity.clone(),
             actions: self.config.offers(),
+            profile: Some(self.profile()),
             declared: self.declared.offer(),
         };
         self.propose(Ok(()), Ask::Offer, Command::Offer(Box::new(offer)));

@@ -15,7 +15,6 @@ use crate::lease::Lease;
 use crate::limits::{DRAIN_GRACE, FAREWELL_MAX};
 use crate::orders::Orders;
 use crate::orphans::Notes;
-use crate::secrets::Secrets;
 use crate::testing::{heard, link, replica};
 
 const MARK: Mark = Mark { lease: LeaseId(7), job: JobId::from_bytes([7; 16]) };
@@ -33,13 +32,13 @@ async fn bench() -> Bench {
     let notes = Arc::new(Notes::open(dir.path()).unwrap());
     let lease = Arc::new(Lease::new().unwrap());
     let program = Arc::new(Program::find());
-    let secrets = Secrets::default();
-    let context = Context { replica, lease, notes, program, ca: None, runner: None, secrets };
     let (shutdown, asked) = oneshot::channel();
     let mut config = Config::new(dir.path().to_owned());
     config.ttl = LONG;
+    let link = stint_dispatch::Dispatcher::start(replica).link();
+    let context = Context::new(link.cluster, lease, notes, program, &config);
     let (_, configs) = watch::channel(config);
-    let mut agent = Agent::new(context, configs, asked);
+    let mut agent = Agent::new(context, link.news, configs, asked);
     agent.life = Life::Living(Epoch(1));
     Bench { _dir: dir, agent, _shutdown: shutdown }
 }

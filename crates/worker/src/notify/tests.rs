@@ -1,7 +1,7 @@
 //! What messages look like, and who may send them. Nothing here opens a socket.
 
 use serde_json::Value;
-use stint_core::{CronKey, Occasion, Subject, Timestamp};
+use stint_core::{CronKey, JobId, Occasion, Subject, Timestamp};
 
 use super::form::Body;
 use super::*;

@@ -93,7 +93,10 @@ async fn of_three_workers_only_those_that_accept_run_it_also_when_others_lead() 
         replicas.push(site.start(listener).await);
         sites.push(site);
     }
-    let work = |n: usize, config| Worker::start(replicas[n].clone(), config).expect("a worker");
+    let work = |n: usize, config| {
+        Worker::start(stint_dispatch::Dispatcher::start(replicas[n].clone()).link(), config)
+            .expect("a worker")
+    };
     let workers = [
         work(0, accepting(&sites[0])),
         work(1, accepting(&sites[1])),

@@ -129,7 +129,8 @@ impl Bench {
     }
 
     pub(crate) fn work(&self, config: Config) -> Worker {
-        Worker::start(self.replica.clone(), config).expect("a worker")
+        Worker::start(stint_dispatch::Dispatcher::start(self.replica.clone()).link(), config)
+            .expect("a worker")
     }
 }
 

@@ -26,7 +26,11 @@ async fn a_worker_that_cannot_renew_kills_its_jobs_and_comes_back() {
     let script = format!("[ -e {0} ] && exit 0; {1}", file.display(), in_file(&file, "sleep 600"));
     let mut config = site.config(&[("once", &script)]);
     config.ttl = Duration::from_secs(3);
-    let worker = stint_worker::Worker::start(replica.clone(), config).expect("a worker");
+    let worker = stint_worker::Worker::start(
+        stint_dispatch::Dispatcher::start(replica.clone()).link(),
+        config,
+    )
+    .expect("a worker");
     let job = submit(&replica, spec("once"), 0).await;
     let pid = pid_in(&file).await;
 
@@ -132,7 +136,7 @@ async fn a_worker_ends_with_its_replica() {
     let pid = pid_in(&file).await;
     bench.replica.shutdown().await.expect("a shutdown");
     let failure = tokio::time::timeout(PATIENCE, worker.failed()).await.expect("it goes on");
-    assert!(matches!(failure, Error::ReplicaStopped(_)), "{failure}");
+    assert!(matches!(failure, Error::Stopped(stint_work::Error::ReplicaStopped)), "{failure}");
     assert!(!runs(pid));
     assert!(notes(&bench.site).is_empty());
     stop(worker).await;
@@ -144,7 +148,11 @@ async fn a_worker_that_nobody_answers_still_stops() {
     let (site, listener) = sites.next().expect("one");
     // The other founder never starts: there is no leader.
     let replica = site.start(listener).await;
-    let worker = stint_worker::Worker::start(replica.clone(), site.config(&[])).expect("a worker");
+    let worker = stint_worker::Worker::start(
+        stint_dispatch::Dispatcher::start(replica.clone()).link(),
+        site.config(&[]),
+    )
+    .expect("a worker");
     stop(worker).await;
     eventually("the replica stops too", || async { replica.shutdown().await.ok() }).await;
 }

@@ -1,0 +1,151 @@
+//! What a worker says of itself: its labels, and what its operator should know.
+//!
+//! A program that is missing is a warning and no refusal: it may be installed before the next job, and a job that
+//! fails tells more people than one that waits.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use sha2::{Digest as _, Sha256};
+use stint_core::limits::WARNINGS_MAX;
+use stint_core::{Labels, Profile};
+use stint_declare::Action;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use crate::config::Config;
+use crate::feasible::obstacles;
+use crate::limits::INSPECTION_PAUSE;
+
+use super::Agent;
+
+/// What the worker has found out about its machine.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// The labels that every worker has by itself.
+    labels: Labels,
+    place: u64,
+    clock: Option<String>,
+    inspected: Inspected,
+    inspect_at: Option<Instant>,
+    /// At most one: it asks the disk and the container engine.
+    pub(super) inspections: JoinSet<Inspected>,
+}
+
+/// What changes without a word to the worker.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Inspected {
+    engine: Option<String>,
+    obstacles: Vec<String>,
+}
+
+impl Findings {
+    pub(super) fn new(config: &Config, is_machine: bool) -> Self {
+        if config.runner.is_some() {
+            return Self { place: is_machine.into(), ..Self::default() };
+        }
+        let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let labels =
+            [("os", std::env::consts::OS), ("arch", std::env::consts::ARCH), ("host", host.trim())];
+        Self {
+            labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            place: if is_machine { place(&config.data_dir) } else { 0 },
+            inspect_at: Some(Instant::now()),
+            ..Self::default()
+        }
+    }
+
+    /// Something may have changed.
+    pub(super) fn doubt(&mut self) {
+        self.inspect_at = self.inspect_at.map(|_| Instant::now());
+    }
+
+    pub(super) fn inspection_due(&self) -> Option<Instant> {
+        self.inspect_at.filter(|_| self.inspections.is_empty())
+    }
+}
+
+impl Agent {
+    pub(super) fn profile(&self) -> Arc<Profile> {
+        let Findings { labels, place, clock, inspected, .. } = &self.findings;
+        let mut labels = labels.clone();
+        labels.extend(inspected.engine.clone().map(|engine| ("engine".to_owned(), engine)));
+        labels.extend(self.config.labels.clone());
+        let warnings = clock.iter().chain(self.declared.warning()).chain(&inspected.obstacles);
+        Arc::new(Profile {
+            labels,
+            runs_max: u32::try_from(self.config.runs_max).unwrap_or(u32::MAX),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            warnings: warnings.cloned().collect(),
+            place: *place,
+        })
+    }
+
+    pub(super) fn hear_of_clock(&mut self, minutes_ahead: i64) {
+        self.findings.clock = (minutes_ahead != 0).then(|| {
+            let how = if minutes_ahead > 0 { "ahead of" } else { "behind" };
+            let (hours, minutes) = (minutes_ahead.abs() / 60, minutes_ahead.abs() % 60);
+            let warning = format!(
+                "its clock is {hours}h{minutes:02}m {how} the cluster's: leases and schedules hold, but its jobs \
+                 see the wrong time; set it, or run NTP"
+            );
+            tracing::warn!(warning, "the worker's clock is wrong");
+            warning
+        });
+        self.untold.add();
+    }
+
+    pub(super) fn inspect(&mut self, now: Instant) {
+        if self.findings.inspection_due().is_none_or(|at| at > now) {
+            return;
+        }
+        self.findings.inspect_at = Some(now + INSPECTION_PAUSE);
+        let all = self.declared.for_this_worker().chain(&self.actions);
+        let actions = all.map(|(name, action)| (name.clone(), Arc::clone(action))).collect();
+        let containers = self.config.containers.clone();
+        let inspect =
+            move || Inspected { engine: containers.engine(), obstacles: cannot_start(&actions) };
+        self.findings.inspections.spawn_blocking(inspect);
+    }
+
+    pub(super) fn hear_inspection(&mut self, inspected: Inspected) {
+        let former = std::mem::replace(&mut self.findings.inspected, inspected);
+        let found = self.findings.inspected.obstacles.iter();
+        for warning in found.filter(|warning| !former.obstacles.contains(warning)) {
+            tracing::warn!(warning, "jobs will fail on this worker");
+        }
+        if former != self.findings.inspected {
+            self.untold.add();
+        }
+    }
+}
+
+/// Thousands of actions have a few programs: the disk is asked once for each.
+fn cannot_start(actions: &BTreeMap<String, Arc<Action>>) -> Vec<String> {
+    let mut known = BTreeMap::new();
+    let warnings = actions.iter().filter_map(|(name, action)| {
+        let account = (&action.confinement.user, &action.confinement.group);
+        let needs = (
+            action.command.program(),
+            action.environment.get("PATH"),
+            &action.working_dir,
+            account,
+            action.container.is_some(),
+        );
+        let (_, why) = known.entry(needs).or_insert_with(|| obstacles(action)).first()?;
+        Some(format!("action \"{name}\" cannot start here: {why}"))
+    });
+    warnings.take(WARNINGS_MAX).collect()
+}
+
+/// The same for all processes that use one directory under one kernel: only those can end what another has left
+/// running. Never 0, which replicas' workers have.
+fn place(data_dir: &Path) -> u64 {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let directory = fs::metadata(data_dir).map(|found| (found.dev(), found.ino())).ok();
+    let digest = Sha256::digest(format!("{boot}{directory:?}"));
+    digest.iter().fold(0, |place, byte| place << 8 | u64::from(*byte)) | 1
+}

@@ -1,0 +1,258 @@
+//! Workers at the far end of a stream: what they may do, and what they cost the log.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sha2::{Digest as _, Sha256};
+use stint_core::{
+    ActionOffer, COMPACTION_ACTION, CapacityMap, Change, Command, Epoch, Exit, ExitCause, Finished,
+    Incarnation, Labels, Level, Line, MachinesChange, Profile, Registration, Reply, SettingsChange,
+    Span, State, Status, Stream, TokenHash,
+};
+use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
+use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
+use stint_work::{Error, Link, News, Want};
+use stint_worker::Worker;
+use tokio::task::JoinSet;
+use tonic::transport::Server;
+use tonic::transport::server::TcpIncoming;
+
+use crate::harness::{Bench, PATIENCE, eventually, id, job_when, over, spec, submit, texts};
+
+const INVITATION: &str = "come in";
+
+/// A replica without a worker that machines can join.
+struct Yard {
+    bench: Bench,
+    route: Route,
+}
+
+impl Yard {
+    async fn new() -> Self {
+        let bench = Bench::new().await;
+        let replica = &bench.replica;
+        eventually("the level", || async {
+            (replica.with_state(State::level) >= Level::FIFTH).then_some(())
+        })
+        .await;
+        let invite = MachinesChange::Invite {
+            hash: TokenHash(Sha256::digest(INVITATION).into()),
+            labels: Labels::new(),
+            uses: 100,
+            expires_at: replica.now().plus(Span::from_ms(3_600_000)),
+        };
+        replica
+            .propose(Command::Machines(Box::new(invite)))
+            .await
+            .expect("a cluster")
+            .expect("no refusal");
+        let incoming =
+            TcpIncoming::bind(([127, 0, 0, 1], 0).into()).expect("a port").with_nodelay(Some(true));
+        let addresses = vec![incoming.local_addr().expect("an address").to_string()];
+        let service = Dispatcher::start(replica.clone()).service();
+        tokio::spawn(Server::builder().add_routes(service).serve_with_incoming(incoming));
+        Self { bench, route: Route { addresses, may_learn: Some(|_| false), ..Route::default() } }
+    }
+
+    fn identity(&self, number: u64) -> Identity {
+        Identity {
+            worker: id(number),
+            cluster: self.bench.replica.cluster(),
+            token: format!("secret-{number}"),
+        }
+    }
+
+    async fn link(&self, number: u64) -> Link {
+        join(&self.route, INVITATION, &self.identity(number)).await.expect("it joins");
+        connect(self.route.clone(), self.identity(number))
+    }
+
+    async fn worker(&self, number: u64, scripts: &[(&str, &str)]) -> Worker {
+        let mut config = self.bench.site.config(scripts);
+        config.data_dir.push(number.to_string());
+        config.ttl = Duration::from_mins(5);
+        Worker::start(self.link(number).await, config).expect("a worker")
+    }
+
+    /// One that offers `noop` in epoch 1, and does nothing by itself.
+    async fn puppet(&self, number: u64) -> Link {
+        let (link, worker) = (self.link(number).await, id(number));
+        let registration = Registration {
+            worker,
+            incarnation: Incarnation(number),
+            capacity: CapacityMap::default(),
+            actions: [("noop".to_owned(), ActionOffer::default())].into(),
+            ttl: Span::from_ms(300_000),
+            profile: Some(Arc::new(Profile { runs_max: 8, place: 1, ..Profile::default() })),
+        };
+        for command in
+            [Command::Register(registration), Command::Confirm { worker, epoch: Epoch(1) }]
+        {
+            let answer = eventually("an answer", || async {
+                link.cluster.propose(command.clone()).await.ok()
+            });
+            answer.await.expect("no refusal");
+        }
+        link
+    }
+
+    fn entries(&self) -> u64 {
+        self.bench.replica.with_state(State::sequence)
+    }
+}
+
+fn heard(link: &mut Link) -> Vec<News> {
+    std::iter::from_fn(|| link.news.try_recv().ok()).collect()
+}
+
+#[tokio::test]
+async fn a_machine_neither_hears_of_nor_speaks_for_the_job_of_another() {
+    let yard = Yard::new().await;
+    let replica = &yard.bench.replica;
+    let (mut other, _owner) = (yard.puppet(11).await, yard.worker(10, &[]).await);
+    let job = submit(replica, spec("sleep"), 0).await;
+    let before = job_when(replica, job, |job| job.status == Status::Running).await;
+    let (lease, epoch) = (before.lease().unwrap(), Epoch(1));
+    let as_worker = |worker| {
+        let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
+        let lines = vec![Line { stream: Stream::Out, text: "not mine".to_owned() }];
+        [
+            Command::AppendLines { worker, epoch, job, lease, first: 0, lines },
+            Command::GiveToken { worker, epoch, job, lease, hash: TokenHash([1; 32]) },
+            Command::Finish {
+                worker,
+                epoch,
+                runs: vec![Finished { job, lease, exit, result: None }],
+            },
+        ]
+    };
+    let of_others = [
+        Command::Leave { worker: id(10), epoch },
+        Command::Renew(vec![(id(10), epoch)]),
+        Command::Cancel { job },
+    ];
+    for command in as_worker(id(10)).into_iter().chain(of_others) {
+        let answer = other.cluster.propose(command).await;
+        assert!(matches!(answer, Err(Error::Refused(_))), "{answer:?}");
+    }
+    for command in as_worker(id(11)) {
+        let answer = other.cluster.propose(command).await.unwrap();
+        let is_void =
+            matches!(&answer, Ok(Reply::Finished(each)) if each.iter().all(Result::is_err));
+        assert!(answer.is_err() || is_void, "{answer:?}");
+    }
+    assert!(matches!(other.cluster.background(job).await, Err(Error::Refused(_))));
+    assert!(matches!(other.cluster.compact(job).await, Err(Error::Refused(_))));
+    assert!(!heard(&mut other).iter().any(|news| matches!(news, News::Claimed { .. })));
+    let mut posing = connect(yard.route.clone(), Identity { worker: id(10), ..yard.identity(11) });
+    let told = tokio::time::timeout(PATIENCE, posing.news.recv()).await.unwrap();
+    assert_eq!(told, Some(News::Stopped(Error::Forgotten)));
+    assert_eq!(replica.job(job).await.unwrap(), Some(before));
+}
+
+#[tokio::test]
+async fn renewals_of_many_machines_share_entries() {
+    let yard = Yard::new().await;
+    let mut links = Vec::new();
+    for number in 10..40 {
+        links.push(yard.puppet(number).await);
+    }
+    let before = yard.entries();
+    let renew = |link: Link| async move {
+        let worker = link.cluster.me();
+        let epoch = if worker == id(17) { Epoch(9) } else { Epoch(1) };
+        link.cluster
+            .propose(Command::Heartbeat { worker, epoch })
+            .await
+            .unwrap()
+            .err()
+            .map(|_| worker)
+    };
+    let refused = links.into_iter().map(renew).collect::<JoinSet<_>>().join_all().await;
+    assert_eq!(refused.into_iter().flatten().collect::<Vec<_>>(), [id(17)]);
+    assert!(yard.entries() - before < 10, "{} entries", yard.entries() - before);
+}
+
+#[tokio::test]
+async fn jobs_are_offered_to_machines_in_turn_and_a_frozen_one_holds_up_none() {
+    let yard = Yard::new().await;
+    let replica = &yard.bench.replica;
+    let mut frozen = yard.puppet(9).await;
+    frozen.cluster.want(Want::Jobs);
+    let mut workers = Vec::new();
+    for number in 10..40 {
+        workers.push(yard.worker(number, &[]).await);
+    }
+    let are_ready = |state: &State| state.workers().all(|worker| worker.is_ready()).then_some(());
+    eventually("all are ready", || async { replica.with_state(are_ready) }).await;
+    let (before, mut ran) = (yard.entries(), BTreeSet::new());
+    for _ in 0..10 {
+        ran.insert(over(replica, submit(replica, spec("noop"), 0).await).await.worker);
+    }
+    assert!(heard(&mut frozen).iter().any(|news| matches!(news, News::Offered { .. })));
+    assert!(ran.len() > 5, "{ran:?}");
+    // 30 on a quiet machine, and 320 if all claimed.
+    assert!(yard.entries() - before < 160, "{} entries", yard.entries() - before);
+}
+
+#[tokio::test]
+async fn more_output_than_a_machine_may_have_under_way_arrives_whole() {
+    let yard = Yard::new().await;
+    let replica = &yard.bench.replica;
+    let _worker = yard.worker(10, &[("loud", "seq -f %0200g 1000")]).await;
+    let mut jobs = Vec::new();
+    for _ in 0..12 {
+        jobs.push(submit(replica, spec("loud"), 0).await);
+    }
+    let expected: Vec<_> = (1..=1000).map(|number| format!("{number:0200}")).collect();
+    for job in jobs {
+        assert!(texts(replica, &*over(replica, job).await).await == expected, "job {job}");
+    }
+}
+
+#[tokio::test]
+async fn a_machine_of_the_next_version_joins_and_a_later_one_is_refused_by_name() {
+    let yard = Yard::new().await;
+    let address = format!("http://{}", yard.route.addresses.concat());
+    let mut client = WorkClient::connect(address).await.unwrap();
+    let minor: u32 = env!("CARGO_PKG_VERSION_MINOR").parse().unwrap();
+    let version = |ahead: u32| format!("{}.{}.0", env!("CARGO_PKG_VERSION_MAJOR"), minor + ahead);
+    let request = |version: String| {
+        let mut request = tonic::Request::new(JoinRequest { invitation: INVITATION.to_owned() });
+        for (name, value) in [
+            ("stint-worker", id(10).to_string()),
+            ("stint-cluster", "05".repeat(16)),
+            ("stint-version", version),
+            ("authorization", "Bearer secret".to_owned()),
+        ] {
+            request.metadata_mut().insert(name, value.parse().unwrap());
+        }
+        request
+    };
+    let words = format!("version {} is too new", version(2));
+    let refusal = client.join(request(version(2))).await.unwrap_err();
+    assert!(refusal.message().contains(&words), "{refusal}");
+    assert!(yard.bench.replica.status().warnings.concat().contains(&words));
+    client.join(request(version(1))).await.unwrap();
+}
+
+#[tokio::test]
+async fn history_is_compacted_where_no_replica_has_a_worker() {
+    let yard = Yard::new().await;
+    let replica = &yard.bench.replica;
+    let _worker = yard.worker(10, &[]).await;
+    let old = over(replica, submit(replica, spec("noop"), 0).await).await;
+    let new = over(replica, submit(replica, spec("noop"), 0).await).await;
+    let change = SettingsChange {
+        job_history_compaction_enabled: Change::To(true),
+        job_history_to_keep: Change::To(Some(1)),
+        ..SettingsChange::default()
+    };
+    replica.propose(Command::PutSettings(change)).await.unwrap().unwrap();
+    let compaction = over(replica, submit(replica, spec(COMPACTION_ACTION), 0).await).await;
+    let said = texts(replica, &compaction).await.join("; ");
+    assert!(said.starts_with("the settings keep at most 1 jobs; removed 1 jobs"), "{said}");
+    assert_eq!(replica.job(old.id).await.unwrap(), None);
+    assert!(replica.job(new.id).await.unwrap().is_some());
+}
