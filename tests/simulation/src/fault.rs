@@ -126,7 +126,7 @@ impl Fault {
             // Nothing new is taken with less than 64 MiB, and nothing at all with less than 32.
             12 => Self::FullDisk(one, dice.of(&[48, 20]) << 20),
             13 => {
-                let (bytes, refusals) = (dice.below(1 << 16), dice.between(1, 4));
+                let (bytes, refusals) = (dice.below(1 << 12), dice.between(1, 4));
                 Self::ShortWrite { host: one, bytes, refusals }
             }
             // The last one may not have joined when its disk is copied.
@@ -166,7 +166,7 @@ impl Fault {
 
 /// All that happens to replicas, also what operators and clients do: whatever is never drawn proves
 /// nothing.
-pub(crate) const KINDS: [&str; 25] = [
+pub(crate) const KINDS: [&str; 30] = [
     "power cut",
     "kill",
     "cut",
@@ -185,6 +185,11 @@ pub(crate) const KINDS: [&str; 25] = [
     "full disk",
     "short write",
     "disk set back",
+    "machine joined",
+    "machine killed",
+    "machine cut off",
+    "machine half open",
+    "machine held",
     "drain",
     "limits declared",
     "leader transfer",

@@ -17,6 +17,7 @@ mod dice;
 mod disk;
 mod fault;
 mod faults;
+mod machine;
 mod net;
 mod operator;
 mod replica;

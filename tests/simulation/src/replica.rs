@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -10,6 +11,7 @@ use std::time::{Duration, SystemTime};
 use prost::Message as _;
 use stint_consensus::{Config, Joining, Keep, Member, Replica, Timing, WallClock, join_over};
 use stint_core::{Attempt, Job, WorkerId};
+use stint_dispatch::Dispatcher;
 use stint_gateway::Gateway;
 use stint_promises::Run;
 use stint_proto::log::v1 as pb;
@@ -37,7 +39,7 @@ pub(crate) const CRONS: [(&str, &str); 3] = [
 /// Of this, each worker has so much, and each job takes one.
 pub(crate) const CAPACITY: (&str, u64) = ("place", 2);
 
-const CLUSTER: [u8; 16] = [7; 16];
+pub(crate) const CLUSTER: [u8; 16] = [7; 16];
 /// Leases that are short, so that a seed sees many of them end.
 const TTL: Duration = Duration::from_secs(3);
 /// What it counts as that the cluster has taken one in.
@@ -139,31 +141,20 @@ impl Host {
         };
         let eyes = Arc::new(Eyes::new(&self.name, &self.trace, &self.last));
         let replica = Replica::start_seen(config, store, Some(eyes)).await?;
+        let dispatcher = Dispatcher::start(replica.clone());
         let doors = stint_gateway::Config {
             is_open: true,
+            workers: Some(dispatcher.service()),
             // By default it depends on the machine.
             pages_at_once: 2,
             ..stint_gateway::Config::default()
         };
         let _gateway = Gateway::start(net::door(CLIENTS).await?, replica.clone(), doors, None)?;
-        let worker = Worker::start(replica.clone(), self.worker())?;
+        let worker = Worker::start(dispatcher.link(), worker(self.medium.dir(), &self.trace))?;
         tokio::select! {
             error = replica.failed() => Ok(error.to_string()),
             error = worker.failed() => Ok(error.to_string()),
         }
-    }
-
-    fn worker(&self) -> stint_worker::Config {
-        let mut config = stint_worker::Config::new(self.medium.dir());
-        let command =
-            CommandLine::parse(&["/simulated".to_owned()]).expect("an absolute path is a command");
-        for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
-            config.actions.insert(action.to_owned(), Action::new(command.clone()));
-        }
-        config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
-        config.ttl = TTL;
-        config.runner = Some(Arc::new(Work { trace: self.trace.clone() }));
-        config
     }
 
     /// Whoever has an entry of a term has promised to follow no leader of an earlier one, and keeps that.
@@ -213,6 +204,20 @@ impl Host {
         self.trace.seen().members.insert(self.name.clone());
         Ok(())
     }
+}
+
+/// The same in a replica and on a machine.
+pub(crate) fn worker(dir: PathBuf, trace: &Trace) -> stint_worker::Config {
+    let mut config = stint_worker::Config::new(dir);
+    let command =
+        CommandLine::parse(&["/simulated".to_owned()]).expect("an absolute path is a command");
+    for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
+        config.actions.insert(action.to_owned(), Action::new(command.clone()));
+    }
+    config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
+    config.ttl = TTL;
+    config.runner = Some(Arc::new(Work { trace: trace.clone() }));
+    config
 }
 
 /// Where a host is reached.

@@ -1,5 +1,5 @@
-//! One seed: three replicas, a fourth that may join, their clients and an operator, a time in which
-//! things go wrong, and one in which all is mended and has to come to rest.
+//! One seed: three replicas, a fourth that may join, two machines, their clients and an operator, a
+//! time in which things go wrong, and one in which all is mended and has to come to rest.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,6 +18,7 @@ use crate::dice::Dice;
 use crate::disk::Medium;
 use crate::fault::LATENCY_MS;
 use crate::faults::Hand;
+use crate::machine::{MACHINES, Machines};
 use crate::operator::{Changes, Operator};
 use crate::replica::{Host, Invitation, lease, member};
 use crate::trace::Trace;
@@ -90,13 +91,21 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     let size = if changes.joins_at.is_some() { HOSTS.len() } else { FOUNDERS };
     hosts.truncate(size);
     set_to_work(plan, &mut sim, &hosts, &trace, (changes, invitation));
+    let names = hosts.iter().map(|host| host.name.clone()).collect();
+    let mut machines =
+        Machines::start(&mut sim, dir.path(), names, Dice::new(plan.seed, 4), &trace);
     let mut hand = Hand::new(
         Dice::new(plan.seed, 1),
         hosts,
-        CLIENT_NAMES.iter().chain(&["operator"]).map(|name| (*name).to_owned()).collect(),
+        CLIENT_NAMES
+            .iter()
+            .chain(&["operator"])
+            .chain(&MACHINES)
+            .map(|name| (*name).to_owned())
+            .collect(),
         trace.clone(),
     );
-    step_through(plan, &mut sim, &mut hand, &trace)?;
+    step_through(plan, &mut sim, &mut hand, &mut machines, &trace)?;
     drop(sim);
     let wrong = stint_promises::judge(&trace.seen(), &stint_promises::ALL);
     for what in wrong {
@@ -147,6 +156,7 @@ fn step_through(
     plan: Plan,
     sim: &mut Sim<'_>,
     hand: &mut Hand,
+    machines: &mut Machines,
     trace: &Trace,
 ) -> Result<(), Box<dyn std::error::Error>> {
     let mut is_healed = false;
@@ -156,10 +166,12 @@ fn step_through(
         if now < SAFETY {
             if plan.has_faults {
                 hand.act(sim, now)?;
+                machines.act(sim, now);
             }
         } else if !is_healed {
             is_healed = true;
             hand.mend_all(sim, now)?;
+            machines.mend(sim);
             trace.say(now, "PLAN", "all is mended");
             let mut seen = trace.seen();
             seen.rest_from = seen.entries.last_key_value().map(|(index, _)| *index);
