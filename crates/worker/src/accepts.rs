@@ -36,12 +36,35 @@ impl Accepts {
         match self {
             Self::Nothing => Err("this worker accepts no declared actions".to_owned()),
             Self::Everything => Ok(()),
+            Self::Only(rule) if action.container.is_some() => may_be_contained(rule, action),
             Self::Only(Rule { users, directories }) => {
                 users.as_ref().map_or(Ok(()), |users| is_one_of(users, action))?;
                 directories.as_ref().map_or(Ok(()), |directories| is_below(directories, action))
             }
         }
     }
+}
+
+/// An image brings its own programs, and says itself what the name of a user means.
+fn may_be_contained(rule: &Rule, action: &Action) -> Result<(), String> {
+    if rule.directories.is_some() {
+        return Err(
+            "it runs in a container, and this worker allows programs of its own directories only"
+                .to_owned(),
+        );
+    }
+    let Some(users) = &rule.users else { return Ok(()) };
+    let allowed: Vec<_> = users.iter().filter_map(|user| account::numbers(user)).collect();
+    let number = |text: &Option<String>| text.as_ref()?.parse::<u32>().ok();
+    let wanted = number(&action.confinement.user).zip(number(&action.confinement.group));
+    if wanted.is_some_and(|wanted| allowed.contains(&wanted)) {
+        return Ok(());
+    }
+    Err(format!(
+        "it runs in a container, so `user` and `group` must be the numbers that one of {} has on \
+         this machine",
+        users.join(", ")
+    ))
 }
 
 /// Whether it runs as one of these users. A number and a name may mean the same one.
@@ -160,5 +183,13 @@ mod tests {
         assert!(users(&["4321"]).judge(&action).unwrap_err().contains("\"0\""));
         action.confinement.group = Some("0".to_owned());
         assert!(users(&["root"]).judge(&action).unwrap_err().contains("group"));
+        let contained = |keys: &str| {
+            let action = Action::parse("a", &format!("container.image = 'a'\n{keys}")).unwrap();
+            users(&["root"]).judge(&action).is_ok()
+        };
+        assert!(contained("user = '0'\ngroup = '0'"));
+        for keys in ["", "user = 'root'\ngroup = '0'", "user = '0'", "user = '1'\ngroup = '0'"] {
+            assert!(!contained(keys), "{keys}");
+        }
     }
 }

@@ -44,6 +44,12 @@ pub(crate) fn number(user: Option<&str>) -> Result<u32, String> {
     user.map_or(Ok(Uid::effective()), |user| find_user(user).map(|(uid, _)| uid)).map(Uid::as_raw)
 }
 
+/// The numbers of a user and of that user's own group.
+pub(crate) fn numbers(user: &str) -> Option<(u32, u32)> {
+    let user = find_user(user).ok()?.1?;
+    Some((user.uid.as_raw(), user.gid.as_raw()))
+}
+
 /// What login gives as well. Where that would be a shell which refuses everybody, as system users have
 /// one, it is the one that cron takes: programs start others with it.
 fn variables(uid: Uid, user: Option<&User>) -> [(&'static str, String); 4] {

@@ -80,11 +80,15 @@ impl Cgroups {
         }
     }
 
+    /// No more than where a guardian is.
+    pub(crate) fn for_guardian(&self) -> Group {
+        Group { homes: self.all.iter().map(Tree::guardians).collect(), ..Group::default() }
+    }
+
     /// The cgroup of one run. It is its guardian that makes it.
     pub(crate) fn group(&self, lease: LeaseId, confinement: &Confinement) -> Group {
-        let mut group = Group::default();
+        let mut group = self.for_guardian();
         for tree in &self.all {
-            group.homes.push(tree.guardians());
             group.add(tree.run(lease));
         }
         if let (Some(tree), Some(bytes)) = (&self.memory, confinement.memory_bytes) {

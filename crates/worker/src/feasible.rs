@@ -19,6 +19,10 @@ const FIRST_LINE_BYTES: u64 = 256;
 /// asks for it. What cannot be known, as in a directory that may not be looked into, is no reason.
 /// Asks the disk and the system's user database.
 pub fn obstacles(action: &Action) -> Vec<(&'static str, String)> {
+    if action.container.is_some() {
+        // All of that is in its image.
+        return Vec::new();
+    }
     let dir = action.working_dir.as_deref().unwrap_or(Path::new("/"));
     let is_there = !is_missing(dir) && !dir.is_file();
     let no_dir = || ("working_dir", format!("there is no directory {}", dir.display()));

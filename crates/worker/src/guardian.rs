@@ -7,14 +7,15 @@
 //! the first process of a PID namespace, which the kernel ends with it (`pids`); elsewhere it is the
 //! run's subreaper, and finds whatever the run has forked (`hunt`). If it is stopped itself, the kernel
 //! sees to the end of the lease (`fuse`). It has no part in the run's output, and is a small program
-//! (`program`); a fork of it becomes the job's program (`stage`).
+//! (`program`); a fork of it becomes the job's program (`stage`). To start it costs more than a short job
+//! does, so after a run that has ended by itself it takes another. A `container` is guarded in its own way.
 //!
 //! It must not be late because a disk hangs, which may be why the lease was lost. So it waits for
 //! no file: it logs nothing, on the way to the kill there is nothing that may wait, and where no
 //! fuse kills in its place it keeps itself in memory (`memory`).
 
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
 use std::time::{Duration, Instant};
@@ -29,6 +30,8 @@ use crate::clock::Boottime;
 use crate::limits::{CGROUP_PAUSE, CGROUP_TRIES, HUNT_PAUSE_MAX, HUNT_PAUSE_MIN};
 
 mod begin;
+mod container;
+pub(crate) mod engine;
 mod fuse;
 mod hunt;
 pub(crate) mod launch;
@@ -74,9 +77,16 @@ fn usage() -> ExitCode {
 fn control() -> io::Result<OwnedFd> {
     let control = rustix::io::fcntl_dupfd_cloexec(rustix::stdio::stdin(), 3)?;
     rustix::net::sockopt::socket_type(&control)?;
-    let nothing = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
-    rustix::stdio::dup2_stdin(nothing.as_fd())?;
+    let_go_of_files()?;
     Ok(control)
+}
+
+/// Has nothing in the place of its standard files.
+fn let_go_of_files() -> io::Result<()> {
+    let nothing = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty())?;
+    rustix::stdio::dup2_stdin(&nothing)?;
+    rustix::stdio::dup2_stdout(&nothing)?;
+    Ok(rustix::stdio::dup2_stderr(&nothing)?)
 }
 
 fn guard(is_small: bool) -> ExitCode {
@@ -88,7 +98,7 @@ fn guard(is_small: bool) -> ExitCode {
     }
     // The file that it was started from is a number.
     rustix::thread::set_name(c"run-guardian").ok();
-    let reason = match begin::hear(&control) {
+    let reason = match begin::hear(&control, None) {
         Ok(None) => return begin::try_out(&control, is_small),
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
             Ok(Some(prepared)) => {
@@ -97,7 +107,10 @@ fn guard(is_small: bool) -> ExitCode {
                 if is_small && !launch.has_own_pids {
                     memory::keep();
                 }
-                Run::new(control, launch, until, prepared).begin();
+                match &launch.container {
+                    Some(named) => container::guard(&control, named, until, prepared),
+                    None => one_after_another(Run::new(control, launch, until, prepared)),
+                }
                 return ExitCode::SUCCESS;
             }
             Ok(None) => return ExitCode::SUCCESS,
@@ -112,6 +125,17 @@ fn guard(is_small: bool) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Guards this run, and those that the worker has after it.
+fn one_after_another(mut run: Run) {
+    while run.begin() {
+        match run.prepared.next(&run.control) {
+            Ok(Some((launch, until))) => run = Run::new(run.control, launch, until, run.prepared),
+            Ok(None) => return,
+            Err(reason) => return run.report(&Report::Failed(reason)),
+        }
+    }
+}
+
 /// A run that is watched over.
 struct Run {
     /// To the worker.
@@ -119,6 +143,8 @@ struct Run {
     prepared: Prepared,
     launch: Launch,
     until: Boottime,
+    /// Of its standard input, by which a warm process is told from others.
+    input_inode: u64,
     /// To the process until it has become the job's program.
     stage: Option<OwnedFd>,
     /// The first process of the run, which leads a process group of its own; nothing before it has
@@ -146,6 +172,7 @@ impl Run {
             prepared,
             launch,
             until,
+            input_inode: rustix::fs::fstat(rustix::stdio::stdin()).map_or(0, |found| found.st_ino),
             stage: None,
             leader: None,
             is_by_order: false,
@@ -155,8 +182,8 @@ impl Run {
         }
     }
 
-    /// Starts the run, and returns when nothing of it is left.
-    fn begin(mut self) {
+    /// Starts the run, and returns when nothing of it is left: whether this guardian takes another.
+    fn begin(&mut self) -> bool {
         // The worker may be gone by now, or its lease over.
         if self.may_begin() {
             match stage::spawn(&self.launch) {
@@ -171,6 +198,7 @@ impl Run {
             }
         }
         self.launch.cgroup.remove();
+        false
     }
 
     /// Hears the worker, and says whether the job's program may begin.
@@ -179,8 +207,8 @@ impl Run {
         self.ending.is_none() && self.until > Boottime::now()
     }
 
-    /// Returns when nothing of the run is left.
-    fn watch(mut self) {
+    /// Returns when nothing of the run is left: whether this guardian takes another.
+    fn watch(&mut self) -> bool {
         loop {
             self.hear();
             if self.until <= Boottime::now() && self.ending.is_none() {
@@ -202,7 +230,9 @@ impl Run {
             // The kernel is still taking its last process apart.
             poll(&mut [], Some(&timespec(CGROUP_PAUSE))).ok();
         }
-        self.report(&Report::Gone);
+        let is_spare = self.ending.is_none() && self.prepared.leave();
+        self.report(if is_spare { &Report::Spare } else { &Report::Gone });
+        is_spare
     }
 
     /// Obeys the worker. That it is gone is an order, too.
@@ -218,8 +248,7 @@ impl Run {
                     // A worker renews nothing that is over by its own clock, which is ours.
                     self.until = self.until.max(until);
                     if self.ending.is_none() {
-                        arm(&self.prepared.timer, self.until).ok();
-                        self.prepared.fuse.renew(self.until);
+                        self.prepared.renew(self.until);
                     }
                 }
                 Some(Order::Terminate) => self.terminate(),
@@ -229,7 +258,11 @@ impl Run {
                     self.tell_of_rest();
                     self.end();
                 }
-                Some(Order::Launch(_) | Order::Start) => {}
+                Some(Order::Pause) => self.pause(),
+                Some(Order::Resume) if self.until > Boottime::now() => {
+                    hunt::signal_descendants(Signal::CONT);
+                }
+                Some(Order::Launch(_) | Order::Start | Order::Resume | Order::Hold(..)) => {}
                 None => {
                     self.end();
                     return;
@@ -246,6 +279,16 @@ impl Run {
             kill_process_group(leader, Signal::TERM).ok();
             kill_process_group(leader, Signal::CONT).ok();
         }
+    }
+
+    /// Stops a warm process: between two jobs it has no lease under which it could act.
+    fn pause(&mut self) {
+        self.hear_stage();
+        let is_alone = self.leader.is_some() && hunt::is_alone(self.input_inode);
+        if is_alone {
+            hunt::signal_descendants(Signal::STOP);
+        }
+        self.report(&Report::Paused(is_alone));
     }
 
     /// Hears whether the first process has become the job's program.

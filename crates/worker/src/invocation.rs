@@ -21,7 +21,7 @@ pub(crate) type Secret<'a> = &'a dyn Fn(&str) -> Result<String, String>;
 pub(crate) struct Invocation {
     /// The program as the operator wrote it, which is also the process's `argv[0]`.
     pub(crate) name: String,
-    /// Where the program is: with a slash, so that nobody searches for it again.
+    /// Where the program is: with a slash, so that nobody searches for it again; in a container as written.
     pub(crate) program: PathBuf,
     /// What comes after the program.
     pub(crate) arguments: Vec<String>,
@@ -65,28 +65,35 @@ impl Invocation {
         stint_declare::keeps_to(action.whole_declarations(), parameters)?;
         let arguments = action.command.arguments(parameters, secret)?;
         let name = action.command.program().to_owned();
-        let Identity { account, variables } = account::resolve(&action.confinement)
-            .map_err(|reason| format!("cannot start \"{name}\": {reason}"))?;
-        let environment = environment(action, variables, marks, parameters, secret)?;
-        let path = environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
-        let program = find(&name, path)?;
+        let mut environment = environment(action, marks, parameters, secret)?;
+        // The users and programs of a container are those of its image.
+        let (program, account) = if action.container.is_some() {
+            (PathBuf::from(&name), None)
+        } else {
+            let Identity { account, variables } = account::resolve(&action.confinement)
+                .map_err(|reason| format!("cannot start \"{name}\": {reason}"))?;
+            for (name, value) in variables {
+                environment.entry(name.to_owned()).or_insert(value);
+            }
+            let path =
+                environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
+            (find(&name, path)?, account)
+        };
         let working_dir = action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/"));
         let confinement = action.confinement.clone();
         Ok(Self { name, program, arguments, environment, working_dir, account, confinement })
     }
 }
 
-/// The process's whole environment. What a client wrote can set `STINT_PARAM_*` and nothing else.
+/// The variables of action and job. What a client wrote can set `STINT_PARAM_*` and nothing else.
 fn environment(
     action: &Action,
-    identity: [(&str, String); 4],
     marks: [(&str, String); 5],
     parameters: &Parameters,
     secret: Secret<'_>,
 ) -> Result<BTreeMap<String, String>, String> {
     let owned = |(name, value): (&str, String)| (name.to_owned(), value);
-    let mut variables = BTreeMap::from([("PATH".to_owned(), PATH_DEFAULT.to_owned())]);
-    variables.extend(identity.map(owned));
+    let mut variables = BTreeMap::new();
     for (name, value) in &action.environment {
         let value = secrets::fill(value, secret).map_err(|why| format!("{name}: {why}"))?;
         variables.insert(name.clone(), value);

@@ -209,3 +209,52 @@ pub(crate) const MAIL_QUIT_MAX: Duration = Duration::from_millis(200);
 /// From this attempt on a mail goes without the receivers whom the server puts off, such as one whose mailbox
 /// is full: by default the others have waited for a minute then.
 pub(crate) const RECEIVER_ATTEMPTS_MAX: u32 = 6;
+
+/// How often a worker looks whether the programs of its actions, and its container engine, are there.
+pub(crate) const INSPECTION_PAUSE: Duration = Duration::from_secs(30);
+
+/// Bytes of results that are reported in one entry: half of what it can hold.
+pub(crate) const FINISH_RESULT_BYTES_MAX: usize = 448 * 1024;
+
+/// How long a guardian waits for another run: where runs are further apart, starting one costs nothing that
+/// counts.
+pub(crate) const SPARE_IDLE_MAX: Duration = Duration::from_millis(250);
+
+/// Guardians that wait so: as many runs as begin at once by default.
+pub(crate) const SPARE_MAX: usize = RUNS_MAX_DEFAULT;
+
+/// How long a warm process waits for another job: it outlasts a schedule of each minute.
+pub(crate) const WARM_IDLE_MAX: Duration = Duration::from_secs(90);
+
+/// Warm processes that wait so: their memory counts against no capacity.
+pub(crate) const WARM_MAX: usize = 32;
+
+/// Bytes of the answer of a warm process: an exit code, or enough of something else to show it.
+pub(crate) const WARM_ANSWER_BYTES_MAX: usize = 64;
+
+/// Bytes of a result that is kept by reference: it is copied before its job is over.
+pub(crate) const RESULT_FILE_BYTES_MAX: u64 = 1 << 30;
+
+/// How long a thread waits for a container engine, before it asks again or does without.
+pub(crate) const ENGINE_LOOK_MAX: Duration = Duration::from_secs(10);
+
+/// How long a run waits for an engine's answer, or for the next word of a pull: it may unpack gigabytes.
+pub(crate) const ENGINE_ANSWER_MAX: Duration = Duration::from_mins(5);
+
+/// Bytes of an engine's answer: a container with the largest environment, or a list of thousands.
+pub(crate) const ENGINE_ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Bytes of one that a guardian reads: its head and a message.
+pub(crate) const ENGINE_LOOK_BYTES_MAX: u64 = 8 * 1024;
+
+/// Between two attempts to remove a container.
+pub(crate) const ENGINE_PAUSE: Duration = Duration::from_millis(200);
+
+/// Between two lines on the progress of a pull.
+pub(crate) const PULL_PROGRESS_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long an image is kept that no job uses.
+pub(crate) const KEEP_IMAGES_DEFAULT: Duration = Duration::from_hours(7 * 24);
+
+/// Between two looks for images and containers that are of no use any more.
+pub(crate) const TIDY_PAUSE: Duration = Duration::from_hours(1);

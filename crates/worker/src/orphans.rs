@@ -4,24 +4,32 @@
 //! nothing of it is left. A note without a run is a leftover, of a former life of this worker or of
 //! a run whose guardian was killed. What belongs to it is found by its cgroup, by its guardian
 //! (descendants and session), by its process group, and by the mark that it carries in its
-//! environment.
+//! environment; a container by its name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::process::{Pid, Signal};
 use stint_core::{JobId, LeaseId};
 
 use crate::cgroup::{self, Cgroups};
 use crate::error::Error;
+use crate::guardian::engine::Named;
 use crate::proc::{self, Mark, Stat};
+use crate::result;
 
 /// The notes of one worker: a file for each run, named by its lease.
 #[derive(Debug)]
 pub(crate) struct Notes {
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
+    /// Tells this worker from the others of its machine.
+    pub(crate) key: String,
+    /// The notes that outlive their runs on purpose: those of warm processes.
+    kept: Mutex<BTreeSet<LeaseId>>,
     boot_id: String,
     pub(crate) cgroups: Cgroups,
 }
@@ -34,6 +42,7 @@ struct Note {
     guardian: Option<Identity>,
     /// The leader of its process group.
     leader: Option<Identity>,
+    container: Option<Named>,
 }
 
 /// One process of one boot: its number, and when it started.
@@ -48,16 +57,34 @@ impl Notes {
             move |source| Error::Io { what, path, source }
         };
         fs::create_dir_all(&dir).map_err(cannot("create the directory", &dir))?;
+        let dir = dir.canonicalize().map_err(cannot("look at", &dir))?;
+        // Results are written here. A file system without permissions has no other users either.
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
+        result::remove_leftovers(&dir);
         let boot_id = proc::boot_id()
             .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
         let key = cgroup::key(&dir).map_err(cannot("look at", &dir))?;
-        Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key) })
+        Ok(Self { dir, boot_id, cgroups: Cgroups::prepare(&key), key, kept: Mutex::default() })
     }
 
     /// Notes that a process of this run is about to start.
     pub(crate) fn begin(&self, mark: Mark) -> io::Result<()> {
         let text = format!("job {}\nboot {}\n", mark.job, self.boot_id);
         fs::write(self.path(mark.lease), text)
+    }
+
+    /// Notes which container is about to start.
+    pub(crate) fn contained(&self, mark: Mark, Named { socket, name }: &Named) -> io::Result<()> {
+        self.append(mark, &format!("container {name} {}\n", socket.display()))
+    }
+
+    /// What this run has started stays for other jobs, and is no leftover.
+    pub(crate) fn keep(&self, lease: LeaseId) {
+        self.kept().insert(lease);
+    }
+
+    fn kept(&self) -> MutexGuard<'_, BTreeSet<LeaseId>> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes which process is the guardian of this run.
@@ -72,12 +99,16 @@ impl Notes {
 
     fn add(&self, mark: Mark, what: &str, pid: Pid) -> io::Result<()> {
         let Some(stat) = proc::stat(pid) else { return Ok(()) };
-        let mut file = OpenOptions::new().append(true).open(self.path(mark.lease))?;
-        file.write_all(format!("{what} {} {}\n", pid.as_raw_nonzero(), stat.started).as_bytes())
+        self.append(mark, &format!("{what} {} {}\n", pid.as_raw_nonzero(), stat.started))
+    }
+
+    fn append(&self, mark: Mark, line: &str) -> io::Result<()> {
+        OpenOptions::new().append(true).open(self.path(mark.lease))?.write_all(line.as_bytes())
     }
 
     /// Notes that nothing of this run is left.
     pub(crate) fn end(&self, lease: LeaseId) {
+        self.kept().remove(&lease);
         self.cgroups.remove(lease);
         if let Err(error) = fs::remove_file(self.path(lease))
             && error.kind() != io::ErrorKind::NotFound
@@ -119,6 +150,10 @@ impl Notes {
         for stray in &strays {
             proc::signal(stray, Signal::KILL);
         }
+        // Each is tried, whatever has become of the others.
+        let removals: Vec<_> =
+            notes.values().map(|note| self.remove_container(note, &processes)).collect();
+        removals.into_iter().collect::<io::Result<()>>()?;
         let mut alive = in_cgroups.max(strays.len());
         if alive == 0 {
             // Last of all, because it holds on to what descends from it.
@@ -134,9 +169,31 @@ impl Notes {
         Ok(alive)
     }
 
+    /// Fails if the note has a container of which nobody can say whether it runs.
+    fn remove_container(&self, note: &Note, processes: &[Stat]) -> io::Result<()> {
+        let Some(container) = &note.container else { return Ok(()) };
+        let is_current = note.boot_id == self.boot_id;
+        // One that is stopped keeps the engine from seeing the end of the process that it holds.
+        for guardian in guardians(processes, &[note]).filter(|_| is_current) {
+            proc::signal(guardian, Signal::KILL);
+        }
+        match container.remove() {
+            Err(error) if is_current && note.leader.is_none() => Err(io::Error::other(format!(
+                "the container {} may still run, and the engine at {} does not remove it: {error}; \
+                 start the engine, or remove {} if the container is gone",
+                container.name,
+                container.socket.display(),
+                self.path(note.mark.lease).display()
+            ))),
+            // Its processes are looked for as those of any run, and the rest is litter.
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
     /// Whether something of this run may be left.
     pub(crate) fn has(&self, lease: LeaseId) -> bool {
-        self.path(lease).exists()
+        let is_kept = self.kept().contains(&lease);
+        !is_kept && self.path(lease).exists()
     }
 
     fn path(&self, lease: LeaseId) -> PathBuf {
@@ -222,6 +279,9 @@ fn parse(lease: LeaseId, text: &str) -> Option<Note> {
         boot_id: field("boot ")?.to_owned(),
         guardian: identity("guardian "),
         leader: identity("leader "),
+        container: field("container ")
+            .and_then(|rest| rest.split_once(' '))
+            .map(|(name, socket)| Named { socket: socket.into(), name: name.to_owned() }),
     })
 }
 

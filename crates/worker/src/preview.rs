@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use stint_core::Parameters;
-use stint_declare::Action;
+use stint_declare::{Action, Confinement, Container};
 
 use crate::feasible::obstacles;
 use crate::invocation::Invocation;
-use stint_declare::Confinement;
 
 /// What the process of a job would be started with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,6 +22,8 @@ pub struct Preview {
     pub working_dir: PathBuf,
     /// Whom it runs as, and how much it may use.
     pub confinement: Confinement,
+    /// The container that it runs in.
+    pub container: Option<Container>,
 }
 
 impl Preview {
@@ -46,7 +47,10 @@ impl Preview {
             ("STINT_ACTION", name.to_owned()),
         ];
         let secret = |name: &str| Ok(format!("<the secret {name}>"));
-        let invocation = Invocation::of_run(action, &parameters, marks, &secret)?;
+        let mut invocation = Invocation::of_run(action, &parameters, marks, &secret)?;
+        invocation
+            .environment
+            .insert(crate::result::VARIABLE.to_owned(), "<the file for its result>".to_owned());
         if let Some((key, why)) = obstacles(action).into_iter().next() {
             return Err(format!("{key}: {why}"));
         }
@@ -57,6 +61,7 @@ impl Preview {
             environment: invocation.environment,
             working_dir: invocation.working_dir,
             confinement: invocation.confinement,
+            container: action.container.clone(),
         })
     }
 }

@@ -48,6 +48,12 @@ pub(crate) fn boot_id() -> io::Result<String> {
     Ok(fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().to_owned())
 }
 
+/// The number that was last given to a process.
+pub(crate) fn last_pid() -> u32 {
+    let text = fs::read_to_string("/proc/sys/kernel/ns_last_pid").unwrap_or_default();
+    text.trim().parse().unwrap_or(1)
+}
+
 /// All processes that we can see.
 pub(crate) fn all() -> io::Result<Vec<Stat>> {
     let mut found = Vec::new();

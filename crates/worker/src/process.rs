@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::process::Child;
+use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::io::retry_on_intr;
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
+use rustix::net::{RecvFlags, recv};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tokio::io::unix::AsyncFd;
 
@@ -25,6 +26,25 @@ pub(crate) struct Pipes {
     pub(crate) out: OwnedFd,
     /// `None` if both write to the same.
     pub(crate) err: Option<OwnedFd>,
+}
+
+impl Pipes {
+    /// New ones, and their ends for standard output and error.
+    pub(crate) fn new(merges_stderr: bool) -> io::Result<(Self, [OwnedFd; 2])> {
+        let (out, to_out) = io::pipe()?;
+        let (err, to_err) = if merges_stderr {
+            (None, to_out.try_clone()?)
+        } else {
+            let (err, to_err) = io::pipe()?;
+            (Some(err.into()), to_err)
+        };
+        Ok((Self { out: out.into(), err }, [to_out.into(), to_err.into()]))
+    }
+
+    pub(crate) fn try_clone(&self) -> io::Result<Self> {
+        let err = self.err.as_ref().map(OwnedFd::try_clone).transpose()?;
+        Ok(Self { out: self.out.try_clone()?, err })
+    }
 }
 
 /// The worker's end of what it and a guardian say to each other.
@@ -62,22 +82,14 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts a guardian, with nothing to guard yet, whose outputs are those of the run. Needs a runtime
-    /// around it.
-    pub(crate) fn new(program: &Program, merges_stderr: bool) -> io::Result<(Self, Pipes)> {
+    /// Starts a guardian, with nothing to guard yet. Needs a runtime around it.
+    pub(crate) fn new(program: &Program) -> io::Result<Self> {
         let (ours, theirs) = wire::pair()?;
         set_socket_timeout(&ours, Timeout::Send, Some(LAUNCH_MAX))?;
         let link = Arc::new(Link::new(ours)?);
-        let (out, to_out) = io::pipe()?;
-        let (err, to_err) = if merges_stderr {
-            (None, to_out.try_clone()?)
-        } else {
-            let (err, to_err) = io::pipe()?;
-            (Some(err.into()), to_err)
-        };
         let mut command = program.command();
-        let guardian = command.stdin(theirs).stdout(to_out).stderr(to_err).spawn()?;
-        Ok((Self { link, guardian, is_reaped: false }, Pipes { out: out.into(), err }))
+        let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        Ok(Self { link, guardian, is_reaped: false })
     }
 
     /// Who listens to the guardian's worker.
@@ -90,9 +102,15 @@ impl Process {
         Pid::from_child(&self.guardian)
     }
 
-    /// Has the guardian start what it is to guard.
-    pub(crate) fn launch(&self, launch: &Launch) -> io::Result<()> {
-        wire::launch(&launch.encode()).try_for_each(|packet| wire::put(&self.link.0, &packet, true))
+    /// Has the guardian start what it is to guard, with these as its output, errors and input.
+    pub(crate) fn launch(&self, launch: &Launch, files: &[OwnedFd]) -> io::Result<()> {
+        wire::launch(&self.link.0, &launch.encode(), files)
+    }
+
+    /// Whether the guardian is there and has nothing to say.
+    pub(crate) fn is_unchanged(&self) -> bool {
+        let look = RecvFlags::PEEK | RecvFlags::DONTWAIT;
+        recv(&self.link.0, &mut [0_u8; 1], look) == Err(rustix::io::Errno::AGAIN)
     }
 
     /// Sends SIGTERM to the group, and wakes it if it is stopped, so that it can obey.
@@ -127,7 +145,9 @@ impl Process {
 
     /// Lets go of the guardian of a run that is gone.
     pub(crate) async fn part(mut self) {
-        // It has said its last word. When its end is closed, it is as good as dead.
+        // It may wait for another run.
+        self.kill();
+        // When its end is closed, it is as good as dead.
         while self.heard().await.is_some() {}
         self.is_reaped = self.guardian.wait().is_ok();
     }
@@ -193,9 +213,11 @@ pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<S
     let until_gone = async {
         loop {
             match process.heard().await {
-                Some(Report::Started(_) | Report::Failed(_) | Report::Ended(_)) => {}
+                Some(
+                    Report::Started(_) | Report::Failed(_) | Report::Ended(_) | Report::Paused(_),
+                ) => {}
                 Some(Report::Left(names)) => *left = Some(names),
-                Some(Report::Gone) => return true,
+                Some(Report::Gone | Report::Spare) => return true,
                 None => return false,
             }
         }

@@ -1,64 +1,62 @@
 //! One run of a job's command, from its claim to how it ended.
 
-use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stint_consensus::Replica;
 use stint_core::{Attempt, Exit, ExitCause, Job, Line, Stream, Timeout};
 use stint_declare::Action;
-use stint_failpoint::failpoint;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::access::{self, Access, Given};
-use crate::guardian::launch::Launch;
-use crate::guardian::program::Program;
-use crate::guardian::wire::{End, Ended, Report};
+use crate::access::{self, Given};
+use crate::container;
+use crate::guardian::wire::{End, Ended};
 use crate::invocation::Invocation;
-use crate::lease::{Guarded, Lease};
-use crate::limits::{GONE_MAX, LEFT_MAX, LEFT_QUIET_MAX, OBEY_MAX, STOP_TIMEOUT_DEFAULT};
+use crate::lease::Lease;
+use crate::limits::STOP_TIMEOUT_DEFAULT;
 use crate::orders::{self, Orders};
-use crate::orphans::Notes;
-use crate::output::{Output, Pulse};
+use crate::output::Output;
 use crate::proc::Mark;
-use crate::process::{self, Pipes, Process};
 use crate::pump::{Channel, Lost, pump};
-use crate::secrets::Secrets;
-use crate::simulated::Runner;
-use crate::stop::{Due, Stop};
+use crate::result::Slot;
+use crate::stop::Stop;
 
-/// What every run of one worker needs.
-#[derive(Clone)]
-pub(crate) struct Context {
-    pub(crate) replica: Replica,
-    pub(crate) lease: Arc<Lease>,
-    pub(crate) notes: Arc<Notes>,
-    /// What guardians are.
-    pub(crate) program: Arc<Program>,
-    /// By what processes that may submit jobs know the replicas.
-    pub(crate) ca: Option<Arc<Path>>,
-    /// What runs in the place of processes, where replicas are simulated.
-    pub(crate) runner: Option<Arc<dyn Runner>>,
-    /// As they were configured when the run began.
-    pub(crate) secrets: Secrets,
+mod context;
+mod pool;
+mod start;
+mod warm;
+mod watched;
+
+pub(crate) use context::Context;
+use start::Started;
+pub(crate) use start::{NotStarted, guard};
+use warm::Warm;
+use watched::{Rest, Watched, clear};
+
+/// What is to be run, and with what.
+pub(crate) struct Run {
+    pub(crate) context: Context,
+    pub(crate) job: Arc<Job>,
+    pub(crate) attempt: Attempt,
+    pub(crate) action: Arc<Action>,
+    /// The variables with which it submits jobs.
+    access: Vec<(String, String)>,
 }
 
 /// Runs the command of `action` for `job` under `attempt`, its lease. Returns when the process is
-/// gone and its output is in the log; nothing if the lease was lost.
+/// gone or waits for another job, and its output is in the log; nothing if the lease was lost.
 pub(crate) async fn command(
     context: Context,
     (job, attempt): (Arc<Job>, Attempt),
     action: Arc<Action>,
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
-    let (deadline, stop_timeout) = (deadline(&job), stop_timeout(&job));
     let mut standing = *orders.borrow_and_update();
-    let mut access = None;
+    let mut access = Vec::new();
     if standing == Orders::default() && attempt.traits.has_children {
-        match access::give(&context.replica, job.id, &attempt, &mut orders).await {
-            Given::Access(given) => access = Some(given.by(context.ca.as_deref())),
+        match access::give(&context.cluster, job.id, &attempt, &mut orders).await {
+            Given::Access(given) => access.extend(given.by(context.ca.as_deref()).variables()),
             Given::Lost => return None,
             Given::NotWanted(new) => standing = new,
             Given::Failed(reason) => return Some(could_not_start(reason)),
@@ -67,54 +65,145 @@ pub(crate) async fn command(
     if standing != Orders::default() {
         return standing.before_it_began();
     }
-    let channel = Channel::of(&context.replica, job.id, &attempt);
-    let mark = channel.mark;
-    let (line_count, limits, notes) = (job.line_count, action.output, Arc::clone(&context.notes));
-    let lease = Arc::clone(&context.lease);
+    let run = Arc::new(Run { context, job, attempt, action, access });
+    let exit = match &run.action.container {
+        Some(wanted) => Box::pin(container::run(&run, wanted, &mut orders)).await,
+        None => as_process(&run, &mut orders).await,
+    };
+    exit.unwrap_or_else(NotStarted::exit)
+}
+
+async fn as_process(
+    run: &Arc<Run>,
+    orders: &mut watch::Receiver<Orders>,
+) -> Result<Option<Exit>, NotStarted> {
+    let Run { context, job, action, .. } = &**run;
+    let Context { lease, notes, spare, warm: waiting, .. } = context;
+    let (spare_round, warm_round) = (spare.round(), waiting.round());
     // It takes files, the user database and a new process, all of which may keep it waiting.
-    let starting = move || start(&context, (&*job, &attempt), &action, access);
-    let (process, guarded, pipes) = match tokio::task::spawn_blocking(starting).await {
-        Ok(Start::Started(process, guarded, pipes)) => (process, guarded, pipes),
-        Ok(Start::Failed(reason)) => return Some(could_not_start(reason)),
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // Or the runtime is going down.
-        Ok(Start::TooLate) | Err(_) => return None,
-    };
-    let output = match Output::new(pipes, limits, line_count) {
-        Ok(output) => output,
-        Err(error) => return Some(could_not_start(format!("cannot read its output: {error}"))),
-    };
+    let Started { guardian, pipes, mut warm, slot } = run.blocking(start::process).await?;
+    let output = Output::new(pipes, action.output, job.line_count)
+        .map_err(|error| format!("cannot read its output: {error}"))?;
     let (close, closed) = oneshot::channel();
     let pulse = output.pulse();
-    let mut lines = Lines::new(pump(channel, output, line_count, closed));
-    let mut stop = Stop::new(Instant::now(), deadline, stop_timeout);
-    let watched = Watched { process: &process, notes: &notes, mark };
-    let (is_ours, end) = watched.supervise(&mut stop, &mut orders, &mut lines).await;
-    let is_lapsed = end.is_lapsed(&lease);
-    let (is_ours, rest) = match end {
-        Finish::Ended(_) if is_ours => {
-            watched.wait_for_rest(&pulse, &mut stop, &mut orders, &mut lines).await
+    let mut lines = Lines::new(pump(run.channel(), output, job.line_count, closed));
+    let mut stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
+    let mark = guardian.mark;
+    let watched = Watched { process: &guardian.process, notes, mark };
+    let (mut is_ours, mut end) =
+        watched.supervise(warm.as_mut(), &mut stop, orders, &mut lines).await;
+    let is_lapsed = end.is_lapsed(lease);
+    let is_undisturbed = is_ours && stop.cause() == ExitCause::Own;
+    let is_missed = is_undisturbed && warm.as_ref().is_some_and(Warm::has_missed_its_job);
+    let is_paused =
+        is_undisturbed && warm.as_ref().is_some_and(Warm::takes_another) && watched.pause().await;
+    let (mut left, mut stays) = (None, None);
+    // One that does not stay learns so by the end of its input.
+    if let Some(warm) = warm.filter(|_| is_paused) {
+        stays = Some((guardian, warm));
+    } else {
+        let rest;
+        (is_ours, rest) = match end {
+            Finish::Ended(_) if is_ours => {
+                watched.wait_for_rest(&pulse, &mut stop, orders, &mut lines).await
+            }
+            Finish::Ended(_) | Finish::Failed(_) => (is_ours, Rest::Ending),
+            Finish::Lost => (is_ours, Rest::Unknown),
+        };
+        // An order that is still on its way must not meet another run.
+        if rest == Rest::Spare && is_undisturbed {
+            notes.end(mark.lease);
+            spare.put(spare_round, guardian);
+        } else {
+            left = lines.during(clear(guardian.process, rest, Arc::clone(notes), mark)).await;
         }
-        Finish::Ended(_) | Finish::Failed(_) => (is_ours, Rest::Ending),
-        Finish::Lost => (is_ours, Rest::Unknown),
-    };
-    let left = clear(process, guarded, rest, notes, mark, &mut lines).await;
-    let left = left.map(|names| {
-        let text = format!("killed what the job had left behind when it ended: {names}");
-        Line { stream: Stream::Note, text }
-    });
-    // That the receiver is gone means that the lease is lost.
-    close.send(left).ok();
-    // What was killed because the lease was over is nobody's result.
-    if !is_ours || is_lapsed || lines.flush(&mut orders).await == Err(Lost) {
-        return None;
     }
-    Some(exit(end, &stop))
+    if is_missed {
+        end = Finish::Failed("its warm process ended without reading this job".to_owned());
+    }
+    let left =
+        left.map(|names| format!("killed what the job had left behind when it ended: {names}"));
+    // What was killed because the lease was over is nobody's result.
+    if !is_ours || is_lapsed {
+        return Ok(None);
+    }
+    let exit = run.conclude((exit(end, &stop), left), slot, (lines, close), orders).await;
+    // Only now its pipes are empty.
+    match stays {
+        Some(stays) if exit.is_some() => {
+            notes.keep(mark.lease);
+            waiting.put(warm_round, stays);
+        }
+        Some(stays) => warm::end(stays),
+        None => {}
+    }
+    Ok(exit)
+}
+
+impl Run {
+    pub(crate) fn mark(&self) -> Mark {
+        Mark { lease: self.attempt.lease, job: self.job.id }
+    }
+
+    pub(crate) fn channel(&self) -> Channel {
+        Channel::of(&self.context.cluster, self.job.id, &self.attempt)
+    }
+
+    /// What it is started with. Asks the disk.
+    pub(crate) fn invocation(&self) -> Result<Invocation, String> {
+        let mut invocation =
+            Invocation::new(&self.action, &self.job, &self.attempt, &self.context.secrets)?;
+        for (name, value) in self.access.iter().cloned() {
+            // What an operator has written stays.
+            invocation.environment.entry(name).or_insert(value);
+        }
+        Ok(invocation)
+    }
+
+    /// Does what may wait for a disk on a thread for that.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> T {
+        let run = Arc::clone(self);
+        match tokio::task::spawn_blocking(move || work(&run)).await {
+            Ok(done) => done,
+            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+            // The runtime is going down.
+            Err(_) => std::future::pending().await,
+        }
+    }
+
+    /// Takes the result of a run that is over, and carries the rest of its lines, with `note` as the last.
+    /// Nothing if the lease is lost meanwhile.
+    pub(crate) async fn conclude(
+        self: &Arc<Self>,
+        (mut exit, mut note): (Exit, Option<String>),
+        slot: Slot,
+        (lines, close): (Lines, oneshot::Sender<Option<Line>>),
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        if slot.is_used() {
+            let read =
+                self.blocking(move |run| slot.read(run.context.results_dir.as_deref(), run.mark()));
+            match orders::unless_lost(read, orders).await.ok()? {
+                Ok(result) => self.context.put_result(self.attempt.lease, result),
+                // Whoever waits for the result must not take the job for done.
+                Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
+                    exit = could_not_start(format!("it ran, but its result {why}"));
+                }
+                Err(why) => note = note.or(Some(format!("its result {why}"))),
+            }
+        }
+        // That the receiver is gone means that the lease is lost.
+        close.send(note.map(|text| Line { stream: Stream::Note, text })).ok();
+        lines.flush(orders).await.ok().map(|()| exit)
+    }
 }
 
 /// How a run finished, as its guardian says.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Finish {
+pub(crate) enum Finish {
     Ended(End),
     /// It was never started, and why.
     Failed(String),
@@ -124,7 +213,7 @@ enum Finish {
 
 impl Finish {
     /// Whether it was the end of the lease that ended the run, by its guardian or by the kernel.
-    fn is_lapsed(&self, lease: &Lease) -> bool {
+    pub(crate) fn is_lapsed(&self, lease: &Lease) -> bool {
         match self {
             Self::Ended(end) => end.is_lapsed,
             Self::Failed(_) => false,
@@ -133,22 +222,12 @@ impl Finish {
     }
 }
 
-/// What is left of a run whose first process has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rest {
-    Gone,
-    /// Its guardian is killing it.
-    Ending,
-    /// Its guardian does not say.
-    Unknown,
-}
-
 /// What shells return for a command that a signal has ended: this and the signal's number.
-const SIGNALED: i32 = 128;
-const SIGKILL: i32 = 9;
+pub(crate) const SIGNALED: i32 = 128;
+pub(crate) const SIGKILL: i32 = 9;
 
 /// How a run ended, and what made it: its own doing, unless it was sent a signal before.
-fn exit(finish: Finish, stop: &Stop) -> Exit {
+pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
     let End { how, is_by_order, .. } = match finish {
         Finish::Ended(end) => end,
         Finish::Failed(reason) => return could_not_start(reason),
@@ -164,234 +243,6 @@ fn exit(finish: Finish, stop: &Stop) -> Exit {
         Ended::Code(code) => Exit { cause, code, signal: None },
         Ended::Signal(signal) => Exit { cause, code: SIGNALED + signal, signal: Some(signal) },
     }
-}
-
-enum Start {
-    Started(Process, Guarded, Pipes),
-    Failed(String),
-    /// The lease is over.
-    TooLate,
-}
-
-fn start(
-    context: &Context,
-    (job, attempt): (&Job, &Attempt),
-    action: &Action,
-    access: Option<Access>,
-) -> Start {
-    let mut invocation = match Invocation::new(action, job, attempt, &context.secrets) {
-        Ok(invocation) => invocation,
-        Err(reason) => return Start::Failed(reason),
-    };
-    for (name, value) in access.into_iter().flat_map(Access::variables) {
-        // What an operator has written stays.
-        invocation.environment.entry(name).or_insert(value);
-    }
-    let mark = Mark { lease: attempt.lease, job: job.id };
-    let Context { lease, notes, .. } = context;
-    if !lease.is_valid() {
-        return Start::TooLate;
-    }
-    let noted = failpoint!("worker::run::note").map_err(std::io::Error::from);
-    if let Err(error) = noted.and_then(|()| notes.begin(mark)) {
-        return Start::Failed(format!("its worker cannot note that it runs: {error}"));
-    }
-    let failed = |reason| {
-        notes.end(mark.lease);
-        Start::Failed(reason)
-    };
-    let wanted = failpoint!("worker::run::guardian").map_err(std::io::Error::from);
-    let (process, pipes) =
-        match wanted.and_then(|()| Process::new(&context.program, action.merges_stderr)) {
-            Ok(started) => started,
-            Err(error) => return failed(format!("its guardian cannot be started: {error}")),
-        };
-    // Whatever the guardian starts, the next life of this worker can find by this.
-    if let Err(error) = notes.guarded(mark, process.guardian()) {
-        return failed(format!("its worker cannot note its guardian: {error}"));
-    }
-    let Some((guarded, until)) = lease.guard(mark, process.link()) else {
-        return Start::TooLate;
-    };
-    let means = (&notes.cgroups, &*context.program);
-    let launch = match Launch::new(invocation, until, attempt.lease, means) {
-        Ok(launch) => launch,
-        Err(reason) => return failed(reason),
-    };
-    let wanted = failpoint!("worker::run::launch").map_err(std::io::Error::from);
-    match wanted.and_then(|()| process.launch(&launch)) {
-        Ok(()) => Start::Started(process, guarded, pipes),
-        // It has not heard all, and starts nothing.
-        Err(error) => failed(format!("its guardian does not listen: {error}")),
-    }
-}
-
-/// A run that goes on.
-struct Watched<'a> {
-    process: &'a Process,
-    notes: &'a Notes,
-    mark: Mark,
-}
-
-impl Watched<'_> {
-    /// Sends the process what it is due until it has ended. Says whether its lease is still ours,
-    /// and how it ended.
-    async fn supervise(
-        &self,
-        stop: &mut Stop,
-        orders: &mut watch::Receiver<Orders>,
-        lines: &mut Lines,
-    ) -> (bool, Finish) {
-        let mut is_ours = true;
-        // By then its guardian should have obeyed.
-        let mut dead_by = None;
-        loop {
-            let until = match stop.due(Instant::now()) {
-                Due::Nothing(until) => until,
-                Due::Terminate => {
-                    self.process.terminate();
-                    continue;
-                }
-                Due::Kill => {
-                    self.kill(&mut dead_by);
-                    continue;
-                }
-            };
-            tokio::select! {
-                biased;
-                heard = self.process.heard() => if let Some(finish) = self.finish(heard) {
-                    return (is_ours, finish);
-                },
-                () = sleep_until(dead_by), if dead_by.is_some() => {
-                    let job = self.mark.job;
-                    tracing::warn!(%job, "a guardian does not obey; its run is killed without it");
-                    return (is_ours, Finish::Lost);
-                }
-                new = orders::next(orders) => {
-                    new.apply(Instant::now(), stop);
-                    if new.is_lost {
-                        is_ours = false;
-                        self.kill(&mut dead_by);
-                    }
-                }
-                Lost = lines.lost() => {
-                    is_ours = false;
-                    self.kill(&mut dead_by);
-                }
-                () = sleep_until(until) => {}
-            }
-        }
-    }
-
-    /// The first process has ended. What it has left may still have to write what it was given: it is killed
-    /// when nothing was heard of it for a moment, or when the run is to end anyway. Says whether its lease
-    /// is still ours. Most runs have left nothing, and are gone at once.
-    async fn wait_for_rest(
-        &self,
-        pulse: &Pulse,
-        stop: &mut Stop,
-        orders: &mut watch::Receiver<Orders>,
-        lines: &mut Lines,
-    ) -> (bool, Rest) {
-        let mut reads = 0;
-        pulse.is_quiet(&mut reads);
-        let kill_at = Instant::now() + LEFT_MAX;
-        let mut look_at = Instant::now() + LEFT_QUIET_MAX;
-        let mut is_ours = true;
-        loop {
-            let now = Instant::now();
-            let Due::Nothing(until) = stop.due(now) else { break };
-            if now >= kill_at {
-                break;
-            }
-            if now >= look_at {
-                if pulse.is_quiet(&mut reads) {
-                    break;
-                }
-                look_at = now + LEFT_QUIET_MAX;
-            }
-            let until = until.map_or(look_at, |until| until.min(look_at)).min(kill_at);
-            tokio::select! {
-                biased;
-                heard = self.process.heard() => match heard {
-                    Some(Report::Gone) => return (true, Rest::Gone),
-                    None => return (true, Rest::Unknown),
-                    Some(_) => {}
-                },
-                new = orders::next(orders) => {
-                    is_ours = !new.is_lost;
-                    break;
-                }
-                Lost = lines.lost() => {
-                    is_ours = false;
-                    break;
-                }
-                () = sleep_until(Some(until)) => {}
-            }
-        }
-        self.process.kill();
-        (is_ours, Rest::Ending)
-    }
-
-    fn kill(&self, dead_by: &mut Option<Instant>) {
-        self.process.kill();
-        dead_by.get_or_insert_with(|| Instant::now() + OBEY_MAX);
-    }
-
-    /// How the run finished, if it has.
-    fn finish(&self, heard: Option<Report>) -> Option<Finish> {
-        match heard {
-            Some(Report::Started(pid)) => {
-                let noted = pid.map_or(Ok(()), |pid| self.notes.started(self.mark, pid));
-                if let Err(error) = noted {
-                    // Its guardian and its mark still tell whose it is.
-                    tracing::warn!(job = %self.mark.job, %error, "cannot note which process runs");
-                }
-                None
-            }
-            Some(Report::Failed(reason)) => Some(Finish::Failed(reason)),
-            Some(Report::Ended(end)) => Some(Finish::Ended(end)),
-            Some(Report::Left(_)) => None,
-            Some(Report::Gone) | None => Some(Finish::Lost),
-        }
-    }
-}
-
-/// Returns when nothing of the run is left, or only what the kernel holds up; lines are carried
-/// meanwhile. Names the processes that were killed though the first one had ended.
-async fn clear(
-    process: Process,
-    guarded: Guarded,
-    rest: Rest,
-    notes: Arc<Notes>,
-    mark: Mark,
-    lines: &mut Lines,
-) -> Option<String> {
-    let clearing = async {
-        let mut left = None;
-        let is_gone = match rest {
-            Rest::Gone => true,
-            Rest::Ending => process::gone(&process, GONE_MAX, &mut left).await,
-            Rest::Unknown => false,
-        };
-        if is_gone {
-            process.part().await;
-            notes.end(mark.lease);
-        } else {
-            let ending = move || process::end_by_force(&notes, mark);
-            // It panics for no reason that is not a bug, and is looked for again in any case.
-            tokio::task::spawn_blocking(ending).await.ok();
-            drop(process);
-        }
-        drop(guarded);
-        left
-    };
-    let mut clearing = std::pin::pin!(clearing);
-    tokio::select! {
-        left = &mut clearing => return left,
-        Lost = lines.lost() => {}
-    }
-    clearing.await
 }
 
 /// The output of a run on its way to the log.
@@ -417,6 +268,16 @@ impl Lines {
             }
         }
         std::future::pending().await
+    }
+
+    /// Carries lines until `work` is done.
+    pub(crate) async fn during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        tokio::select! {
+            done = &mut work => return done,
+            Lost = self.lost() => {}
+        }
+        work.await
     }
 
     /// Carries the rest of the lines, unless the lease is lost first.
@@ -457,6 +318,7 @@ pub(crate) async fn sleep_until(instant: Option<Instant>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stop::Due;
 
     #[test]
     fn a_process_that_has_ended_by_itself_keeps_its_own_result() {

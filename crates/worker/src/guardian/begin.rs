@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
+use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
 
 use super::fuse::Fuse;
@@ -18,6 +19,8 @@ use crate::limits::LAUNCH_MAX;
 /// What has to be there before anything runs.
 pub(super) struct Prepared {
     pub(super) fuse: Fuse,
+    /// Where the run has mounts of its own: the way back.
+    pub(super) mounts: Option<pids::Mounts>,
     /// Fires when the lease is over.
     pub(super) timer: OwnedFd,
     /// A child has ended. Requests to end are heard here too, and not obeyed: whoever stops a whole
@@ -26,20 +29,33 @@ pub(super) struct Prepared {
 }
 
 /// What the worker wants to have run, and until when it may; nothing if it wants nothing, or nothing
-/// any more.
-pub(super) fn hear(control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
+/// any more. The standard files of this process become those of the run. A guardian that has had a run
+/// has a `fuse` that burns meanwhile.
+pub(super) fn hear(
+    control: &OwnedFd,
+    mut fuse: Option<&mut Fuse>,
+) -> Result<Option<(Launch, Boottime)>, String> {
     let mut until = None;
-    let mut bytes = Vec::new();
+    let (mut bytes, mut files) = (Vec::new(), Vec::new());
     loop {
-        let packet = wire::take(control, true).ok().flatten();
+        let packet = wire::take_with_files(control, true, &mut files).ok().flatten();
         match packet.as_deref().and_then(Order::decode) {
             Some(Order::Launch(part)) => bytes.extend(part),
-            Some(Order::Renew(later)) => until = Some(later),
+            Some(Order::Renew(later)) => {
+                until = Some(later);
+                if let Some(fuse) = &mut fuse {
+                    fuse.renew(later);
+                }
+            }
+            Some(Order::Pause | Order::Resume | Order::Hold(..)) => {}
             Some(Order::Start) => break,
             Some(Order::Terminate | Order::Kill) | None => return Ok(None),
         }
     }
     let launch = Launch::decode(&bytes).ok_or("its worker has sent nonsense, which is a bug")?;
+    for (file, put) in files.into_iter().zip([dup2_stdout, dup2_stderr, dup2_stdin]) {
+        put(file).map_err(|error| format!("its guardian cannot take its files: {error}"))?;
+    }
     let until = until.map_or(launch.until, |until| until.max(launch.until));
     Ok(Some((launch, until)))
 }
@@ -47,7 +63,7 @@ pub(super) fn hear(control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, Stri
 /// Does for nothing what a guardian does for a run, and says what of it this machine does not allow:
 /// that is how a worker finds out (`program`).
 pub(super) fn try_out(control: &OwnedFd, is_small: bool) -> ExitCode {
-    if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_MAX)) {
+    if let Err(reason) = pids::enter(Boottime::now().plus(LAUNCH_MAX), 1) {
         wire::put(control, &Report::Failed(reason).encode(), false).ok();
     }
     let is_kept = is_small && memory::keep();
@@ -70,7 +86,12 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     }
     heard.thread_block().map_err(|error| cannot("block signals", error.into()))?;
     launch.cgroup.create().map_err(|error| cannot("make a cgroup", error))?;
-    let fuse = if launch.has_own_pids { pids::enter(until)? } else { Some(Fuse::waking(until)?) };
+    let mounts = launch.has_own_pids.then(pids::Mounts::of_this_process).flatten();
+    let fuse = if launch.has_own_pids {
+        pids::enter(until, launch.last_pid)?
+    } else {
+        Some(Fuse::waking(until)?)
+    };
     let Some(fuse) = fuse else { return Ok(None) };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))
         .map_err(|error| cannot("become a subreaper", error.into()))?;
@@ -79,5 +100,36 @@ pub(super) fn prepare(launch: &Launch, until: Boottime) -> Result<Option<Prepare
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)
         .and_then(|timer| arm(&timer, until).map(|()| timer))
         .map_err(|error| cannot("set a timer", error.into()))?;
-    Ok(Some(Prepared { fuse, timer, signals }))
+    Ok(Some(Prepared { fuse, mounts, timer, signals }))
+}
+
+impl Prepared {
+    /// The lease lasts until then.
+    pub(super) fn renew(&mut self, until: Boottime) {
+        arm(&self.timer, until).ok();
+        self.fuse.renew(until);
+    }
+
+    /// Leaves the mounts of a run that is gone, and says whether there can be another.
+    pub(super) fn leave(&self) -> bool {
+        !self.fuse.is_outside() || self.mounts.as_ref().is_some_and(pids::Mounts::restore)
+    }
+
+    /// Hears of the next run, and prepares what no two runs share.
+    pub(super) fn next(&mut self, control: &OwnedFd) -> Result<Option<(Launch, Boottime)>, String> {
+        let Some((mut launch, until)) = hear(control, Some(&mut self.fuse))? else {
+            return Ok(None);
+        };
+        self.renew(until);
+        // This process is there already.
+        launch.cgroup.homes.clear();
+        launch
+            .cgroup
+            .create()
+            .map_err(|error| format!("its guardian cannot make a cgroup: {error}"))?;
+        if self.fuse.is_outside() {
+            pids::show(launch.last_pid).map_err(|what| format!("its guardian cannot {what}"))?;
+        }
+        Ok(Some((launch, until)))
+    }
 }

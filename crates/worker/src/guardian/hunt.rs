@@ -4,7 +4,8 @@
 //! descends from the run descends from the guardian, whatever session, group, environment or
 //! cgroup it has given itself; and once the guardian has no child, nothing of the run is left.
 
-use std::io;
+use std::path::Path;
+use std::{fs, io};
 
 use rustix::process::{Pid, Signal, getpid};
 
@@ -41,6 +42,27 @@ pub(super) fn names() -> String {
         names.push(format!("and {} more", rest.len() - LEFT_NAMED_MAX));
     }
     names.join(", ")
+}
+
+/// Whether a warm process has left no others. It is the one that has this socket open, and what has started
+/// it, such as a shell, may wait for it.
+pub(super) fn is_alone(socket_inode: u64) -> bool {
+    let all = living(getpid()).unwrap_or_default();
+    let mut last = all.iter().filter(|one| all.iter().all(|other| other.parent != one.number()));
+    let (Some(last), None) = (last.next(), last.next()) else { return false };
+    all.len() == 1 || {
+        let socket = format!("socket:[{socket_inode}]");
+        let mut files =
+            fs::read_dir(format!("/proc/{}/fd", last.number())).into_iter().flatten().flatten();
+        files.any(|file| fs::read_link(file.path()).is_ok_and(|to| to == Path::new(&socket)))
+    }
+}
+
+/// Sends a signal to all that descends from this process.
+pub(super) fn signal_descendants(signal: Signal) {
+    for process in living(getpid()).unwrap_or_default() {
+        proc::signal(&process, signal);
+    }
 }
 
 fn living(ancestor: Pid) -> io::Result<Vec<Stat>> {

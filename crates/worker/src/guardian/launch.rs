@@ -11,13 +11,15 @@ use stint_declare::Confinement;
 use crate::account::Account;
 use crate::cgroup::{Cgroups, Group, Lacking, Member};
 use crate::clock::Boottime;
+use crate::guardian::engine::Named;
 use crate::guardian::program::Program;
 use crate::invocation::Invocation;
+use crate::proc;
 
 /// One process to be started, with nothing left to look up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Launch {
-    /// When the lease ends, if it is not renewed.
+    /// When the lease ends, if it is not renewed; over already until a guardian is put under one.
     pub(crate) until: Boottime,
     pub(crate) name: String,
     pub(crate) program: PathBuf,
@@ -30,6 +32,10 @@ pub(crate) struct Launch {
     pub(crate) cgroup: Group,
     /// It gets a PID namespace.
     pub(crate) has_own_pids: bool,
+    /// The numbers of processes in it go on from this one.
+    pub(crate) last_pid: u32,
+    /// Nothing is started: this is guarded, which an engine starts.
+    pub(crate) container: Option<Named>,
 }
 
 /// What a process limits itself to before it becomes the job's program.
@@ -67,7 +73,6 @@ impl Launch {
     /// What is to be started for a run by such a guardian, or why it cannot be.
     pub(crate) fn new(
         invocation: Invocation,
-        until: Boottime,
         lease: LeaseId,
         (cgroups, guardian): (&Cgroups, &Program),
     ) -> Result<Self, String> {
@@ -82,7 +87,7 @@ impl Launch {
             (wanted, lacking) => wanted.unwrap_or(true) && lacking.is_none(),
         };
         Ok(Self {
-            until,
+            until: Boottime::now(),
             name,
             program,
             arguments,
@@ -92,7 +97,27 @@ impl Launch {
             limits,
             cgroup,
             has_own_pids,
+            last_pid: if has_own_pids { proc::last_pid() } else { 0 },
+            container: None,
         })
+    }
+
+    /// What the guardian of a container is told.
+    pub(crate) fn of_container(container: Named, cgroups: &Cgroups) -> Self {
+        Self {
+            until: Boottime::now(),
+            name: String::new(),
+            program: PathBuf::new(),
+            arguments: Vec::new(),
+            environment: BTreeMap::new(),
+            working_dir: PathBuf::new(),
+            account: None,
+            limits: Limits::default(),
+            cgroup: cgroups.for_guardian(),
+            has_own_pids: false,
+            last_pid: 0,
+            container: Some(container),
+        }
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -107,6 +132,8 @@ impl Launch {
             limits,
             cgroup,
             has_own_pids,
+            last_pid,
+            container,
         } = self;
         let mut to = Writer(Vec::new());
         to.number(until.nanoseconds());
@@ -138,6 +165,11 @@ impl Launch {
             to.text(value);
         });
         to.number(u64::from(*has_own_pids));
+        to.number(u64::from(*last_pid));
+        to.list(container, |to, Named { socket, name }| {
+            to.path(socket);
+            to.text(name);
+        });
         to.0
     }
 
@@ -177,6 +209,10 @@ impl Launch {
                 settings: from.list(|from| Some((from.path()?, from.text()?)))?,
             },
             has_own_pids: from.number()? == 1,
+            last_pid: from.small()?,
+            container: from
+                .list::<_, Vec<_>>(|from| Some(Named { socket: from.path()?, name: from.text()? }))?
+                .pop(),
         };
         from.0.is_empty().then_some(launch)
     }
@@ -271,6 +307,8 @@ mod tests {
             limits: Limits::default(),
             cgroup: Group::default(),
             has_own_pids: false,
+            last_pid: 4711,
+            container: None,
         };
         let full = Launch {
             account: Some(Account {
@@ -289,6 +327,7 @@ mod tests {
                 settings: vec![("/a/pids.max".into(), "5".to_owned())],
             },
             has_own_pids: true,
+            container: Some(Named { socket: "/s".into(), name: "n".to_owned() }),
             ..plain.clone()
         };
         for launch in [plain, full] {

@@ -10,15 +10,17 @@
 //! nobody's, which `ssh` refuses, and `sudo` does nothing.
 
 use std::ffi::CStr;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 
 use fork::{Fork, fork};
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal as Sent, kill};
 use rustix::mount::{MountFlags, MountPropagationFlags, mount, mount_change};
-use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, setsid, waitpid};
+use rustix::process::{
+    Pid, Signal, WaitOptions, chroot, fchdir, set_parent_process_death_signal, setsid, waitpid,
+};
 
 use super::fuse::Fuse;
 use super::wire::{self, Order};
@@ -26,10 +28,9 @@ use crate::clock::Boottime;
 
 /// Goes on in a new namespace, as its first process, and gives the fuse there. In the process outside
 /// it returns when the namespace is no more, with nothing.
-pub(super) fn enter(until: Boottime) -> Result<Option<Fuse>, String> {
+pub(super) fn enter(until: Boottime, number: u32) -> Result<Option<Fuse>, String> {
     let (outside, inside) = wire::pair().map_err(|error| format!("make sockets: {error}"))?;
     let fuse = Fuse::killing(until)?;
-    let number = std::process::id();
     unshare(CloneFlags::CLONE_NEWPID).map_err(|error| lacking("PID namespace", error))?;
     match fork().map_err(|error| format!("start a process: {error}"))? {
         Fork::Parent(first) => {
@@ -57,9 +58,7 @@ pub(super) fn enter(until: Boottime) -> Result<Option<Fuse>, String> {
 /// Renews the fuse as the guardian says, until that has ended.
 fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
     // The run's output is its own: nobody should wait for this process to close it.
-    let nothing = rustix::stdio::stdin();
-    rustix::stdio::dup2_stdout(nothing.as_fd()).ok();
-    rustix::stdio::dup2_stderr(nothing.as_fd()).ok();
+    super::let_go_of_files().ok();
     while let Ok(Some(packet)) = wire::take(guardian, true) {
         if let Some(Order::Renew(until)) = Order::decode(&packet) {
             fuse.renew(until);
@@ -72,7 +71,7 @@ fn hold(mut fuse: Fuse, guardian: &OwnedFd, first: i32) {
 ///
 /// Where numbers begin anew in each run, a file with the number of a process that is long dead would
 /// mean one of the next run that finds it.
-fn show(number: u32) -> Result<(), String> {
+pub(super) fn show(number: u32) -> Result<(), String> {
     unshare(CloneFlags::CLONE_NEWNS).map_err(|error| lacking("mount namespace", error))?;
     // What is mounted there is for nobody else to see.
     mount_change("/proc", MountPropagationFlags::PRIVATE)
@@ -84,6 +83,26 @@ fn show(number: u32) -> Result<(), String> {
     // A kernel without this file begins at 2.
     fs::write("/proc/sys/kernel/ns_last_pid", number.to_string()).ok();
     Ok(())
+}
+
+/// The mounts of the machine. A guardian returns to them after a run, so that the next one sees what the
+/// machine has then, and nothing that this one has mounted.
+pub(super) struct Mounts {
+    namespace: File,
+    /// Not that of the namespace, where the worker was started by `chroot`.
+    root: File,
+}
+
+impl Mounts {
+    pub(super) fn of_this_process() -> Option<Self> {
+        Some(Self { namespace: File::open("/proc/self/ns/mnt").ok()?, root: File::open("/").ok()? })
+    }
+
+    /// Returns to them, and says whether that is allowed.
+    pub(super) fn restore(&self) -> bool {
+        setns(&self.namespace, CloneFlags::CLONE_NEWNS).is_ok()
+            && fchdir(&self.root).and_then(|()| chroot(".")).is_ok()
+    }
 }
 
 fn lacking(what: &str, error: nix::Error) -> String {

@@ -3,13 +3,13 @@
 
 use std::fs;
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use fork::{Fork, fork};
 use nix::sys::signal::SigSet;
-use rustix::fs::{Mode, OFlags};
+use rustix::fs::Mode;
 use rustix::process::{
     Gid, Pid, Resource, Rlimit, Signal, Uid, getpid, getppid, set_parent_process_death_signal,
     setpgid, setpriority_process, setrlimit, umask,
@@ -42,9 +42,7 @@ pub(super) fn spawn(launch: &Launch) -> io::Result<(OwnedFd, Pid)> {
     // It does so too. Whoever comes first, from here on it can be killed by its group.
     setpgid(Some(pid), Some(pid)).ok();
     // The run's output is its own: nobody should wait for its guardian to close it.
-    let nothing = rustix::stdio::stdin();
-    rustix::stdio::dup2_stdout(nothing)?;
-    rustix::stdio::dup2_stderr(nothing)?;
+    super::let_go_of_files()?;
     Ok((ours, pid))
 }
 
@@ -81,7 +79,6 @@ fn prepare(launch: &Launch, guardian: Pid) -> Result<Command, String> {
         let why = if is_there { error.to_string() } else { "there is no such directory".into() };
         format!("cannot start in {}: {why}", dir.display())
     })?;
-    quieten().map_err(|error| format!("cannot take away its standard input: {error}"))?;
     // What its guardian ignores is not the job's to ignore.
     SigSet::empty()
         .thread_set_mask()
@@ -127,12 +124,6 @@ fn change_to(account: &Account) -> io::Result<()> {
     set_thread_groups(&groups)?;
     set_thread_gid(Gid::from_raw(account.gid))?;
     set_thread_uid(Uid::from_raw(account.uid))?;
-    Ok(())
-}
-
-fn quieten() -> io::Result<()> {
-    let nothing = rustix::fs::open("/dev/null", OFlags::RDONLY, Mode::empty())?;
-    rustix::stdio::dup2_stdin(nothing.as_fd())?;
     Ok(())
 }
 

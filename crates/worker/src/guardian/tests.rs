@@ -14,6 +14,7 @@ fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
     let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
     let prepared = Prepared {
         fuse: Fuse::Outside(inside),
+        mounts: None,
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC).unwrap(),
         signals: SignalFd::with_flags(&SigSet::empty(), flags).unwrap(),
     };
@@ -28,6 +29,8 @@ fn guardian(until: Boottime) -> (Run, OwnedFd, OwnedFd) {
         limits: Limits::default(),
         cgroup: crate::cgroup::Group::default(),
         has_own_pids: true,
+        last_pid: 0,
+        container: None,
     };
     (Run::new(control, launch, until, prepared), worker, outside)
 }

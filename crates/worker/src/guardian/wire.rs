@@ -2,12 +2,15 @@
 //!
 //! Both are of the same build (`program`), so that packets need no version.
 
-use std::io;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::io::retry_on_intr;
 use rustix::net::{
-    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, send, socketpair,
+    AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, SocketFlags, SocketType, recv, recvmsg, send, sendmsg,
+    socketpair,
 };
 use rustix::process::Pid;
 
@@ -19,7 +22,7 @@ use crate::limits::PACKET_BYTES_MAX;
 pub(crate) enum Order {
     /// The next part of what is to be started.
     Launch(Vec<u8>),
-    /// That was all of it.
+    /// That was all of it. The run's standard output and error come with it, and its input if it has one.
     Start,
     /// The lease lasts until then.
     Renew(Boottime),
@@ -27,6 +30,12 @@ pub(crate) enum Order {
     Terminate,
     /// Send SIGKILL to everything.
     Kill,
+    /// A warm process has done its job: stop it, unless it has left others.
+    Pause,
+    /// It has the next one.
+    Resume,
+    /// This is the first process of the container, and when it started.
+    Hold(Pid, u64),
 }
 
 /// What a guardian tells its worker.
@@ -42,7 +51,14 @@ pub(crate) enum Report {
     Left(String),
     /// Nothing of it is left, and the guardian ends.
     Gone,
+    /// Nothing of it is left, and the guardian would take another run.
+    Spare,
+    /// Whether a warm process was stopped to wait for its next job.
+    Paused(bool),
 }
+
+/// Room for the three standard files.
+const FILES_BYTES: usize = rustix::cmsg_space!(ScmRights(3));
 
 /// The end of a run's first process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,29 +91,58 @@ pub(crate) fn put(socket: impl AsFd, packet: &[u8], waits: bool) -> io::Result<(
 
 /// Receives one packet, or nothing if the other end is closed; waits for one if `waits`.
 pub(crate) fn take(socket: impl AsFd, waits: bool) -> io::Result<Option<Vec<u8>>> {
+    take_with_files(socket, waits, &mut Vec::new())
+}
+
+/// The same, and adds the files that come with it.
+pub(super) fn take_with_files(
+    socket: impl AsFd,
+    waits: bool,
+    files: &mut Vec<OwnedFd>,
+) -> io::Result<Option<Vec<u8>>> {
     let wait = if waits { RecvFlags::empty() } else { RecvFlags::DONTWAIT };
-    let mut buffer = vec![0; PACKET_BYTES_MAX];
-    let mut receive = || retry_on_intr(|| recv(&socket, &mut *buffer, wait));
+    // Its length first: after a fork each page of a buffer for the largest would be copied.
+    let look = wait | RecvFlags::PEEK | RecvFlags::TRUNC;
+    let receive = || retry_on_intr(|| recv(&socket, &mut [0_u8; 1], look));
     let received = match receive() {
         // The other end has closed with something unread. The kernel says so once, and before it gives
         // out what had been sent from there.
         Err(rustix::io::Errno::CONNRESET) => receive(),
         other => other,
     };
-    match received {
-        Ok((_, 0)) | Err(rustix::io::Errno::CONNRESET) => Ok(None),
-        Ok((_, count)) => {
-            buffer.truncate(count);
-            Ok(Some(buffer))
+    let mut packet = match received {
+        Ok((_, 0)) | Err(rustix::io::Errno::CONNRESET) => return Ok(None),
+        Ok((_, count)) => vec![0; count],
+        Err(error) => return Err(error.into()),
+    };
+    let mut room = [MaybeUninit::uninit(); FILES_BYTES];
+    let mut beside = RecvAncillaryBuffer::new(&mut room);
+    let mut receive = || {
+        recvmsg(&socket, &mut [IoSliceMut::new(&mut packet)], &mut beside, RecvFlags::CMSG_CLOEXEC)
+    };
+    // The other end may have closed just now.
+    receive().or_else(|_| receive())?;
+    for message in beside.drain() {
+        if let RecvAncillaryMessage::ScmRights(received) = message {
+            files.extend(received);
         }
-        Err(error) => Err(error.into()),
     }
+    Ok(Some(packet))
 }
 
-/// All of what is to be started, and that it be started, as packets.
-pub(crate) fn launch(launch: &[u8]) -> impl Iterator<Item = Vec<u8>> {
-    let parts = launch.chunks(PACKET_BYTES_MAX - 1).map(|part| Order::Launch(part.to_vec()));
-    parts.chain([Order::Start]).map(|order| order.encode())
+/// Sends all of what is to be started, and that it be started with these files.
+pub(crate) fn launch(socket: impl AsFd, launch: &[u8], files: &[OwnedFd]) -> io::Result<()> {
+    for part in launch.chunks(PACKET_BYTES_MAX - 1) {
+        put(&socket, &Order::Launch(part.to_vec()).encode(), true)?;
+    }
+    let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
+    let mut room = [MaybeUninit::uninit(); FILES_BYTES];
+    let mut beside = SendAncillaryBuffer::new(&mut room);
+    let fits = beside.push(SendAncillaryMessage::ScmRights(&files));
+    assert!(fits, "a run is given {} files", files.len());
+    let start = Order::Start.encode();
+    retry_on_intr(|| sendmsg(&socket, &[IoSlice::new(&start)], &mut beside, SendFlags::NOSIGNAL))?;
+    Ok(())
 }
 
 impl Order {
@@ -108,6 +153,12 @@ impl Order {
             Self::Renew(until) => [b"R".as_slice(), &until.nanoseconds().to_le_bytes()].concat(),
             Self::Terminate => b"T".to_vec(),
             Self::Kill => b"K".to_vec(),
+            Self::Pause => b"Z".to_vec(),
+            Self::Resume => b"C".to_vec(),
+            Self::Hold(pid, started) => {
+                [b"H".as_slice(), &pid.as_raw_nonzero().get().to_le_bytes(), &started.to_le_bytes()]
+                    .concat()
+            }
         }
     }
 
@@ -122,6 +173,13 @@ impl Order {
             }
             b'T' => Some(Self::Terminate),
             b'K' => Some(Self::Kill),
+            b'Z' => Some(Self::Pause),
+            b'C' => Some(Self::Resume),
+            b'H' => {
+                let (pid, started) = rest.split_first_chunk()?;
+                let pid = Pid::from_raw(i32::from_le_bytes(*pid))?;
+                Some(Self::Hold(pid, u64::from_le_bytes(started.try_into().ok()?)))
+            }
             _ => None,
         }
     }
@@ -142,6 +200,8 @@ impl Report {
             }
             Self::Left(names) => [b"L", names.as_bytes()].concat(),
             Self::Gone => b"G".to_vec(),
+            Self::Spare => b"S".to_vec(),
+            Self::Paused(is_so) => vec![b'Z', u8::from(*is_so)],
         }
     }
 
@@ -160,6 +220,8 @@ impl Report {
             }
             b'L' => Some(Self::Left(String::from_utf8_lossy(rest).into_owned())),
             b'G' => Some(Self::Gone),
+            b'S' => Some(Self::Spare),
+            b'Z' => Some(Self::Paused(rest == [1])),
             _ => None,
         }
     }
@@ -192,6 +254,9 @@ mod tests {
             Order::Renew(Boottime::now().plus(Duration::from_secs(5))),
             Order::Terminate,
             Order::Kill,
+            Order::Pause,
+            Order::Resume,
+            Order::Hold(Pid::INIT, 4711),
         ];
         for order in orders {
             put(&one, &order.encode(), false).unwrap();
@@ -208,6 +273,8 @@ mod tests {
             end(Ended::Signal(9), false, true),
             Report::Left("sleep (4711)".to_owned()),
             Report::Gone,
+            Report::Spare,
+            Report::Paused(true),
         ];
         for report in reports {
             put(&other, &report.encode(), false).unwrap();

@@ -73,6 +73,43 @@ async fn a_run_whose_guardian_was_killed_is_over_with_all_that_it_forked() {
     stop(worker).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn runs_that_follow_each_other_under_one_guardian_share_no_mounts_and_no_output() {
+    if !rustix::process::geteuid().is_root() {
+        return;
+    }
+    let bench = Bench::new().await;
+    let mut config = bench.site.config(&[]);
+    // Below `/proc`, which is the run's own even where the machine shares its mounts.
+    let mut action = shell(
+        "echo $STINT_JOB_ID $(grep -c ^of-a-run /proc/mounts); mount -t tmpfs of-a-run /proc/fs && \
+         echo $(readlink /proc/self/ns/pid) $(cut -d ' ' -f 22 /proc/1/stat)",
+    );
+    action.confinement.private_pids = Some(true);
+    config.runs_max = 1;
+    config.actions.insert("mount".to_owned(), action);
+    let worker = bench.work(config);
+    let run = || async {
+        let id = submit(&bench.replica, spec("mount"), 0).await;
+        let job = over(&bench.replica, id).await;
+        let mut texts = texts(&bench.replica, &job).await;
+        let guardian = texts.pop();
+        assert_eq!(texts, [format!("{id} 0")]);
+        guardian
+    };
+    eventually("one guardian for two runs", || async {
+        let (one, other) = tokio::join!(run(), run());
+        (one == other).then_some(())
+    })
+    .await;
+    stop(worker).await;
+}
+
+fn has_no_children() -> bool {
+    use rustix::process::{WaitId, WaitIdOptions as Options, waitid};
+    waitid(WaitId::All, Options::EXITED | Options::NOHANG | Options::NOWAIT).is_err()
+}
+
 /// What the processor has done for children of this process that have ended, and for theirs, in ticks of
 /// the kernel.
 fn ticks_of_children() -> u64 {
@@ -102,6 +139,8 @@ async fn a_namespace_costs_less_than_half_a_run() {
                 let job = submit(&bench.replica, spec(action), 0).await;
                 over(&bench.replica, job).await;
             }
+            // A guardian waits for another run, and counts when it has ended.
+            eventually("no guardian", || async { has_no_children().then_some(()) }).await;
             *ticks += ticks_of_children() - before;
         }
     }

@@ -46,6 +46,9 @@ fn table(preview: &Preview) -> String {
         // Writing to a text cannot fail.
         writeln!(text, "{what:<13} {value}").ok();
     };
+    if let Some(container) = &preview.container {
+        line("container", container.definition());
+    }
     line("program", preview.program.display().to_string());
     for (number, argument) in preview.arguments.iter().enumerate() {
         line(&format!("argument {number}"), format!("{argument:?}"));

@@ -1,0 +1,176 @@
+//! What a worker's operator allows containers. Whoever may mount any path is root on the machine, so nothing
+//! is allowed that is not listed.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use stint_declare::{Action, Container, Volume};
+
+use crate::guardian::engine;
+use crate::limits::{KEEP_IMAGES_DEFAULT, TIDY_PAUSE};
+
+/// What a worker's operator says of containers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Containers {
+    /// The socket of Docker or Podman. Without it no container runs.
+    pub socket: Option<PathBuf>,
+    /// What may be mounted: paths, and volumes of the engine by name. A path with `:ro` at the end, and all
+    /// below it, only for reading.
+    pub volumes: Vec<String>,
+    /// The networks that a container may be in.
+    pub networks: Vec<String>,
+    /// An image that the worker has pulled is removed when no job has used it for so long.
+    pub keep_images: Duration,
+}
+
+impl Default for Containers {
+    fn default() -> Self {
+        Self {
+            socket: None,
+            volumes: Vec::new(),
+            networks: Vec::new(),
+            keep_images: KEEP_IMAGES_DEFAULT,
+        }
+    }
+}
+
+impl Containers {
+    /// Which engine answers at the socket: `docker` or `podman`. Waits for it.
+    pub fn engine(&self) -> Option<String> {
+        let socket = self.socket.as_ref()?;
+        // Podman takes seconds to say its version.
+        let is_podman = || matches!(engine::ask(socket, "GET /libpod/_ping"), Ok((200, _)));
+        let why = match engine::ask(socket, "GET /_ping") {
+            Ok((200, _)) if is_podman() => return Some("podman".to_owned()),
+            Ok((200, _)) => return Some("docker".to_owned()),
+            Ok((status, _)) => format!("status {status}"),
+            Err(error) => error.to_string(),
+        };
+        tracing::warn!(socket = %socket.display(), why, "no container engine answers");
+        None
+    }
+
+    /// Whether a worker can work by this.
+    ///
+    /// # Errors
+    /// The key that is wrong, and why.
+    pub fn check(&self) -> Result<(), String> {
+        if let Some(socket) = self.socket.as_ref().filter(|socket| !socket.is_absolute()) {
+            return Err(format!(
+                "worker.containers.socket: \"{}\" is not an absolute path like \"/run/docker.sock\"",
+                socket.display()
+            ));
+        }
+        if self.keep_images < TIDY_PAUSE {
+            return Err("worker.containers.keep_images: less than 1h, which is how often images \
+                are looked at"
+                .to_owned());
+        }
+        for allowed in &self.volumes {
+            let (source, _) = parts(allowed);
+            if source.contains(':') || Volume::try_from(format!("{source}:/target")).is_err() {
+                return Err(format!(
+                    "worker.containers.volumes: {allowed:?} is neither an absolute path nor the name \
+                     of a volume: write it like \"/srv/data\", \"/srv/data:ro\" or \"cache\""
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a declared action is offered: jobs are not to fail here that others can run.
+    pub(crate) fn offers(&self, action: &Action) -> Result<(), String> {
+        action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
+    }
+
+    fn socket(&self) -> Result<PathBuf, String> {
+        let off =
+            "this worker runs no containers: set worker.containers.socket in its configuration";
+        self.socket.clone().ok_or_else(|| off.to_owned())
+    }
+
+    /// The engine's socket and the volumes, links followed, if this container is allowed. Asks the disk.
+    pub(crate) fn admit(&self, container: &Container) -> Result<(PathBuf, Vec<Volume>), String> {
+        let socket = self.socket()?;
+        if let Some(name) = container.network.as_ref().filter(|name| !self.networks.contains(name))
+        {
+            return Err(format!(
+                "the network \"{name}\" is not allowed on this worker: add it to \
+                 worker.containers.networks"
+            ));
+        }
+        let volumes = container.volumes.iter().map(|volume| self.admit_volume(volume));
+        Ok((socket, volumes.collect::<Result<_, _>>()?))
+    }
+
+    fn admit_volume(&self, volume: &Volume) -> Result<Volume, String> {
+        let written = &volume.source;
+        let source = resolve(written).map_err(|error| format!("the volume {written}: {error}"))?;
+        let allowed = self.volumes.iter().map(|allowed| parts(allowed));
+        let around: Vec<_> = allowed
+            .filter_map(|(root, is_read_only)| Some((resolve(root).ok()?, is_read_only)))
+            .filter(|(root, _)| source.starts_with(root))
+            .collect();
+        let shown = source.to_string_lossy().into_owned();
+        let refused = |why: &str| Err(format!("the volume {shown} {why}"));
+        if around.is_empty() {
+            return refused("is not allowed on this worker: add it to worker.containers.volumes");
+        }
+        if !volume.is_read_only && around.iter().all(|(_, is_read_only)| *is_read_only) {
+            return refused("may only be read on this worker: mount it with \":ro\"");
+        }
+        // The engine looks the path up again, and by then another container may have made it a link.
+        if let Some((root, _)) = around.iter().find(|(root, only)| !only && *root != source) {
+            return refused(&format!(
+                "is inside {}, where another container could replace it by a link: mount that as a \
+                 whole, or list its parts in its place in worker.containers.volumes",
+                root.display()
+            ));
+        }
+        Ok(Volume { source: shown, ..volume.clone() })
+    }
+}
+
+/// What is allowed, and whether only for reading.
+fn parts(allowed: &str) -> (&str, bool) {
+    allowed.strip_suffix(":ro").map_or((allowed, false), |source| (source, true))
+}
+
+/// A path without links, or a name as it is.
+fn resolve(source: &str) -> std::io::Result<PathBuf> {
+    let path = Path::new(source);
+    if path.is_absolute() { path.canonicalize() } else { Ok(path.to_owned()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_listed_is_mounted_whatever_links_say() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["rw/sub", "ro/sub", "rw-other"] {
+            std::fs::create_dir_all(dir.path().join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink("../rw-other", dir.path().join("ro/link")).unwrap();
+        let full = |text: &str| text.replace('~', dir.path().to_str().unwrap());
+        let volumes = ["~/rw", "~/ro:ro", "cache"].map(full).into();
+        let containers = Containers { volumes, ..Containers::default() };
+        assert_eq!(containers.check(), Ok(()));
+        for (volume, expected) in [
+            ("~/rw:/a", "mounted"),
+            ("~/ro/sub:/a:ro", "mounted"),
+            ("cache:/a", "mounted"),
+            ("cache2:/a", "not allowed"),
+            ("~/rw-other:/a", "not allowed"),
+            ("~/ro/link:/a:ro", "not allowed"),
+            ("~/ro:/a", "only be read"),
+            ("~/rw/sub:/a:ro", "replace it by a link"),
+            ("~/ro/none:/a:ro", "No such file"),
+        ] {
+            let found = containers.admit_volume(&Volume::try_from(full(volume)).unwrap());
+            let found = found.err().unwrap_or("mounted".to_owned());
+            assert!(found.contains(expected), "{volume}: {found}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Requests to a container engine, each on a connection of its own. They name no version of the API: what is
+//! asked here is the same in all, and no version is taken by both old and new engines.
+
+use std::path::PathBuf;
+
+use http::request::Builder;
+use http::{Request, StatusCode};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::net::UnixStream;
+use tokio::task::JoinSet;
+
+use crate::limits::{ENGINE_ANSWER_BYTES_MAX, ENGINE_ANSWER_MAX};
+
+/// The engine at a socket.
+#[derive(Debug, Clone)]
+pub(crate) struct Api(pub(super) PathBuf);
+
+/// Why an engine has not done it.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(
+        "no container engine answers at {0}: {1}; start it, or correct worker.containers.socket"
+    )]
+    Absent(PathBuf, std::io::Error),
+    #[error("the container engine has stopped answering: {0}")]
+    Broken(String),
+    #[error("{1}")]
+    Refused(StatusCode, String),
+}
+
+/// The body of an answer.
+pub(super) struct Answer {
+    body: Incoming,
+    _connection: JoinSet<hyper::Result<()>>,
+}
+
+impl Api {
+    /// Asks, and gives the whole answer.
+    pub(super) async fn call(&self, request: Builder, body: String) -> Result<Value, Error> {
+        in_time(async { self.open(request, body).await?.json().await }).await
+    }
+
+    pub(super) async fn get(&self, path: String) -> Result<Value, Error> {
+        self.call(Request::get(path), String::new()).await
+    }
+
+    /// Asks, and waits for as long as it takes until the answer begins.
+    pub(super) async fn open(&self, request: Builder, body: String) -> Result<Answer, Error> {
+        let request = request.header("host", "engine").header("content-type", "application/json");
+        let request = request.body(Full::new(Bytes::from(body))).map_err(broken)?;
+        let stream = UnixStream::connect(&self.0)
+            .await
+            .map_err(|error| Error::Absent(self.0.clone(), error))?;
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(broken)?;
+        let mut task = JoinSet::new();
+        task.spawn(connection);
+        let (head, body) = sender.send_request(request).await.map_err(broken)?.into_parts();
+        let answer = Answer { body, _connection: task };
+        if head.status.is_success() {
+            return Ok(answer);
+        }
+        let said = answer.json().await?;
+        let message =
+            text(&said, "/message").map_or_else(|| head.status.to_string(), str::to_owned);
+        Err(Error::Refused(head.status, message))
+    }
+}
+
+impl Answer {
+    /// Adds its next bytes, and says whether there were any.
+    pub(super) async fn read(&mut self, bytes: &mut Vec<u8>) -> Result<bool, Error> {
+        if bytes.len() > ENGINE_ANSWER_BYTES_MAX {
+            return Err(broken(format!("an answer has more than {ENGINE_ANSWER_BYTES_MAX} bytes")));
+        }
+        let Some(frame) = self.body.frame().await else { return Ok(false) };
+        bytes.extend_from_slice(&frame.map_err(broken)?.into_data().unwrap_or_default());
+        Ok(true)
+    }
+
+    /// All of it; null if it is no JSON.
+    pub(super) async fn json(mut self) -> Result<Value, Error> {
+        let mut bytes = Vec::new();
+        while self.read(&mut bytes).await? {}
+        Ok(serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+}
+
+pub(super) async fn in_time<T>(asking: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let late = |_| broken(format!("nothing came for {} s", ENGINE_ANSWER_MAX.as_secs()));
+    tokio::time::timeout(ENGINE_ANSWER_MAX, Box::pin(asking)).await.map_err(late)?
+}
+
+pub(super) fn text<'a>(value: &'a Value, pointer: &str) -> Option<&'a str> {
+    value.pointer(pointer)?.as_str()
+}
+
+pub(super) fn number<T: TryFrom<i64>>(value: &Value, pointer: &str) -> Option<T> {
+    value.pointer(pointer)?.as_i64()?.try_into().ok()
+}
+
+fn broken(why: impl std::fmt::Display) -> Error {
+    Error::Broken(format!("{why}"))
+}

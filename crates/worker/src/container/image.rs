@@ -1,0 +1,139 @@
+//! Having the image of a run: looked for, pulled, and told of in the job's output.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use http::{Request, StatusCode};
+use serde_json::Value;
+use stint_core::{Line, Stream};
+use stint_declare::{Container, OutputLimits, Pull};
+use tokio::time::Instant;
+
+use super::api::{Api, Error, in_time, number, text};
+use super::plan::Plan;
+use crate::limits::PULL_PROGRESS_PAUSE;
+use crate::output::lines_of;
+use crate::pump::{Channel, append_lines};
+use crate::run::Run;
+
+/// What is said of a run before it has output of its own.
+pub(super) struct Progress {
+    pub(super) channel: Channel,
+    pub(super) line_count: u64,
+}
+
+impl Progress {
+    pub(super) async fn say(&mut self, text: &str) {
+        let lines =
+            lines_of(format!("{text}\n").as_bytes(), OutputLimits::default().line_bytes_max);
+        let lines =
+            lines.into_iter().take(1).map(|line| Line { stream: Stream::Note, ..line }).collect();
+        // A run hears by its orders that its lease is lost.
+        if let Ok(Some(count)) = append_lines(self.channel.clone(), self.line_count, lines).await {
+            self.line_count = count;
+        }
+    }
+}
+
+/// Returns when the engine has the image.
+pub(super) async fn provide(
+    run: &Arc<Run>,
+    wanted: &Container,
+    plan: &Plan,
+    progress: &mut Progress,
+) -> Result<(), String> {
+    let image = &wanted.image;
+    let before = find(&plan.api, image).await?;
+    let id = match (wanted.pull, &before) {
+        (Pull::Missing | Pull::Never, Some(id)) => id.clone(),
+        (Pull::Never, None) => {
+            return Err(format!(
+                "the engine has no image {image}: load it there, or leave out pull = \"never\""
+            ));
+        }
+        (Pull::Missing, None) | (Pull::Always, _) => {
+            progress.say(&format!("pulling {image}")).await;
+            let cannot = |why: &str| format!("cannot pull {image}: {why}{}", advice(why));
+            pull(plan, image, progress).await.map_err(|error| cannot(&error.to_string()))?;
+            let id = find(&plan.api, image).await?.ok_or_else(|| cannot("the engine broke off"))?;
+            progress.say(&format!("pulled {image}: {id}")).await;
+            id
+        }
+    };
+    let is_new = before.as_ref() != Some(&id);
+    run.blocking(move |run| run.context.tidy.note_use(&id, is_new)).await;
+    Ok(())
+}
+
+/// The id of the image, if the engine has it.
+async fn find(api: &Api, image: &str) -> Result<Option<String>, String> {
+    match api.get(format!("/images/{image}/json")).await {
+        Ok(found) => Ok(text(&found, "/Id").map(str::to_owned)),
+        Err(Error::Refused(StatusCode::NOT_FOUND, _)) => Ok(None),
+        Err(Error::Refused(_, why)) => Err(format!("the image {image}: {why}")),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+async fn pull(plan: &Plan, image: &str, progress: &mut Progress) -> Result<(), Error> {
+    // Without a tag the engine would pull all of them.
+    let has_tag = image.rsplit('/').next().is_some_and(|last| last.contains(':'));
+    let tag = if has_tag { "" } else { ":latest" };
+    let mut request = Request::post(format!("/images/create?fromImage={image}{tag}"));
+    if let Some(credentials) = &plan.credentials {
+        request = request.header("x-registry-auth", credentials);
+    }
+    let mut answer = in_time(plan.api.open(request, String::new())).await?;
+    let (mut bytes, mut layers, mut tell_at) = (Vec::new(), Layers::default(), Instant::now());
+    while in_time(answer.read(&mut bytes)).await? {
+        let whole = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        for line in bytes.drain(..whole).as_slice().split(|byte| *byte == b'\n') {
+            let said: Value = serde_json::from_slice(line).unwrap_or_default();
+            if let Some(why) = text(&said, "/errorDetail/message").or(text(&said, "/error")) {
+                return Err(Error::Refused(StatusCode::OK, why.to_owned()));
+            }
+            layers.hear(&said);
+        }
+        if !layers.0.is_empty() && tell_at <= Instant::now() {
+            progress.say(&format!("pulling {image}: {}", layers.summary())).await;
+            tell_at = Instant::now() + PULL_PROGRESS_PAUSE;
+        }
+    }
+    Ok(())
+}
+
+/// Of each layer how many bytes have come, and whether all.
+#[derive(Default)]
+struct Layers(BTreeMap<String, (u64, bool)>);
+
+impl Layers {
+    fn hear(&mut self, said: &Value) {
+        let is_done = match text(said, "/status") {
+            Some("Pulling fs layer" | "Downloading") => false,
+            Some("Download complete" | "Already exists") => true,
+            Some(_) | None => return,
+        };
+        let layer = self.0.entry(text(said, "/id").unwrap_or_default().to_owned()).or_default();
+        *layer = (number(said, "/progressDetail/current").unwrap_or(layer.0), is_done);
+    }
+
+    fn summary(&self) -> String {
+        let done = self.0.values().filter(|(_, is_done)| *is_done).count();
+        let bytes = self.0.values().fold(0_u64, |sum, (bytes, _)| sum.saturating_add(*bytes));
+        format!("{done} of {} layers downloaded, {} MiB", self.0.len(), bytes >> 20)
+    }
+}
+
+/// What to do about what engines and registries say.
+fn advice(why: &str) -> &'static str {
+    let says = |words: &[&str]| words.iter().any(|word| why.contains(word));
+    if says(&["no space left"]) {
+        "; make room on the engine's disk, or shorten worker.containers.keep_images"
+    } else if says(&["unauthorized", "denied", "no basic auth"]) {
+        "; check the name of the image, and `credentials`"
+    } else if says(&["not found", "manifest unknown"]) {
+        "; check the name and the tag of the image"
+    } else {
+        ""
+    }
+}

@@ -1,0 +1,112 @@
+//! Removing what is old: images that this worker has pulled and no job uses, and containers of its own that
+//! an engine could not remove in time. What others have put there is left alone.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{fs, io};
+
+use http::{Request, StatusCode};
+use stint_core::LeaseId;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::api::{Api, Error, text};
+use super::plan::owner;
+use crate::limits::TIDY_PAUSE;
+use crate::result::Slot;
+use crate::run::Run;
+
+/// What tidies up after the containers of one worker.
+#[derive(Debug)]
+pub(crate) struct Tidy {
+    /// A file for each image that was pulled, named by its id and written whenever it is used.
+    dir: PathBuf,
+    /// When it began last, and what does it.
+    last: Mutex<Option<(Instant, JoinSet<()>)>>,
+}
+
+impl Tidy {
+    pub(crate) fn new(data_dir: &Path) -> Self {
+        Self { dir: data_dir.join("images"), last: Mutex::default() }
+    }
+
+    /// A job uses this image; `is_new` if it was pulled for that. Writes a file.
+    pub(super) fn note_use(&self, id: &str, is_new: bool) {
+        let name = id.trim_start_matches("sha256:");
+        let file = self.dir.join(name);
+        if is_id(name)
+            && (is_new || file.exists())
+            && let Err(error) = fs::create_dir_all(&self.dir).and_then(|()| fs::write(file, id))
+        {
+            tracing::warn!(id, %error, "cannot note the use of an image");
+        }
+    }
+
+    /// Tidies up beside this run, unless that was done a short while ago.
+    pub(super) fn begin(&self, run: &Arc<Run>, api: &Api) {
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.as_ref().is_some_and(|(at, _)| at.elapsed() < TIDY_PAUSE) {
+            return;
+        }
+        let (run, api) = (Arc::clone(run), api.clone());
+        last.insert((Instant::now(), JoinSet::new())).1.spawn(async move {
+            if let Err(error) = containers(&run, &api).await.and(images(&run, &api).await) {
+                tracing::warn!(%error, "cannot remove old containers and images");
+            }
+        });
+    }
+
+    fn unused_for(&self, span: Duration) -> io::Result<Vec<String>> {
+        let is_old = |entry: &fs::DirEntry| {
+            let used = entry.metadata().and_then(|found| found.modified());
+            used.is_ok_and(|used| used.elapsed().is_ok_and(|since| since > span))
+        };
+        let old = fs::read_dir(&self.dir)?.flatten().filter(is_old);
+        Ok(old
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|id| is_id(id))
+            .collect())
+    }
+}
+
+async fn containers(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
+    // {"label":["stint.owner=..."]}
+    let filters = format!("%7B%22label%22:%5B%22stint.owner%3D{}%22%5D%7D", owner(run));
+    let found = api.get(format!("/containers/json?all=1&filters={filters}")).await?;
+    for container in found.as_array().into_iter().flatten() {
+        let lease = text(container, "/Labels/stint.lease").and_then(|lease| lease.parse().ok());
+        let Some((id, lease)) = text(container, "/Id").zip(lease.map(LeaseId)) else { continue };
+        // A run has that from before its container is created until it is over.
+        if !run.blocking(move |run| Slot::exists(&run.context.notes.dir, lease)).await {
+            remove(api, format!("/containers/{id}?force=1&v=1")).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn images(run: &Arc<Run>, api: &Api) -> Result<(), Error> {
+    let old = run.blocking(|run| run.context.tidy.unused_for(run.context.containers.keep_images));
+    for id in old.await.unwrap_or_default() {
+        // Without force the engine keeps one that a container has, or that was given a second name.
+        if remove(api, format!("/images/{id}")).await? {
+            tracing::info!(id, "removed an image that no job uses");
+            run.blocking(move |run| fs::remove_file(run.context.tidy.dir.join(id)).ok()).await;
+        }
+    }
+    Ok(())
+}
+
+/// Says whether it is gone.
+async fn remove(api: &Api, path: String) -> Result<bool, Error> {
+    match api.call(Request::delete(path), String::new()).await {
+        Ok(_) => Ok(true),
+        Err(Error::Refused(status, _)) => Ok(status == StatusCode::NOT_FOUND),
+        Err(error) => Err(error),
+    }
+}
+
+/// Engines take a part of an id as well, which could be that of any image.
+fn is_id(name: &str) -> bool {
+    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}

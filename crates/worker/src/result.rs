@@ -1,0 +1,200 @@
+//! The file in which a run leaves its result.
+//!
+//! Most runs leave none, so for a process of the worker's own user it is only a name. Another user cannot
+//! enter the worker's directory, and gets a file among the temporary ones. The worker may read much that the
+//! job may not: it follows no link, and takes only what belongs to the job's user.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead as _, BufReader, Read, Write as _};
+use std::os::unix::fs::{
+    MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown, symlink,
+};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
+use sha2::{Digest as _, Sha256};
+use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
+use stint_core::{JobResult, LeaseId};
+
+use crate::account::Account;
+use crate::limits::RESULT_FILE_BYTES_MAX;
+use crate::proc::Mark;
+
+/// Names the file.
+pub(crate) const VARIABLE: &str = "STINT_RESULT";
+
+/// How its name ends among the notes of runs.
+const HERE: &str = "result";
+
+/// How a link there ends by which one among the temporary files is found after a crash.
+const ELSEWHERE: &str = "elsewhere";
+
+/// The place for the result of one run. Dropping this removes the file.
+#[derive(Debug)]
+pub(crate) struct Slot {
+    path: PathBuf,
+    /// For another user: that user, and the link to the file.
+    lent: Option<(u32, PathBuf)>,
+}
+
+impl Slot {
+    /// For a process that becomes `account`. `dir` is the worker's alone.
+    pub(crate) fn for_process(
+        dir: &Path,
+        lease: LeaseId,
+        account: Option<&Account>,
+    ) -> Result<Self, String> {
+        let Some(account) = account else { return Ok(Self::here(dir, lease)) };
+        let random = getrandom::u64().map_err(|error| format!("no random number: {error}"))?;
+        let path = std::env::temp_dir().join(format!("stint-result-{lease}-{random:016x}"));
+        let link = dir.join(format!("{lease}.{ELSEWHERE}"));
+        // A job without a result runs all the same, and one with a result is told why it cannot write.
+        symlink(&path, &link)
+            .and_then(|()| create(&path))
+            .and_then(|file| fchown(file, Some(account.uid), Some(account.gid)))
+            .ok();
+        Ok(Self { path, lent: Some((account.uid, link)) })
+    }
+
+    /// To be mounted in a container, whose user only its image knows.
+    pub(crate) fn for_container(dir: &Path, lease: LeaseId) -> Result<Self, String> {
+        let slot = Self::here(dir, lease);
+        create(&slot.path)
+            .and_then(|file| file.set_permissions(fs::Permissions::from_mode(0o666)))
+            .map_err(|error| format!("its worker cannot create {}: {error}", slot.path()))?;
+        Ok(slot)
+    }
+
+    /// Whether a container has one under this lease.
+    pub(crate) fn exists(dir: &Path, lease: LeaseId) -> bool {
+        dir.join(format!("{lease}.{HERE}")).try_exists().unwrap_or(true)
+    }
+
+    fn here(dir: &Path, lease: LeaseId) -> Self {
+        Self { path: dir.join(format!("{lease}.{HERE}")), lent: None }
+    }
+
+    pub(crate) fn path(&self) -> String {
+        self.path.to_string_lossy().into_owned()
+    }
+
+    /// Whether there is something to read.
+    pub(crate) fn is_used(&self) -> bool {
+        fs::symlink_metadata(&self.path).is_ok_and(|found| found.len() > 0)
+    }
+
+    /// The result, or what is wrong with it, in words that follow "its result".
+    pub(crate) fn read(&self, results_dir: Option<&Path>, mark: Mark) -> Result<JobResult, String> {
+        let (file, bytes) = self.open()?;
+        if bytes > RESULT_FILE_BYTES_MAX {
+            return Err(format!("has {bytes} bytes, more than {RESULT_FILE_BYTES_MAX}"));
+        }
+        let (mut file, mut small) = (file.take(bytes), Vec::new());
+        if usize::try_from(bytes).is_ok_and(|bytes| bytes <= RESULT_BYTES_MAX) {
+            file.read_to_end(&mut small).map_err(|error| format!("cannot be read: {error}"))?;
+            if let Ok(text) = str::from_utf8(&small) {
+                return Ok(JobResult::Inline(text.into()));
+            }
+        }
+        let Some(dir) = results_dir else {
+            return Err(format!(
+                "of {bytes} bytes is not UTF-8 text of at most {RESULT_BYTES_MAX}: set \
+                 worker.results_dir to keep such results as files"
+            ));
+        };
+        let path = dir.join(format!("{}-{}", mark.job, mark.lease));
+        keep(small.as_slice().chain(file), dir, &path).map_err(|error| {
+            fs::remove_file(&path).ok();
+            format!("cannot be kept in {}: {error}", dir.display())
+        })
+    }
+
+    fn open(&self) -> Result<(File, u64), String> {
+        let foreign =
+            || format!("is not a plain file of the job's user: write to ${VARIABLE} itself");
+        // A named pipe would keep us waiting.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match rustix::fs::open(&self.path, flags, Mode::empty()) {
+            Ok(file) => File::from(file),
+            Err(rustix::io::Errno::LOOP) => return Err(foreign()),
+            Err(error) => return Err(format!("cannot be read: {error}")),
+        };
+        let found = file.metadata().map_err(|error| format!("cannot be read: {error}"))?;
+        if !found.is_file() || self.lent.as_ref().is_some_and(|(uid, _)| *uid != found.uid()) {
+            return Err(foreign());
+        }
+        Ok((file, found.len()))
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        fs::remove_file(&self.path).ok();
+        if let Some((_, link)) = &self.lent {
+            fs::remove_file(link).ok();
+        }
+    }
+}
+
+/// Removes the results that a worker which was killed has not taken.
+pub(crate) fn remove_leftovers(dir: &Path) {
+    for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        let ending = path.extension().unwrap_or_default();
+        if ending == ELSEWHERE {
+            fs::read_link(&path).and_then(fs::remove_file).ok();
+        }
+        if ending == ELSEWHERE || ending == HERE {
+            fs::remove_file(&path).ok();
+        }
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    File::options().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Copies a result to `path` in `dir`. It is on disk before the log names it.
+fn keep(from: impl Read, dir: &Path, path: &Path) -> io::Result<JobResult> {
+    let location = path.to_string_lossy().into_owned();
+    if location.len() > RESULT_LOCATION_BYTES_MAX {
+        return Err(io::Error::other("the path is too long"));
+    }
+    fs::create_dir_all(dir)?;
+    let (mut from, mut to, mut hash) =
+        (BufReader::new(from), File::create_new(path)?, Sha256::new());
+    while let part @ [_, ..] = from.fill_buf()? {
+        hash.update(part);
+        to.write_all(part)?;
+        let count = part.len();
+        from.consume(count);
+    }
+    to.sync_all()?;
+    File::open(dir)?.sync_all()?;
+    Ok(JobResult::Reference {
+        location,
+        bytes: to.metadata()?.len(),
+        sha256: hash.finalize().into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use stint_core::JobId;
+
+    use super::*;
+
+    #[test]
+    fn a_file_of_another_user_is_no_result_and_a_crash_leaves_none_behind() {
+        let dir = tempfile::tempdir().unwrap();
+        let mark = Mark { lease: LeaseId(3), job: JobId::from_bytes([3; 16]) };
+        let other = Account { uid: 54_321, gid: 54_321, groups: Vec::new(), label: String::new() };
+        let slot = Slot::for_process(dir.path(), mark.lease, Some(&other)).unwrap();
+        assert!(!slot.is_used());
+        fs::remove_file(&slot.path).unwrap();
+        fs::write(&slot.path, "the worker's own").unwrap();
+        assert!(slot.read(None, mark).unwrap_err().contains("of the job's user"));
+        remove_leftovers(dir.path());
+        assert!(!slot.path.exists());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+}

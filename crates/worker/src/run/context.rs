@@ -1,0 +1,95 @@
+//! What the runs of one worker share.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use stint_core::{JobResult, LeaseId};
+use stint_work::Cluster;
+
+use super::pool::Pool;
+use super::start::Guardian;
+use super::warm::{self, Warm};
+use crate::config::Config;
+use crate::container::{Containers, Tidy};
+use crate::guardian::program::Program;
+use crate::lease::Lease;
+use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
+use crate::orphans::Notes;
+use crate::secrets::Secrets;
+use crate::simulated::Runner;
+
+/// What every run of one worker needs. What is configured is as it was when the run began.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) cluster: Cluster,
+    pub(crate) lease: Arc<Lease>,
+    pub(crate) notes: Arc<Notes>,
+    /// What guardians are.
+    pub(crate) program: Arc<Program>,
+    /// By what processes that may submit jobs know the replicas.
+    pub(crate) ca: Option<Arc<Path>>,
+    /// What runs in the place of processes, where replicas are simulated.
+    pub(crate) runner: Option<Arc<dyn Runner>>,
+    pub(crate) secrets: Secrets,
+    pub(crate) containers: Arc<Containers>,
+    pub(crate) tidy: Arc<Tidy>,
+    /// Where large results are kept.
+    pub(super) results_dir: Option<Arc<Path>>,
+    /// Guardians that wait for another run.
+    pub(super) spare: Arc<Pool<Guardian>>,
+    /// Processes that wait for another job.
+    pub(super) warm: Arc<Pool<(Guardian, Warm)>>,
+    results: Arc<Mutex<BTreeMap<LeaseId, JobResult>>>,
+}
+
+impl Context {
+    pub(crate) fn new(
+        cluster: Cluster,
+        lease: Arc<Lease>,
+        notes: Arc<Notes>,
+        program: Arc<Program>,
+        config: &Config,
+    ) -> Self {
+        Self {
+            cluster,
+            lease,
+            notes,
+            program,
+            ca: config.ca.as_deref().map(Arc::from),
+            runner: config.runner.clone(),
+            secrets: config.secrets(),
+            containers: Arc::new(config.containers.clone()),
+            tidy: Arc::new(Tidy::new(&config.data_dir)),
+            results_dir: config.results_dir.as_deref().map(Arc::from),
+            spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
+            warm: Pool::new(WARM_MAX, WARM_IDLE_MAX, warm::end),
+            results: Arc::default(),
+        }
+    }
+
+    /// The same for a run that begins under this configuration.
+    pub(crate) fn configured(&self, config: &Config) -> Self {
+        Self {
+            secrets: config.secrets(),
+            containers: Arc::new(config.containers.clone()),
+            results_dir: config.results_dir.as_deref().map(Arc::from),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn put_result(&self, lease: LeaseId, result: JobResult) {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner).insert(lease, result);
+    }
+
+    /// The result of a run that has ended; to be asked after each.
+    pub(crate) fn take_result(&self, lease: LeaseId) -> Option<Arc<JobResult>> {
+        self.results.lock().unwrap_or_else(PoisonError::into_inner).remove(&lease).map(Arc::new)
+    }
+
+    /// Ends the processes that wait for a job. Those that have one end with it.
+    pub(crate) fn cool(&self) {
+        self.spare.clear();
+        self.warm.clear();
+    }
+}

@@ -1,0 +1,125 @@
+//! How a run gets its guardian and its process. All of it may wait for a disk.
+
+use std::io;
+use std::os::fd::OwnedFd;
+
+use stint_core::Exit;
+use stint_failpoint::failpoint;
+
+use super::warm::{self, Warm};
+use super::{Context, Run, could_not_start};
+use crate::guardian::launch::Launch;
+use crate::lease::Guarded;
+use crate::proc::Mark;
+use crate::process::{Pipes, Process};
+use crate::result::{self, Slot};
+
+/// A guardian that hears of the worker's lease.
+pub(crate) struct Guardian {
+    pub(crate) process: Process,
+    /// Under which its processes are noted: for a warm process that of its first job.
+    pub(super) mark: Mark,
+    has_own_pids: bool,
+    _guarded: Guarded,
+}
+
+/// A process that has its job.
+pub(super) struct Started {
+    pub(super) guardian: Guardian,
+    pub(super) pipes: Pipes,
+    pub(super) warm: Option<Warm>,
+    pub(super) slot: Slot,
+}
+
+/// Why nothing runs.
+pub(crate) enum NotStarted {
+    Failed(String),
+    /// The lease is over.
+    TooLate,
+}
+
+impl NotStarted {
+    pub(super) fn exit(self) -> Option<Exit> {
+        match self {
+            Self::Failed(reason) => Some(could_not_start(reason)),
+            Self::TooLate => None,
+        }
+    }
+}
+
+impl From<String> for NotStarted {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
+}
+
+/// Gives the job to a warm process, or to a new one.
+pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
+    let Context { lease, notes, program, .. } = &run.context;
+    let mut invocation = run.invocation()?;
+    let slot = Slot::for_process(&notes.dir, run.attempt.lease, invocation.account.as_ref())?;
+    invocation.environment.insert(result::VARIABLE.to_owned(), slot.path());
+    if !lease.is_valid() {
+        return Err(NotStarted::TooLate);
+    }
+    let is_reused = run.action.reuse > 0;
+    if is_reused {
+        invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
+        if let Some((guardian, warm, pipes)) = warm::resume(run, &invocation) {
+            return Ok(Started { guardian, pipes, warm: Some(warm), slot });
+        }
+    }
+    let no_files = |error: io::Error| format!("its guardian cannot be started: {error}");
+    let (pipes, ends) = Pipes::new(run.action.merges_stderr).map_err(no_files)?;
+    let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
+    let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
+    let files: Vec<_> = ends.into_iter().chain(input).collect();
+    let launch = Launch::new(invocation, run.attempt.lease, (&notes.cgroups, program))?;
+    Ok(Started { guardian: guard(run, launch, &files)?, pipes, warm, slot })
+}
+
+/// Notes the run, and hands it to a guardian with its standard files.
+pub(crate) fn guard(
+    run: &Run,
+    mut launch: Launch,
+    files: &[OwnedFd],
+) -> Result<Guardian, NotStarted> {
+    let (Context { lease, notes, .. }, mark) = (&run.context, run.mark());
+    let failed = |what: &str, error: io::Error| {
+        notes.end(mark.lease);
+        NotStarted::Failed(format!("{what}: {error}"))
+    };
+    failpoint!("worker::run::note")
+        .map_err(io::Error::from)
+        .and_then(|()| notes.begin(mark))
+        .and_then(|()| launch.container.iter().try_for_each(|named| notes.contained(mark, named)))
+        .map_err(|error| failed("its worker cannot note that it runs", error))?;
+    let process = failpoint!("worker::run::guardian")
+        .map_err(io::Error::from)
+        .and_then(|()| spare_or_new(&run.context, &launch))
+        .map_err(|error| failed("its guardian cannot be started", error))?;
+    // Whatever the guardian starts, the next life of this worker can find by this.
+    notes
+        .guarded(mark, process.guardian())
+        .map_err(|error| failed("its worker cannot note its guardian", error))?;
+    let (guarded, until) = lease.guard(mark, process.link()).ok_or(NotStarted::TooLate)?;
+    launch.until = until;
+    // One that has not heard all starts nothing.
+    failpoint!("worker::run::launch")
+        .map_err(io::Error::from)
+        .and_then(|()| process.launch(&launch, files))
+        .map_err(|error| failed("its guardian does not listen", error))?;
+    Ok(Guardian { process, mark, has_own_pids: launch.has_own_pids, _guarded: guarded })
+}
+
+fn spare_or_new(context: &Context, launch: &Launch) -> io::Result<Process> {
+    let fits = |spare: &Guardian| {
+        launch.container.is_none()
+            && spare.has_own_pids == launch.has_own_pids
+            && spare.process.is_unchanged()
+    };
+    context
+        .spare
+        .take(fits)
+        .map_or_else(|| Process::new(&context.program), |spare| Ok(spare.process))
+}

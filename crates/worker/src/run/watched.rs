@@ -1,0 +1,224 @@
+//! A run that goes on: what it is sent, and what its guardian says of it.
+
+use std::sync::Arc;
+
+use stint_core::ExitCause;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::warm::Warm;
+use super::{Finish, Lines, sleep_until};
+use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::limits::{GONE_MAX, LEFT_MAX, LEFT_QUIET_MAX, OBEY_MAX};
+use crate::orders::{self, Orders};
+use crate::orphans::Notes;
+use crate::output::Pulse;
+use crate::proc::Mark;
+use crate::process::{self, Process, Told as _};
+use crate::pump::Lost;
+use crate::stop::{Due, Stop};
+
+/// What is left of a run whose first process has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rest {
+    Gone,
+    /// Nothing, and its guardian would take another run.
+    Spare,
+    /// Its guardian is killing it.
+    Ending,
+    /// Its guardian does not say.
+    Unknown,
+}
+
+/// A run that goes on.
+pub(super) struct Watched<'a> {
+    pub(super) process: &'a Process,
+    pub(super) notes: &'a Notes,
+    pub(super) mark: Mark,
+}
+
+impl Watched<'_> {
+    /// Sends the process what it is due until it has ended. Says whether its lease is still ours,
+    /// and how it ended.
+    pub(super) async fn supervise(
+        &self,
+        mut warm: Option<&mut Warm>,
+        stop: &mut Stop,
+        orders: &mut watch::Receiver<Orders>,
+        lines: &mut Lines,
+    ) -> (bool, Finish) {
+        let mut is_ours = true;
+        // By then its guardian should have obeyed.
+        let mut dead_by = None;
+        loop {
+            let until = match stop.due(Instant::now()) {
+                Due::Nothing(until) => until,
+                Due::Terminate => {
+                    self.process.terminate();
+                    continue;
+                }
+                Due::Kill => {
+                    self.kill(&mut dead_by);
+                    continue;
+                }
+            };
+            tokio::select! {
+                biased;
+                answer = Warm::answer(warm.as_deref_mut()) => {
+                    return (is_ours, self.answered(answer, stop));
+                }
+                heard = self.process.heard() => if let Some(finish) = self.finish(heard) {
+                    return (is_ours, finish);
+                },
+                () = sleep_until(dead_by), if dead_by.is_some() => {
+                    let job = self.mark.job;
+                    tracing::warn!(%job, "a guardian does not obey; its run is killed without it");
+                    return (is_ours, Finish::Lost);
+                }
+                new = orders::next(orders) => {
+                    new.apply(Instant::now(), stop);
+                    if new.is_lost {
+                        is_ours = false;
+                        self.kill(&mut dead_by);
+                    }
+                }
+                Lost = lines.lost() => {
+                    is_ours = false;
+                    self.kill(&mut dead_by);
+                }
+                () = sleep_until(until) => {}
+            }
+        }
+    }
+
+    /// The first process has ended. What it has left may still have to write what it was given: it is killed
+    /// when nothing was heard of it for a moment, or when the run is to end anyway. Says whether its lease
+    /// is still ours. Most runs have left nothing, and are gone at once.
+    pub(super) async fn wait_for_rest(
+        &self,
+        pulse: &Pulse,
+        stop: &mut Stop,
+        orders: &mut watch::Receiver<Orders>,
+        lines: &mut Lines,
+    ) -> (bool, Rest) {
+        let mut reads = 0;
+        pulse.is_quiet(&mut reads);
+        let kill_at = Instant::now() + LEFT_MAX;
+        let mut look_at = Instant::now() + LEFT_QUIET_MAX;
+        let mut is_ours = true;
+        loop {
+            let now = Instant::now();
+            let Due::Nothing(until) = stop.due(now) else { break };
+            if now >= kill_at {
+                break;
+            }
+            if now >= look_at {
+                if pulse.is_quiet(&mut reads) {
+                    break;
+                }
+                look_at = now + LEFT_QUIET_MAX;
+            }
+            let until = until.map_or(look_at, |until| until.min(look_at)).min(kill_at);
+            tokio::select! {
+                biased;
+                heard = self.process.heard() => match heard {
+                    Some(Report::Gone) => return (true, Rest::Gone),
+                    Some(Report::Spare) => return (true, Rest::Spare),
+                    None => return (true, Rest::Unknown),
+                    Some(_) => {}
+                },
+                new = orders::next(orders) => {
+                    is_ours = !new.is_lost;
+                    break;
+                }
+                Lost = lines.lost() => {
+                    is_ours = false;
+                    break;
+                }
+                () = sleep_until(Some(until)) => {}
+            }
+        }
+        self.process.kill();
+        (is_ours, Rest::Ending)
+    }
+
+    /// Has a warm process stopped until its next job, and says whether it is.
+    pub(super) async fn pause(&self) -> bool {
+        self.process.link().tell(&Order::Pause);
+        let answer = async {
+            loop {
+                let heard = self.process.heard().await;
+                if let Some(Report::Paused(is_so)) = heard {
+                    return is_so;
+                }
+                if self.finish(heard).is_some() {
+                    return false;
+                }
+            }
+        };
+        tokio::time::timeout(GONE_MAX, answer).await.unwrap_or(false)
+    }
+
+    /// How the job of a warm process finished, by its own word.
+    fn answered(&self, answer: Result<u8, String>, stop: &Stop) -> Finish {
+        match answer {
+            Ok(code) => {
+                let is_by_order = stop.cause() != ExitCause::Own;
+                Finish::Ended(End { how: Ended::Code(code.into()), is_by_order, is_lapsed: false })
+            }
+            Err(reason) => {
+                self.process.kill();
+                Finish::Failed(reason)
+            }
+        }
+    }
+
+    fn kill(&self, dead_by: &mut Option<Instant>) {
+        self.process.kill();
+        dead_by.get_or_insert_with(|| Instant::now() + OBEY_MAX);
+    }
+
+    /// How the run finished, if it has.
+    fn finish(&self, heard: Option<Report>) -> Option<Finish> {
+        match heard {
+            Some(Report::Started(pid)) => {
+                let noted = pid.map_or(Ok(()), |pid| self.notes.started(self.mark, pid));
+                if let Err(error) = noted {
+                    // Its guardian and its mark still tell whose it is.
+                    tracing::warn!(job = %self.mark.job, %error, "cannot note which process runs");
+                }
+                None
+            }
+            Some(Report::Failed(reason)) => Some(Finish::Failed(reason)),
+            Some(Report::Ended(end)) => Some(Finish::Ended(end)),
+            Some(Report::Left(_) | Report::Paused(_)) => None,
+            Some(Report::Gone | Report::Spare) | None => Some(Finish::Lost),
+        }
+    }
+}
+
+/// Returns when nothing of the run is left, or only what the kernel holds up. Names the processes that were
+/// killed though the first one had ended.
+pub(super) async fn clear(
+    process: Process,
+    rest: Rest,
+    notes: Arc<Notes>,
+    mark: Mark,
+) -> Option<String> {
+    let mut left = None;
+    let is_gone = match rest {
+        Rest::Gone | Rest::Spare => true,
+        Rest::Ending => process::gone(&process, GONE_MAX, &mut left).await,
+        Rest::Unknown => false,
+    };
+    if is_gone {
+        process.part().await;
+        notes.end(mark.lease);
+    } else {
+        let ending = move || process::end_by_force(&notes, mark);
+        // It panics for no reason that is not a bug, and is looked for again in any case.
+        tokio::task::spawn_blocking(ending).await.ok();
+        drop(process);
+    }
+    left
+}
