@@ -4,7 +4,10 @@ use crate::harness::{Cluster, wait_for};
 
 mod declared;
 mod reload;
+mod results;
 mod runs;
+pub(crate) mod scripts;
+mod warm;
 mod webhook;
 
 /// Waits until the cluster has all that this version brings: it is founded as one of the first.

@@ -1,0 +1,61 @@
+//! Jobs whose parameter is a script, and all that they leave.
+
+use serde_json::{Value, json};
+
+use crate::harness::{Cluster, wait_for};
+
+/// A job that is over.
+#[derive(Debug)]
+pub(crate) struct Over {
+    pub(crate) job: Value,
+    /// The lines of its standard output.
+    pub(crate) out: Vec<String>,
+    /// All its other lines.
+    pub(crate) rest: String,
+}
+
+impl Over {
+    #[track_caller]
+    pub(crate) fn failed(&self, why: &str) {
+        let reason = self.job["attempts"][0]["reason"].as_str().unwrap_or_default();
+        assert!(self.job["status"] == "error" && reason.contains(why), "not \"{why}\": {self:?}");
+    }
+}
+
+pub(crate) fn run(cluster: &Cluster, action: &str, script: &str) -> Over {
+    let body = json!({"action": action, "parameters": {"script": script}});
+    over(cluster, &cluster.submit(0, &body.to_string()))
+}
+
+/// Submits a job, and waits for its first line.
+pub(crate) fn begin(cluster: &Cluster, body: &Value) -> String {
+    let id = cluster.submit(0, &body.to_string());
+    wait_for("a first line", || page(cluster, &id, 0).pop().ok_or_else(|| cluster.job(0, &id)));
+    id
+}
+
+pub(crate) fn over(cluster: &Cluster, id: &str) -> Over {
+    let job = wait_for("the end of the job", || {
+        let job = cluster.job(0, id);
+        let is_over = matches!(job["status"].as_str(), Some("done" | "error" | "cancel"));
+        if is_over { Ok(job) } else { Err(job) }
+    });
+    let (mut out, mut rest) = (Vec::new(), Vec::new());
+    loop {
+        let lines = page(cluster, id, out.len() + rest.len());
+        if lines.is_empty() {
+            return Over { job, out, rest: rest.join("\n") };
+        }
+        for line in lines {
+            let to = if line["source"] == "stdout" { &mut out } else { &mut rest };
+            to.push(line["data"].as_str().expect("a text").to_owned());
+        }
+    }
+}
+
+fn page(cluster: &Cluster, id: &str, start: usize) -> Vec<Value> {
+    wait_for("lines", || {
+        let answer = cluster.get(0, &format!("/api/v0/jobs/{id}/logs?offset={start}"))?.json();
+        answer.as_array().cloned().ok_or_else(|| answer.to_string())
+    })
+}

@@ -1,0 +1,82 @@
+//! Containers as jobs, on a real engine: the one that `DOCKER_HOST` names (`foreign/engine`). They need root,
+//! and Debian's `docker.io`, `docker-registry` and `busybox-static`.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::actions::wait_for_newest_level;
+use crate::harness::{Cluster, Options, wait_for};
+
+mod fenced;
+mod pulled;
+mod runs;
+
+/// Makes the image `$1` of busybox, and of `flock` with its libraries.
+const IMPORT: &str = r#"
+root=$(mktemp -d); trap 'rm -r "$root"' EXIT; chmod 755 "$root"; cd "$root"
+cp --parents /bin/busybox /usr/bin/flock $(ldd /usr/bin/flock | grep -o '/[^ ]*') .
+for name in $(bin/busybox --list); do [ -e "bin/$name" ] || ln -s busybox "bin/$name"; done
+tar c . | docker import -c 'ENV PATH=/usr/bin:/bin' -c 'ENTRYPOINT ["echo"]' -c 'CMD ["of the image"]' - "$1"
+"#;
+
+/// An engine, and an image in it that is this test's own.
+struct Engine {
+    socket: String,
+    image: &'static str,
+}
+
+impl Engine {
+    fn shared(image: &'static str) -> Self {
+        let host = std::env::var("DOCKER_HOST");
+        Self::at(&host.expect("DOCKER_HOST=$(tests/foreign/engine start DIRECTORY)"), image)
+    }
+
+    fn at(host: &str, image: &'static str) -> Self {
+        let socket = host.strip_prefix("unix://").expect("the path of a socket").to_owned();
+        let engine = Self { socket, image };
+        engine.shell(IMPORT);
+        engine
+    }
+
+    /// What a script prints for which `docker` means this engine, and `$1` its image.
+    fn shell(&self, script: &str) -> String {
+        let host = format!("unix://{}", self.socket);
+        printed(Command::new("sh").args(["-ec", script, "-", self.image]).env("DOCKER_HOST", host))
+    }
+
+    /// A cluster whose workers use it, may mount `dir`, and have their secrets there. `$IMAGE` and `$DIR` in
+    /// the actions are filled in.
+    fn cluster(&self, dir: &Path, options: &Options) -> Cluster {
+        let (socket, dir) = (&self.socket, dir.to_str().expect("a path"));
+        let worker = format!(
+            "secrets_dir = '{dir}'\n\
+             containers = {{ socket = '{socket}', volumes = ['{dir}'], networks = ['bridge'] }}"
+        );
+        let actions = options.actions.replace("$IMAGE", self.image).replace("$DIR", dir);
+        let cluster = Cluster::start(&Options {
+            worker: worker.leak(),
+            actions: actions.leak(),
+            ..options.clone()
+        });
+        wait_for_newest_level(&cluster);
+        cluster
+    }
+
+    /// The containers of its image, whether they run or not.
+    fn containers(&self) -> String {
+        self.shell(r#"docker ps --all --filter "ancestor=$1" --format '{{.Names}} {{.Status}}'"#)
+    }
+
+    fn wait_until_empty(&self) {
+        wait_for("no container", || {
+            let left = self.containers();
+            if left.is_empty() { Ok(()) } else { Err(left) }
+        });
+    }
+}
+
+fn printed(command: &mut Command) -> String {
+    let output = command.output().expect("a program");
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}

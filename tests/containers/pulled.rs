@@ -1,0 +1,129 @@
+//! An engine of this test's own, whose disk may fill up and which may hang, and a registry on its loopback.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::SystemTime;
+
+use rustix::process::Signal;
+
+use super::{Engine, printed};
+use crate::actions::scripts::run;
+use crate::fencing::beats::Beats;
+use crate::harness::guardians::signal;
+use crate::harness::{Options, wait_for};
+
+const ENGINE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/engine");
+
+/// The user `me` with the password `open:sesame`.
+const USERS: &str = "me:$2b$04$Vfzg3qlucIW..GSj8znAheztagQsLSOS0fqYsosZXJHwUTYWcNr6O";
+
+const REGISTRY: &str = "
+version: 0.1
+storage: { inmemory: {} }
+http: { addr: '127.0.0.1:5000' }
+auth: { htpasswd: { realm: test, path: users } }
+";
+
+const PUSH: &str = r#"
+DOCKER_CONFIG=$(mktemp -d); export DOCKER_CONFIG; trap 'rm -r "$DOCKER_CONFIG"' EXIT
+echo open:sesame | docker login --username me --password-stdin 127.0.0.1:5000 > /dev/null || exit 0
+tar c /bin/busybox | docker import -c 'CMD ["/bin/busybox", "echo", "pulled"]' - 127.0.0.1:5000/app
+docker push 127.0.0.1:5000/app
+docker rmi 127.0.0.1:5000/app
+"#;
+
+const ACTIONS: &str = r#"
+container = { image = "$IMAGE", volumes = ["$DIR:$DIR"] }
+
+[actions]
+app.container = { image = "127.0.0.1:5000/app", credentials = "{secret:right}" }
+wrong.container = { image = "127.0.0.1:5000/app", credentials = "{secret:wrong}", pull = "always" }
+absent.container = { image = "127.0.0.1:5000/app:none", credentials = "{secret:right}" }
+"#;
+
+/// What has to be ended, whatever becomes of the test.
+struct Own {
+    disk: PathBuf,
+    registry: Option<Child>,
+}
+
+impl Own {
+    fn script(&self, verb: &str) -> Command {
+        let mut command = Command::new(ENGINE);
+        command.arg(verb).arg(self.disk.join("e"));
+        command
+    }
+
+    fn signal(&self, which: Signal) {
+        let pid = fs::read_to_string(self.disk.join("e/pid")).unwrap_or_default();
+        signal(pid.trim().parse().ok().as_slice(), which);
+    }
+}
+
+impl Drop for Own {
+    fn drop(&mut self) {
+        if let Some(registry) = &mut self.registry {
+            registry.kill().and_then(|()| registry.wait()).ok();
+        }
+        self.signal(Signal::CONT);
+        self.script("stop").status().ok();
+        Command::new("umount").arg("--lazy").arg(&self.disk).status().ok();
+    }
+}
+
+#[test]
+#[ignore = "needs root, docker.io and docker-registry"]
+fn an_image_is_pulled_and_removed_when_old_and_an_engine_that_hangs_frees_no_job() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut own = Own { disk: disk.path().to_owned(), registry: None };
+    printed(Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "tmpfs"]).arg(&own.disk));
+    let engine = Engine::at(&printed(&mut own.script("start")), "stint-test-pulled");
+    for (name, text) in
+        [("users", USERS), ("r.yml", REGISTRY), ("right", "me:open:sesame\n"), ("wrong", "me:no")]
+    {
+        fs::write(dir.path().join(name), text).unwrap();
+    }
+    printed(Command::new("docker-registry").arg("--version"));
+    let mut registry = own.script("enter");
+    registry.args(["docker-registry", "serve", "r.yml"]).current_dir(&dir);
+    own.registry = Some(registry.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    wait_for(
+        "the registry",
+        || if engine.shell(PUSH).is_empty() { Err("no login") } else { Ok(()) },
+    );
+    let beats = Beats::new(dir.path());
+    let options =
+        Options { replicas: 1, actions: (beats.action() + ACTIONS).leak(), ..Options::default() };
+    let mut cluster = engine.cluster(dir.path(), &options);
+
+    run(&cluster, "absent", "").failed("check the name and the tag");
+    let filler = own.disk.join("filler");
+    engine
+        .shell(&format!("head -c 64M /dev/zero > {0} || truncate -s -300K {0}", filler.display()));
+    run(&cluster, "app", "").failed("make room on the engine's disk");
+    fs::remove_file(filler).unwrap();
+    let first = run(&cluster, "app", "");
+    assert_eq!(first.out, ["pulled"], "{first:?}");
+    assert!(first.rest.contains("of 1 layers downloaded"), "{first:?}");
+    assert_eq!(run(&cluster, "app", "").rest, "", "it was pulled again");
+    run(&cluster, "wrong", "").failed("`credentials`");
+
+    let (id, _) = beats.start(&cluster, r#"{"action":"beat"}"#);
+    assert_ne!(beats.alive(&id).len(), 0);
+    own.signal(Signal::STOP);
+    cluster.kill(0);
+    wait_for("the end of the container", || beats.alive(&id).pop().map_or(Ok(()), Err));
+    own.signal(Signal::CONT);
+
+    for note in fs::read_dir(cluster.replicas[0].data_dir.join("images")).unwrap() {
+        File::open(note.unwrap().path()).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    }
+    cluster.spawn(0);
+    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+    wait_for("no image but the one that was not pulled", || {
+        let images = engine.shell("docker images --format '{{.Repository}}'");
+        if images == engine.image { Ok(()) } else { Err(images) }
+    });
+    engine.wait_until_empty();
+}

@@ -1,0 +1,142 @@
+//! What a job in a container has and leaves, and how it is ended.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::Engine;
+use crate::actions::scripts::{Over, begin, over, run};
+use crate::fencing::beats::index_of;
+use crate::harness::guardians::{guardians, signal};
+use crate::harness::{Cluster, Options, wait_for};
+
+const ACTIONS: &str = r#"
+[actions.sh]
+command = ["sh", "-c", "{param:script}"]
+container = { image = "$IMAGE", volumes = ["$DIR:/data"], network = "bridge" }
+
+[actions.small]
+command = ["sh", "-c", "{param:script}"]
+container = { image = "$IMAGE", volumes = ["$DIR:/data:ro"] }
+user = "1234"
+group = "56"
+working_dir = "/usr"
+memory = "32MiB"
+pids = 40
+open_files = 99
+cpu_time = "1m"
+
+[actions]
+plain.container = { image = "$IMAGE" }
+absent.container = { image = "stint-test-absent", pull = "never" }
+outside.container = { image = "$IMAGE", volumes = ["/usr/share:/data:ro"] }
+networked.container = { image = "$IMAGE", network = "other" }
+stranger = { container = { image = "$IMAGE" }, user = "stranger" }
+"#;
+
+fn options() -> Options {
+    Options { replicas: 1, actions: ACTIONS, lease_ttl: "1m", ..Options::default() }
+}
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn a_container_has_what_its_action_says_and_its_worker_allows() {
+    let (engine, dir) = (Engine::shared("stint-test-runs"), tempfile::tempdir().unwrap());
+    let cluster = engine.cluster(dir.path(), &options());
+    assert_eq!(run(&cluster, "plain", "").out, ["of the image"]);
+    wait_for("the label of the engine", || {
+        let workers = cluster.get(0, "/api/v0/workers")?.json().to_string();
+        if workers.contains(r#""engine":"#) { Ok(()) } else { Err(workers) }
+    });
+
+    let Over { job, out, rest } =
+        run(&cluster, "sh", "ls /sys/class/net > /data/net; seq 30000; echo oh >&2; exit 3");
+    assert_eq!(job["attempts"][0]["exitCode"], 3, "{job}");
+    assert!(out.iter().cloned().eq((1..=30_000).map(|n| n.to_string())), "{} lines", out.len());
+    assert_eq!(rest, "oh");
+    assert!(std::fs::read_to_string(dir.path().join("net")).unwrap().contains("eth0"));
+
+    let script = "echo $(id -u) $(id -g) $PWD $(ulimit -n) $(ulimit -t) $(ls /sys/class/net | grep -c eth) \
+        $(cat /sys/fs/cgroup/pids.max /sys/fs/cgroup/pids/pids.max) $(grep -c '/data .* ro,' /proc/mounts)
+        printf $STINT_JOB_ID > $STINT_RESULT";
+    let Over { job, out, .. } = run(&cluster, "small", script);
+    assert_eq!(out, ["1234 56 /usr 99 60 0 40 1"], "{job}");
+    assert_eq!(job["result"], job["id"]);
+    let greedy = run(&cluster, "small", "dd if=/dev/zero of=/dev/null bs=100M count=1");
+    assert_eq!(greedy.job["attempts"][0]["exitCode"], 137, "{greedy:?}");
+
+    run(&cluster, "absent", "").failed("the engine has no image stint-test-absent");
+    run(&cluster, "outside", "").failed("add it to worker.containers.volumes");
+    run(&cluster, "networked", "").failed("add it to worker.containers.networks");
+    run(&cluster, "stranger", "").failed("unable to find user stranger");
+    assert_eq!(engine.containers(), "");
+}
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn a_container_is_gone_when_its_job_is_over_however_that_ends() {
+    let (engine, dir) = (Engine::shared("stint-test-ends"), tempfile::tempdir().unwrap());
+    let mut cluster = engine.cluster(dir.path(), &options());
+    let polite = "trap 'echo bye; exit 5' TERM; echo up; sleep 600 & wait";
+    let deaf = "trap '' TERM; echo up; sleep 600";
+    let job = |script, timeout| json!({"action": "sh", "parameters": {"script": script}, "stopTimeout": timeout});
+    for (job, last, stops) in [
+        (job(polite, "5m"), "bye", false),
+        (job(deaf, "0s"), "up", false),
+        (job(deaf, "0s"), "up", true),
+    ] {
+        let id = begin(&cluster, &job);
+        if stops {
+            signal(&guardians(cluster.pid(0)), Signal::STOP);
+        }
+        cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").unwrap();
+        let Over { job, out, .. } = over(&cluster, &id);
+        assert_eq!(job["attempts"][0]["end"], "canceled", "{job}");
+        assert_eq!((out.last().unwrap().as_str(), engine.containers().as_str()), (last, ""));
+    }
+
+    let mut late = job(deaf, "100ms");
+    late["deadline"] = json!("3s");
+    let late = over(&cluster, &cluster.submit(0, &late.to_string()));
+    assert_eq!(late.job["attempts"][0]["end"], "deadline", "{late:?}");
+    assert!(!engine.containers().contains(" Up "));
+
+    let id = begin(&cluster, &job(deaf, "0s"));
+    signal(&guardians(cluster.pid(0)), Signal::KILL);
+    over(&cluster, &id).failed("its guardian was killed");
+    assert!(!engine.containers().contains(&id));
+
+    let id = begin(&cluster, &job(deaf, "0s"));
+    assert_eq!(cluster.stop(0), Some(0));
+    assert!(!engine.containers().contains(&id));
+}
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn a_container_that_ends_while_the_log_takes_nothing_loses_no_output() {
+    let (engine, dir) = (Engine::shared("stint-test-output"), tempfile::tempdir().unwrap());
+    let cluster = engine.cluster(dir.path(), &Options { replicas: 2, ..options() });
+    // It writes until all buffers are full, and counts its lines in a file.
+    let script = "echo up; until [ -e /data/go ]; do sleep 0.1; done; line=$(printf %03999d 0)
+        while echo $line; do echo >> /data/count; done & sleep 3";
+    let id = begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+    let other = 1 - index_of(&cluster, &cluster.job(0, &id));
+    cluster.pause(other);
+    std::fs::write(dir.path().join("go"), "").unwrap();
+    engine.wait_until_empty();
+    cluster.resume(other);
+    let written = std::fs::read(dir.path().join("count")).unwrap().len();
+    let Over { job, out, .. } = over(&cluster, &id);
+    assert_eq!(job["attempt"], 1, "the container stayed until its lease was over");
+    let kept = out.concat().matches('0').count() / 3_999;
+    assert!(kept >= written, "{kept} of {written} lines");
+}
+
+#[test]
+fn without_an_engine_a_job_fails_with_what_to_do() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = Options { actions: "[actions.plain]\ncontainer.image = 'a'", ..options() };
+    run(&Cluster::start(&options), "plain", "").failed("set worker.containers.socket");
+    let engine = Engine { socket: format!("{}/none.sock", dir.path().display()), image: "a" };
+    run(&engine.cluster(dir.path(), &options), "plain", "")
+        .failed("no container engine answers at");
+}
