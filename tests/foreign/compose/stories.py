@@ -167,7 +167,8 @@ def the_image_alone_is_a_worker() -> None:
 def dev_is_reached_by_a_published_port() -> None:
     dev = docker("run", "-d", "--read-only", "-p", "127.0.0.1:7401:7401", "stint", "dev", "--expose")
     wait_for("the guide", lambda: "open on all addresses" in docker("logs", dev))
-    wait_for("the page", lambda: urllib.request.urlopen("http://127.0.0.1:7401/", timeout=30).read())
+    page = urllib.request.Request("http://127.0.0.1:7401/", headers={"Accept": "text/html"})
+    wait_for("the page", lambda: urllib.request.urlopen(page, timeout=30).read())
     assert run("../bin/stint", "--address", "127.0.0.1:7401", "job", "submit", "count", "-p", "N=1", "--follow") == "1"
     docker("stop", "-t", "60", dev)
     assert docker("wait", dev) == "0"
