@@ -32,6 +32,7 @@ impl Bench {
             capacity: CapacityMap::default(),
             actions: [("scan".to_owned(), ActionOffer::default())].into(),
             ttl: Span::from_ms(10_000),
+            profile: None,
         }));
         bench.apply(Command::Confirm { worker, epoch: EPOCH });
         bench
@@ -70,7 +71,7 @@ impl Bench {
         let claimed = claimed.expect("it is the only one");
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
         let lease = claimed.lease().expect("it runs");
-        let runs = vec![Finished { job: claimed.id, lease, exit }];
+        let runs = vec![Finished { job: claimed.id, lease, exit, result: None }];
         let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs };
         let ended = self
             .apply(finish)

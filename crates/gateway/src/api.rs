@@ -6,6 +6,7 @@ mod actions;
 mod attention;
 mod audit;
 mod backup;
+mod batch;
 mod bulk;
 mod checks;
 mod crons;
@@ -22,6 +23,7 @@ mod members;
 #[cfg(feature = "next-level")]
 mod notches;
 mod notifiers;
+mod patterns;
 mod queues;
 mod selection;
 mod settings;
@@ -35,7 +37,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use stint_consensus::{ClusterStatus, Replica};
 use stint_core::{Command, Refusal, Reply, State};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 pub(crate) use access::{Caller, Whence, WhoCalls};
 pub(crate) use action_configs::ActionConfigForm;
@@ -43,6 +45,7 @@ pub(crate) use actions::{ActionView, ActionsQuery};
 pub(crate) use attention::Attention;
 pub(crate) use audit::{AuditQuery, result};
 pub(crate) use backup::BackupReader;
+pub(crate) use batch::Batch;
 pub(crate) use bulk::{BulkForm, BulkView};
 pub(crate) use checks::{CheckView, PING_PATH, ReportForm};
 pub(crate) use crons::{
@@ -60,6 +63,7 @@ pub(crate) use selection::{Selection, place_behind};
 pub(crate) use settings::{SettingsForm, SettingsView};
 pub(crate) use statistics::Statistics;
 pub(crate) use tokens::TokenRequest;
+pub(crate) use workers::{InvitationForm, WorkersPage, WorkersQuery};
 
 pub(crate) use crate::api_error::ApiError;
 
@@ -70,6 +74,9 @@ use crate::metrics::Metrics;
 use crate::process_info::ProcessInfo;
 use follow::Hub;
 use jobs::done;
+
+/// The places of one who follows or watches: at the replica, and on the connection.
+type Seat = (Share, OwnedSemaphorePermit);
 
 /// A cluster as one replica knows it.
 pub(crate) struct ClusterView {
@@ -146,10 +153,11 @@ impl Api {
     }
 
     /// A place among those who read for as long as something happens.
-    fn place(&self, caller: &Caller) -> Result<Share, ApiError> {
+    fn place(&self, caller: &Caller) -> Result<Seat, ApiError> {
         let client = caller.client();
         self.clients.begin_to_follow(&client, tokio::time::Instant::now())?;
-        self.followers.take(client.clone()).map_err(|taken| {
+        let on_connection = caller.place_on_connection()?;
+        let share = self.followers.take(client.clone()).map_err(|taken| {
             let message = match taken {
                 Taken::All => "too many requests follow jobs or watch the log".to_owned(),
                 Taken::Own(each) => format!(
@@ -158,7 +166,8 @@ impl Api {
                 ),
             };
             ApiError::TooManyRequests(format!("{message}; try another replica"))
-        })
+        })?;
+        Ok((share, on_connection))
     }
 
     /// The caller's turn to change something, or to read one record.
@@ -182,7 +191,8 @@ impl Api {
     /// What this replica knows of its cluster, leader or not.
     pub(crate) fn cluster_status(&self) -> ClusterView {
         let status = self.replica.status();
-        let warnings = self.replica.with_state(|state| warnings::of(&status, state));
+        let warnings =
+            self.replica.with_state(|state| warnings::of(&status, state, &self.metrics.offers));
         ClusterView { status, warnings }
     }
 

@@ -1,7 +1,9 @@
 //! Why an operation was not carried out: one variant per thing that a client may do differently.
 
 use stint_consensus::Error;
-use stint_core::{CronKey, JobId, MembersRefusal, Refusal, RuleKey, SENDER_PREFIX, Subject};
+use stint_core::{
+    CronKey, JobId, MachinesRefusal, MembersRefusal, Refusal, RuleKey, SENDER_PREFIX, Subject,
+};
 use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
 
@@ -197,6 +199,26 @@ impl ApiError {
         Self::InvalidField { field: field.into(), expected: expected.into(), got: got.into() }
     }
 
+    /// A field whose text means nothing.
+    pub(crate) fn meaningless(field: impl Into<String>, problem: impl Into<String>) -> Self {
+        Self::MeaninglessField { field: field.into(), problem: problem.into() }
+    }
+
+    /// The same, said of the job at this place of a batch.
+    pub(crate) fn in_batch(mut self, index: usize) -> Self {
+        if let Self::InvalidField { field, .. } | Self::MeaninglessField { field, .. } = &mut self {
+            *field = format!("jobs[{index}].{field}");
+        } else if let Self::InvalidJson(message)
+        | Self::InvalidParameters(message)
+        | Self::NoSuchAction(message)
+        | Self::Conflict(message)
+        | Self::TooManyRequests(message) = &mut self
+        {
+            *message = format!("jobs[{index}]: {message}");
+        }
+        self
+    }
+
     /// There is no such rule.
     pub(crate) fn undeclared(key: &RuleKey) -> Self {
         let message = format!("{key} is not declared");
@@ -296,6 +318,7 @@ impl From<Refusal> for ApiError {
             | Refusal::TooManyShapes { .. }
             | Refusal::TooManyCrons { .. }
             | Refusal::TooManyActionConfigs { .. }
+            | Refusal::TooManyWorkers { .. }
             | Refusal::TooManyTokens { .. }
             | Refusal::TooManyChildren { .. }
             | Refusal::TooManyPausedQueues { .. } => Self::TooManyRequests(message),
@@ -307,8 +330,13 @@ impl From<Refusal> for ApiError {
             | Refusal::LastAdmin(_)
             | Refusal::ClusterIsOpen
             | Refusal::NoMoreChildren(_)
+            | Refusal::WorkerInUse(_)
+            | Refusal::NoWorkerFor(_)
             | Refusal::NotOver(_) => Self::Conflict(message),
             Refusal::Members(why) => Self::of_members(&why, message),
+            Refusal::Machines(why) => Self::of_machines(&why, message),
+            Refusal::BadLabels(problem) => Self::meaningless("labels", problem),
+            Refusal::InBatch { index, refusal } => Self::from(*refusal).in_batch(index),
             Refusal::ExpiresTooEarly { expires_at, due_at, .. } => Self::field(
                 "expiresAt",
                 format!("a time after the job is due, at {} ms since 1970", due_at.as_ms()),
@@ -326,7 +354,6 @@ impl From<Refusal> for ApiError {
             | Refusal::StaleEpoch { .. }
             | Refusal::Renewed { .. }
             | Refusal::NotConfirmed(_)
-            | Refusal::TooManyWorkers { .. }
             | Refusal::LineGap { .. }
             | Refusal::TooManyLines { .. }
             | Refusal::OtherRetention
@@ -361,6 +388,21 @@ impl ApiError {
         }
     }
 
+    fn of_machines(why: &MachinesRefusal, message: String) -> Self {
+        match why {
+            MachinesRefusal::BadInvitation => Self::InvalidParameters(message),
+            MachinesRefusal::TooManyInvitations => Self::TooManyRequests(message),
+            MachinesRefusal::NoSuchInvitation
+            | MachinesRefusal::InvitationExpired(_)
+            | MachinesRefusal::InvitationUsedUp { .. }
+            | MachinesRefusal::OtherInvitation
+            | MachinesRefusal::IdInUse(_)
+            | MachinesRefusal::Revoked(_)
+            | MachinesRefusal::Forgotten(_)
+            | MachinesRefusal::NotAMachine(_) => Self::Conflict(message),
+        }
+    }
+
     /// The replica is at fault. Logged here, because the client sees little of it.
     pub(crate) fn internal(message: &str) -> Self {
         tracing::error!(message, "a request failed by this replica's fault");
@@ -375,9 +417,9 @@ mod tests {
     /// Behind `/readyz`: a process in that state ends too soon for anybody to ask it for sure.
     #[test]
     fn a_replica_that_has_failed_says_so_where_it_is_asked_whether_it_is_ready() {
-        let failed = Error::Failed("log.redb: the sync failed".to_owned());
+        let failed = Error::Failed("log: the sync failed".to_owned());
         let said = ApiError::of_read(failed).to_string();
-        assert_eq!(said, "this replica has failed: log.redb: the sync failed; its log says more");
+        assert_eq!(said, "this replica has failed: log: the sync failed; its log says more");
         let alone = ApiError::of_read(Error::NoLeader("none answered".to_owned())).to_string();
         assert!(alone.starts_with("no leader: none answered"), "{alone}");
     }

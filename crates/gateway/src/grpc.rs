@@ -4,6 +4,7 @@ mod action_configs;
 mod actions;
 mod attention;
 mod audit;
+mod batch;
 mod cluster;
 mod crons;
 mod deadline;
@@ -67,6 +68,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
         Builder::configure()
             .register_encoded_file_descriptor_set(v0::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
     };
     let max = limits::GRPC_MESSAGE_BYTES_MAX;
     // The generated servers have these methods, and no trait that a function could name.

@@ -43,6 +43,7 @@ use axum::routing::{MethodFilter, get, on};
 use crate::api::{Api, ApiError, Caller};
 use crate::operation::Operation;
 use crate::parse::shown;
+pub use form::job_of_json;
 pub(crate) use jobs::list_of;
 
 /// Every path of the table, with and without a slash at its end, and the probes.
@@ -93,6 +94,7 @@ async fn operate(
     match operation {
         Operation::ListJobs => jobs::list(api, &caller, query).await,
         Operation::SubmitJob => jobs::submit(api, &caller, request).await,
+        Operation::SubmitJobs => jobs::submit_all(api, &caller, request).await,
         Operation::GetJob => jobs::get(api, &caller, &id).await,
         Operation::DeleteJob => jobs::delete(api, &caller, &id).await,
         Operation::CancelJob => jobs::cancel(api, &caller, &id).await,
@@ -110,6 +112,8 @@ async fn operate(
         Operation::SetWorkerCapacity => workers::set_capacity(api, &caller, &id, request).await,
         Operation::DrainWorker => workers::drain(api, &caller, &id, request).await,
         Operation::ResumeWorker => workers::resume(api, &caller, &id).await,
+        Operation::InviteWorker => workers::invite(api, &caller, request).await,
+        Operation::RevokeWorker => workers::revoke(api, &caller, &id).await,
         Operation::ListCrons => crons::list(api, &caller, query).await,
         Operation::PutCron => crons::put(api, &caller, request).await,
         Operation::GetCron => crons::get(api, &caller, &crons::key(&id, query)?).await,

@@ -21,6 +21,7 @@ mod limits;
 #[doc(hidden)]
 pub mod measured;
 mod metrics;
+mod offers;
 mod operation;
 mod overdue;
 mod parse;
@@ -30,8 +31,10 @@ mod serve;
 mod shape;
 mod stopping;
 
+pub use admission::raise_open_files;
 pub use config::Config;
 pub use error::Error;
+pub use http::job_of_json;
 pub use identity::{Invitation, Secret};
 pub use operation::Operation;
 pub use process_info::ProcessInfo;

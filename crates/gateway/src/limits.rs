@@ -53,8 +53,23 @@ pub(crate) const GRPC_MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Only administrators send one.
 pub(crate) const DECLARATIONS_BYTES_MAX: usize = 16 * 1024 * 1024;
 
+/// Bytes of a batch of jobs as JSON: as many as over gRPC, which is 400 for each of 10,000 jobs.
+pub(crate) const BATCH_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX;
+
+/// Jobs of a batch that are checked without first handing the thread's other tasks to another one.
+pub(crate) const SMALL_BATCH_MAX: usize = 256;
+
+/// Messages of a watch that are written at a time: one entry may have tens of thousands.
+pub(crate) const WATCH_STEP: usize = 256;
+
+/// Workers that an action names; the rest is counted. A thousand actions may each have a thousand.
+pub(crate) const ACTION_WORKERS_SHOWN: usize = 100;
+
 /// Actions, or their queues, that are looked at under one lock of the state: a millisecond.
 pub(crate) const NAMES_STEP: usize = 1_000;
+
+/// To look at so many workers takes as long as to look at one more action.
+pub(crate) const WORKERS_PER_NAME: usize = 16;
 
 /// How often declarations are worked out anew because others have declared something meanwhile.
 pub(crate) const DECLARE_TRIES_MAX: u32 = 8;
@@ -99,8 +114,27 @@ pub(crate) const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// Bytes of the head of a request: line and headers.
 pub(crate) const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// Requests at a time on one HTTP/2 connection.
-pub(crate) const STREAMS_PER_CONNECTION_MAX: u32 = 128;
+/// Requests at a time on one HTTP/2 connection. Clients hold back further ones without a word.
+pub(crate) const STREAMS_PER_CONNECTION_MAX: u32 = 256;
+
+/// Of these, those that follow or watch: half, so that there is always room to say that they are too many.
+pub(crate) const FOLLOWERS_PER_CONNECTION_MAX: usize = 128;
+
+/// Default: after so long, and up to a quarter more, an HTTP/2 client is asked to connect anew. Load then
+/// spreads again after a rolling restart, and a handshake so seldom costs nothing.
+pub(crate) const CONNECTION_AGE: Duration = Duration::from_mins(10);
+
+/// How often a connection is looked at once the gateway stops, for whether only workers are left on it.
+pub(crate) const STOPPING_LOOK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Connections of workers that are not counted as clients': one for each, and one that it has just left.
+pub(crate) const WORKER_CONNECTIONS_MAX: usize = 2 * stint_core::limits::WORKERS_MAX;
+
+/// Open files that a replica asks for: all connections of clients and workers, and 4,096 for disk and runs.
+pub(crate) const OPEN_FILES: u64 = 16_384;
+
+/// A write of fewer bytes lets other answers that are ready join it.
+pub(crate) const GATHERED_BYTES_MAX: usize = 4 * 1024;
 
 /// Bytes that an HTTP/2 client may send ahead on one stream, and on all of a connection.
 pub(crate) const STREAM_WINDOW_BYTES: u32 = 256 * 1024;
@@ -311,6 +345,16 @@ pub(crate) const LAG_WARNED: u64 = 10_000;
 
 /// How long a member may follow without a vote before that is told: a small cluster's takes seconds.
 pub(crate) const LEARNER_PATIENCE: Duration = Duration::from_mins(1);
+
+/// Pairs of an action and a worker that are compared in vain to find what nobody offers: with 1,000 workers
+/// the first 100 such actions are told.
+pub(crate) const OFFERS_COMPARED_MAX: usize = 100_000;
+
+/// Workers with the same trouble that each get a warning, which is a banner on every page. More share one.
+pub(crate) const WORKERS_WARNED_MAX: usize = 3;
+
+/// Names of capacity that have metrics: each worker may bring its own.
+pub(crate) const METRICS_CAPACITIES_MAX: usize = 100;
 
 /// Warnings of one kind; how many others there are is told.
 pub(crate) const WARNINGS_EACH_MAX: usize = 8;

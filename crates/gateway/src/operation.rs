@@ -40,6 +40,7 @@ macro_rules! operations {
 operations! {
     ListJobs: Jobs, GET "/jobs", Viewer;
     SubmitJob: Jobs, POST "/jobs", Operator;
+    SubmitJobs: Jobs, POST "/jobs/batch", Operator;
     GetJob: Jobs, GET "/jobs/{id}", Viewer;
     DeleteJob: Jobs, DELETE "/jobs/{id}", Operator;
     CancelJob: Jobs, POST "/jobs/{id}/cancel", Operator;
@@ -55,6 +56,8 @@ operations! {
     ResumeQueue: Queues, POST "/queues/{id}/resume", Operator;
     DrainWorker: Workers, POST "/workers/{id}/drain", Operator;
     ResumeWorker: Workers, POST "/workers/{id}/resume", Operator;
+    InviteWorker: Workers, POST "/workers/invitations", Admin;
+    RevokeWorker: Workers, POST "/workers/{id}/revoke", Admin;
     ListCrons: Crons, GET "/crons", Viewer;
     PutCron: Crons, POST "/crons", Operator;
     GetCron: Crons, GET "/crons/{id}", Viewer;
@@ -111,6 +114,7 @@ impl Operation {
         matches!(
             self,
             Self::SubmitJob
+                | Self::SubmitJobs
                 | Self::GetJob
                 | Self::CancelJob
                 | Self::GetJobLogs

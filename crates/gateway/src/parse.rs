@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use stint_core::limits::{CRON_NAME_BYTES_MAX, NAME_BYTES_MAX, TIMEOUT_BYTES_MAX};
 use stint_core::{
-    CronKey, CronPolicy, JobId, Missed, Order, Overlap, ParseTimeoutError, Priority, Role, Span,
-    Timeout, TokenId, WorkerId,
+    CronKey, CronPolicy, JobId, Missed, Order, Overlap, ParseTimeoutError, Placement, Prefer,
+    Priority, Role, Selector, Span, Timeout, TokenId, WorkerId, WorkerStatus,
 };
 
 use crate::api_error::ApiError;
@@ -139,6 +140,7 @@ pub(crate) fn cron_policy(
     overlap: &str,
     jitter: &str,
     (except, only): (BTreeSet<String>, BTreeSet<String>),
+    everywhere: bool,
 ) -> Result<CronPolicy, ApiError> {
     Ok(CronPolicy {
         missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), missed)?,
@@ -147,7 +149,35 @@ pub(crate) fn cron_policy(
         jitter: timeout("jitter", jitter)?,
         except,
         only,
+        everywhere,
     })
+}
+
+/// Where a watch begins, by either of its two names.
+pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Option<u64>, ApiError> {
+    if from.zip(index).is_some_and(|(from, index)| from != index) {
+        let why = "from and from_index differ, and are two names of one thing: give one of them";
+        return Err(ApiError::InvalidParameters(why.to_owned()));
+    }
+    Ok(from.or(index))
+}
+
+/// A `where`; empty is none.
+pub(crate) fn selector(text: &str) -> Result<Option<Selector>, ApiError> {
+    let read = (!text.is_empty()).then(|| text.parse::<Selector>()).transpose();
+    read.map_err(|error| ApiError::meaningless("where", error.to_string()))
+}
+
+/// Where a job is to run, by its `where` and its `prefer`.
+pub(crate) fn placement(among: &str, prefer: &str) -> Result<Option<Arc<Placement>>, ApiError> {
+    let prefer = one_of("prefer", Prefer::ALL.map(|one| (one.name(), Some(one))), prefer)?;
+    Ok(Placement::of(selector(among)?, prefer))
+}
+
+/// The status of a worker; empty is any.
+pub(crate) fn worker_status(text: &str) -> Result<Option<WorkerStatus>, ApiError> {
+    let all = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
+    one_of("status", all.map(|one| (one.name(), Some(one))), text)
 }
 
 fn one_of<T: Default, const N: usize>(

@@ -16,7 +16,7 @@ pub(crate) const ENDS: [&str; 7] = [
 ];
 
 /// All reasons to wait, by their names.
-pub(crate) const WAITS: [&str; 10] = [
+pub(crate) const WAITS: [&str; 12] = [
     "not_due",
     "no_worker_offers",
     "no_worker_has",
@@ -26,6 +26,8 @@ pub(crate) const WAITS: [&str; 10] = [
     "limit",
     "concurrency_key",
     "rate",
+    "label",
+    "worker",
     "soon",
 ];
 
@@ -59,6 +61,8 @@ pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
         AttemptEnd::Signaled(signal) => format!("signal {signal} ended it").into(),
         AttemptEnd::DeadlineExceeded => "it ran longer than its deadline".into(),
         AttemptEnd::Canceled => "it was canceled".into(),
+        // A whole sentence, such as that it ran and its result could not be kept.
+        AttemptEnd::CouldNotStart(why) if why.starts_with("it ") => why.clone().into(),
         AttemptEnd::CouldNotStart(why) => format!("it could not be started: {why}").into(),
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
         AttemptEnd::WorkerShutdown => "its worker was stopped".into(),
@@ -82,6 +86,8 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::Limit { .. } => "limit",
         WaitReason::Key { .. } => "concurrency_key",
         WaitReason::Rate { .. } => "rate",
+        WaitReason::Label { .. } => "label",
+        WaitReason::Worker(_) => "worker",
         WaitReason::Soon => "soon",
     }
 }

@@ -2,27 +2,31 @@
 
 mod action;
 mod attention;
+mod batch;
 mod cluster;
 mod configuration;
 mod queue;
+mod worker;
 
 use std::sync::Arc;
 
 use prost_types::Timestamp as ProtoTimestamp;
 use stint_consensus::{AuditPage, AuditRecord};
 use stint_core::{
-    Attempt, CapacityMap, Job, Parameters, Role, RuleKey, Timeout, Timestamp, Token, WaitReason,
-    Worker,
+    Attempt, CapacityMap, Job, JobResult, Parameters, Placement, Role, RuleKey, Timeout, Timestamp,
+    Token, WaitReason,
 };
 use stint_proto::v0;
 
 pub(crate) use action::action;
 pub(crate) use attention::{attention, check, check_url, notifications, notifiers};
+pub(crate) use batch::{submission, submitted};
 pub(crate) use cluster::{cluster, diagnostics, statistics};
 pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
 };
 pub(crate) use queue::{bulk, queue};
+pub(crate) use worker::{beside_workers, worker, worker_invited};
 
 use crate::api::{
     self, CronView, Invited, JobView, Page, Subject, WhoCalls, latest, result, source,
@@ -116,6 +120,8 @@ fn amounts(map: &CapacityMap) -> v0::CapacityMap {
 
 pub(crate) fn job(view: &JobView) -> v0::Job {
     let job = &*view.job;
+    let (r#where, prefer) = placement(job.policy.placement.as_deref());
+    let (result, result_reference) = job_result(job.result.as_deref());
     v0::Job {
         id: job.id.to_string(),
         retry_from_id: job.retry_from.to_string(),
@@ -146,6 +152,29 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
         end_reason: reason::of_end(job).unwrap_or_default().to_owned(),
         retried_by_id: job.retried_by.map_or_else(String::new, |id| id.to_string()),
         existing: view.is_existing,
+        r#where,
+        prefer,
+        pinned_worker_id: job.policy.pinned_to().map_or_else(String::new, |id| id.to_string()),
+        result,
+        result_reference,
+    }
+}
+
+/// `where` and `prefer`.
+fn placement(placement: Option<&Placement>) -> (String, String) {
+    let selector = placement.and_then(|it| it.selector.as_ref()).map(ToString::to_string);
+    let prefer = placement.and_then(|it| it.prefer.as_ref()).map(ToString::to_string);
+    (selector.unwrap_or_default(), prefer.unwrap_or_default())
+}
+
+fn job_result(result: Option<&JobResult>) -> (Option<String>, Option<v0::ResultReference>) {
+    match result {
+        None => (None, None),
+        Some(JobResult::Inline(text)) => (Some(text.to_string()), None),
+        Some(JobResult::Reference { location, bytes, sha256 }) => {
+            let sha256 = sha256.map(|byte| format!("{byte:02x}")).concat();
+            (None, Some(v0::ResultReference { location: location.clone(), bytes: *bytes, sha256 }))
+        }
     }
 }
 
@@ -188,6 +217,12 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
         WaitReason::Rate { of, until } => {
             v0::WaitDetail { until: Some(timestamp(*until)), ..of_limit(of, detail) }
         }
+        WaitReason::Label { selector, missing } => v0::WaitDetail {
+            r#where: selector.to_string(),
+            label: missing.clone().unwrap_or_default(),
+            ..detail
+        },
+        WaitReason::Worker(id) => v0::WaitDetail { worker_ids: vec![id.to_string()], ..detail },
         WaitReason::Soon => detail,
     }
 }
@@ -223,21 +258,6 @@ pub(crate) fn lines(page: Page) -> v0::GetJobLogsResponse {
         line_num,
     });
     v0::GetJobLogsResponse { lines: lines.collect() }
-}
-
-pub(crate) fn worker(worker: &Worker) -> v0::Worker {
-    v0::Worker {
-        id: worker.id.to_string(),
-        status: worker.status.name().to_owned(),
-        capacity_map: Some(amounts(worker.capacity())),
-        heartbeat_expiration: Some(timestamp(worker.heartbeat_expiration)),
-        capacity_in_use: Some(amounts(&worker.capacity_in_use)),
-        running: u32::try_from(worker.runs.len()).unwrap_or(u32::MAX),
-        actions: worker.actions.keys().cloned().collect(),
-        epoch: worker.epoch.0,
-        draining: worker.draining.is_some(),
-        drain_stops_at: worker.draining.and_then(|drain| drain.stops_at).map(timestamp),
-    }
 }
 
 pub(crate) fn message(message: &api::Message) -> v0::WatchResponse {

@@ -1,13 +1,11 @@
-//! The operations on actions, and what an action wants of parameters beyond what the log checks.
+//! The operations on actions.
 
-use regex_lite::RegexBuilder;
 use stint_core::{
-    ActionOffer, BUILT_IN_ACTIONS, JobSpec, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus,
-    limits,
+    ActionOffer, BUILT_IN_ACTIONS, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus, limits,
 };
 
 use super::{Api, ApiError, Caller};
-use crate::limits::{NAMES_STEP, PATTERN_PROGRAM_BYTES_MAX, listed};
+use crate::limits::{ACTION_WORKERS_SHOWN, NAMES_STEP, WORKERS_PER_NAME, listed};
 use crate::parse::shown_action;
 
 /// An action as clients see it.
@@ -17,8 +15,10 @@ pub(crate) struct ActionView {
     pub(crate) offer: ActionOffer,
     /// The set of declarations that says what it is.
     pub(crate) set: Option<String>,
-    /// The live workers that offer it.
+    /// The first of the live workers that may run it.
     pub(crate) workers: Vec<WorkerId>,
+    /// How many those are in all.
+    pub(crate) worker_count: usize,
 }
 
 /// Which actions are to be listed.
@@ -36,12 +36,14 @@ impl ActionView {
     fn of(state: &State, name: &str) -> Option<Self> {
         // Nobody can submit to the action of a notifier, which is listed with those.
         let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
-        let offering = state.workers().filter(|worker| {
-            worker.status == WorkerStatus::Running && state.offer_by(worker, name).is_some()
-        });
-        let workers = offering.map(|worker| worker.id).collect();
+        let mut offering = state
+            .workers()
+            .filter(|worker| worker.status == WorkerStatus::Running && state.may_run(worker, name));
+        let shown = offering.by_ref().take(ACTION_WORKERS_SHOWN);
+        let workers: Vec<_> = shown.map(|worker| worker.id).collect();
+        let worker_count = workers.len() + offering.count();
         let set = state.declared_action(name).map(|declared| declared.set.clone());
-        Some(Self { name: name.to_owned(), offer, set, workers })
+        Some(Self { name: name.to_owned(), offer, set, workers, worker_count })
     }
 
     pub(crate) fn is_built_in(&self) -> bool {
@@ -65,8 +67,10 @@ impl Api {
         let ActionsQuery { after, text, limit } = query;
         let limit = listed(limit);
         self.list_by_name(caller, after, |state, after, all| {
-            let names = state.actions(after, NAMES_STEP);
-            let last = names.last().filter(|_| names.len() == NAMES_STEP);
+            // Each action looks at all workers.
+            let step = (NAMES_STEP / (1 + state.workers().count() / WORKERS_PER_NAME)).max(1);
+            let names = state.actions(after, step);
+            let last = names.last().filter(|_| names.len() == step);
             let last = last.map(|name| (*name).to_owned());
             let matching = names.into_iter().filter(|name| name.contains(text));
             let views = matching.filter_map(|name| ActionView::of(state, name));
@@ -86,34 +90,4 @@ impl Api {
         let none = || format!("action \"{}\": no worker offers it", shown_action(name));
         found.ok_or_else(|| ApiError::NoSuchAction(none()))
     }
-
-    /// Whether the parameters match the patterns that their action has for them, as far as this
-    /// replica knows. The log decides on all other rules: what a pattern means is a matter of the
-    /// build of a replica, and in the log all replicas have to come to the same.
-    pub(super) fn matches_patterns(&self, spec: &JobSpec) -> Result<(), ApiError> {
-        let Some(parameters) = &spec.parameters else { return Ok(()) };
-        let broken = self.replica.with_state(|state| {
-            let declared = &state.offer(&spec.action)?.declarations;
-            let broken = |(_, pattern, value): &(&str, &str, &str)| !is_match(pattern, value);
-            let (name, pattern, _) = declared.patterns(parameters).find(broken)?;
-            Some((name.to_owned(), pattern.to_owned()))
-        });
-        let Some((name, pattern)) = broken else { return Ok(()) };
-        let action = &spec.action;
-        Err(ApiError::MeaninglessField {
-            field: format!("parameters.{name}"),
-            problem: format!(
-                "it does not match {pattern}, by what the action \"{action}\" declares"
-            ),
-        })
-    }
-}
-
-/// Whether the pattern matches the whole of the value. One that this build does not understand is
-/// left to the worker that declares it.
-fn is_match(pattern: &str, value: &str) -> bool {
-    let whole = RegexBuilder::new(&format!(r"\A(?:{pattern})\z"))
-        .size_limit(PATTERN_PROGRAM_BYTES_MAX)
-        .build();
-    whole.map_or(true, |whole| whole.is_match(value))
 }

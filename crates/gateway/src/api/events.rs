@@ -8,8 +8,7 @@ use stint_core::{Cron, Event, TickRecord, Timestamp, Topic, Worker};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{Api, ApiError, Caller, JobView};
-use crate::admission::Share;
+use super::{Api, ApiError, Caller, JobView, Seat};
 use crate::limits;
 use crate::parse::quoted;
 use crate::stopping::stopped;
@@ -123,7 +122,7 @@ pub(crate) struct WatchReader {
     ready: VecDeque<Vec<Message>>,
     bookmark_at: Instant,
     stopping: watch::Receiver<bool>,
-    _permit: Share,
+    _permit: Seat,
 }
 
 impl Api {
@@ -206,8 +205,9 @@ impl WatchReader {
                 last.next += 1;
             }
         }
-        if !messages.is_empty() {
-            self.ready.push_back(messages);
+        let mut messages = messages.into_iter();
+        while messages.len() > 0 {
+            self.ready.push_back(messages.by_ref().take(limits::WATCH_STEP).collect());
         }
     }
 

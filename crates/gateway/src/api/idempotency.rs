@@ -17,6 +17,7 @@ use crate::parse::quoted;
 
 /// What is hashed first, so that this hash is none of another kind.
 const PURPOSE: &[u8] = b"stint idempotency key";
+const PURPOSE_OF_BATCH: &[u8] = b"stint idempotency key of a batch";
 
 /// A key as a client chose it: visible ASCII characters, within [`IDEMPOTENCY_KEY_BYTES_MAX`].
 #[derive(Clone, PartialEq, Eq)]
@@ -43,16 +44,39 @@ impl IdempotencyKey {
     /// The job that this key is for, if `user` says it: a UUID of version 8 (RFC 9562), of the
     /// first bits of a SHA-256. Others cannot find a key of theirs that names the same job.
     pub(crate) fn job_of(&self, user: &str) -> JobId {
-        let mut hash = Sha256::new();
-        for part in [PURPOSE, user.as_bytes(), &self.0] {
-            // With its length before it no part runs on into the next one.
-            hash.update(u64::try_from(part.len()).unwrap_or(u64::MAX).to_be_bytes());
-            hash.update(part);
-        }
-        let hash: [u8; 32] = hash.finalize().into();
-        let (first, _) = hash.split_first_chunk().expect("a SHA-256 has more than 16 bytes");
-        JobId::from_bytes(Builder::from_custom_bytes(*first).into_uuid().into_bytes())
+        id_of(hashed(&[PURPOSE, user.as_bytes(), &self.0]))
     }
+
+    /// The job at each place of a batch that has this key. Their ids begin alike and go on with the place,
+    /// so that they stand together on disk and in the order of the batch.
+    pub(super) fn jobs_of(&self, user: &str) -> impl Fn(u16) -> JobId + use<> {
+        let batch = hashed(&[PURPOSE_OF_BATCH, user.as_bytes(), &self.0]);
+        move |place| {
+            let own = hashed(&[&batch.to_be_bytes(), &place.to_be_bytes()]);
+            id_of((batch >> 96 << 96) | (u128::from(place) << 80) | (own >> 48))
+        }
+    }
+
+    /// As it came.
+    pub(crate) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.0).into_owned()
+    }
+}
+
+/// The first bits of the SHA-256 of these parts.
+fn hashed(parts: &[&[u8]]) -> u128 {
+    let mut hash = Sha256::new();
+    for part in parts {
+        // With its length before it no part runs on into the next one.
+        hash.update(u64::try_from(part.len()).unwrap_or(u64::MAX).to_be_bytes());
+        hash.update(part);
+    }
+    let hash: [u8; 32] = hash.finalize().into();
+    u128::from_be_bytes(*hash.first_chunk().expect("a SHA-256 has more than 16 bytes"))
+}
+
+fn id_of(bits: u128) -> JobId {
+    JobId::from_bytes(Builder::from_custom_bytes(bits.to_be_bytes()).into_uuid().into_bytes())
 }
 
 impl Api {
@@ -88,16 +112,21 @@ impl Api {
 
 /// The job of a key, if `new` asks for it once more.
 fn repeated(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
+    check_repeated(&job, new).map(|()| job)
+}
+
+/// Whether `new` asks once more for the job that has its key.
+pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.delete_requested {
         Err(conflict(job.id, "which is deleted"))
     } else if job.is_asked_for_by(new) {
-        Ok(job)
+        Ok(())
     } else {
         Err(other(job.id))
     }
 }
 
-fn other(job: JobId) -> ApiError {
+pub(super) fn other(job: JobId) -> ApiError {
     conflict(job, "which was submitted differently")
 }
 
@@ -132,6 +161,8 @@ mod tests {
         // A change of this id is a change of format: keys that are in use would name other jobs.
         let id = key("build-42").job_of("ann");
         assert_eq!(id.to_string(), "5aee23a9-c2ea-8af1-95fb-f48781685530");
+        let in_batch = key("build-42").jobs_of("ann")(7);
+        assert_eq!(in_batch.to_string(), "967f0d97-0007-8fb7-9219-a9ea7383425f");
         for (user, text) in [("", "build-42"), ("ann", "build-43"), ("annb", "uild-42")] {
             assert_ne!(key(text).job_of(user), id, "{text} of {user}");
         }

@@ -1,6 +1,7 @@
 //! What is wrong, in the shape in which monitors written for v0 count it.
 
-use stint_consensus::MemberStatus;
+use stint_consensus::{ClusterStatus, MemberStatus};
+use stint_core::WorkerId;
 
 use super::{ClusterView, health};
 
@@ -21,14 +22,18 @@ pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
         is_critical: has_no_leader && place == 0,
         description: warning.clone(),
     });
-    let others = status.members.iter().filter(|member| member.id != status.id);
-    let others = others.flat_map(|member| own(member).iter().map(|warning| (member.id, warning)));
-    let each = status.warnings.iter().map(|warning| (status.id, warning)).chain(others);
-    let each = each.map(|(id, warning)| Issue {
+    let each = of_replicas(status).map(|(id, warning)| Issue {
         is_critical: false,
         description: format!("replica {id}: {warning}"),
     });
     of_cluster.chain(each).collect()
+}
+
+/// What each replica says of itself, this one first.
+pub(super) fn of_replicas(status: &ClusterStatus) -> impl Iterator<Item = (WorkerId, &String)> {
+    let others = status.members.iter().filter(|member| member.id != status.id);
+    let others = others.flat_map(|member| own(member).iter().map(|warning| (member.id, warning)));
+    status.warnings.iter().map(|warning| (status.id, warning)).chain(others)
 }
 
 /// What a replica that is heard of says of itself.

@@ -10,6 +10,7 @@ use stint_core::{
 use uuid::Uuid;
 
 use super::access::{RUN_IS_OVER, Reach};
+use super::patterns::Patterns;
 use super::selection::{place, place_of};
 use super::{Api, ApiError, Caller, IdempotencyKey, Selection};
 use crate::limits;
@@ -61,6 +62,15 @@ pub(crate) struct Submission {
     pub(crate) policy: Policy,
     /// By what the client tells a repetition from another submission, if it does.
     pub(crate) key: Option<IdempotencyKey>,
+}
+
+impl Submission {
+    /// As it is proposed, with an id that was drawn at this entry.
+    pub(super) fn into_job(self, caller: &Caller, id: JobId, drawn: u64) -> NewJob {
+        let Self { spec, retries, scheduled_at, policy, key: _ } = self;
+        let (retry_from, former, parent) = (None, None, caller.parent());
+        NewJob { id, drawn, spec, scheduled_at, retries, parent, policy, retry_from, former }
+    }
 }
 
 /// A page of jobs, of which a bounded part is in memory.
@@ -136,27 +146,15 @@ impl Api {
         new: Submission,
     ) -> Result<JobView, ApiError> {
         within_reason("submission", &new.spec)?;
-        self.matches_patterns(&new.spec)?;
+        Patterns::default().check(&self.replica, &new.spec)?;
         let drawn = self.replica.with_state(stint_core::State::sequence);
-        let Submission { spec, retries, scheduled_at, policy, key } = new;
-        let (retry_from, parent) = (None, caller.parent());
-        let has_key = key.is_some();
+        let has_key = new.key.is_some();
         // Version 7 (RFC 9562): ids that are drawn one after the other stand together on disk.
-        let id = key.map_or_else(
+        let id = new.key.as_ref().map_or_else(
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(caller.user().unwrap_or_default()),
         );
-        let new = NewJob {
-            id,
-            drawn,
-            spec,
-            scheduled_at,
-            retries,
-            policy,
-            retry_from,
-            parent,
-            former: None,
-        };
+        let new = new.into_job(caller, id, drawn);
         self.submit_new(caller, new, has_key).await
     }
 
@@ -306,7 +304,15 @@ pub(super) fn within_reason(what: &str, spec: &JobSpec) -> Result<(), ApiError> 
     let bytes = spec.action.len()
         + bytes_of_parameters(spec.parameters.as_ref())
         + spec.capacity_map.as_ref().map_or(0, bytes_of);
-    at_most(what, bytes)
+    at_most(what, bytes)?;
+    // Thousands of small ones have few bytes, and reads wait while the log works through them.
+    let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+    let got = count(spec.parameters.as_ref().map_or(0, Parameters::len));
+    let limit = count(stint_core::limits::PARAMETERS_MAX);
+    if got > limit {
+        return Err(Refusal::OverLimit { what: "parameters".into(), got, limit }.into());
+    }
+    Ok(())
 }
 
 /// Whether anything is in the place of the one field that has no default.

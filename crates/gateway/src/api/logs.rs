@@ -6,8 +6,7 @@ use stint_core::{Job, JobId, Line, Status, Stream};
 
 use super::access::Reach;
 use super::follow::{Following, News};
-use super::{Api, ApiError, Caller};
-use crate::admission::Share;
+use super::{Api, ApiError, Caller, Seat};
 use crate::limits;
 
 /// Which lines are wanted.
@@ -42,7 +41,7 @@ pub(crate) struct LogReader {
 /// What a reader needs to go on when it has read all that there is.
 struct Follower {
     following: Following,
-    _permit: Share,
+    _permit: Seat,
 }
 
 impl Api {

@@ -1,5 +1,6 @@
 //! The operations on the members of the cluster.
 
+use stint_consensus::MemberStatus;
 use stint_core::{Command, MembersChange, Span, Timeout, Timestamp, WorkerId};
 
 use super::{Api, ApiError, Caller};
@@ -8,7 +9,7 @@ use crate::limits;
 
 /// An invitation, which is told this once.
 pub(crate) struct Invited {
-    /// What the new replica is told.
+    /// What the new replica or worker is told.
     pub(crate) invitation: Invitation,
     /// Until when it can join.
     pub(crate) expires_at: Timestamp,
@@ -21,14 +22,26 @@ impl Api {
         caller: &Caller,
         expires_in: Option<Timeout>,
     ) -> Result<Invited, ApiError> {
+        let invited = self.draw_invitation(expires_in, |one| one.member.peer_address).await?;
+        let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
+        let change = MembersChange::Invite { hash, expires_at };
+        self.order(caller, Command::Members(Box::new(change))).await?;
+        Ok(invited)
+    }
+
+    /// An invitation that the log does not know yet, with this address of each member.
+    pub(super) async fn draw_invitation(
+        &self,
+        expires_in: Option<Timeout>,
+        address: fn(MemberStatus) -> String,
+    ) -> Result<Invited, ApiError> {
+        self.barrier().await?;
         let secret = Secret::draw()
             .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
         let good_for = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());
         let expires_at = self.replica.now().plus(good_for.max(Span::from_ms(1)));
-        let change = MembersChange::Invite { hash: secret.hash(), expires_at };
-        self.order(caller, Command::Members(Box::new(change))).await?;
         let members = self.replica.status().members.into_iter();
-        let peers = members.map(|one| (one.id, one.member.peer_address)).collect();
+        let peers = members.map(|one| (one.id, address(one))).collect();
         let cluster = self.replica.cluster();
         Ok(Invited { invitation: Invitation { secret, cluster, peers }, expires_at })
     }

@@ -1,8 +1,9 @@
 //! The operations on the settings of the cluster.
 
+use stint_core::limits::{FORGET_WORKERS_DEFAULT, FORGET_WORKERS_MIN};
 use stint_core::{
-    COMPACTION_ACTION, Change, Command, CronId, CronPolicy, JobSpec, NewCron, Settings,
-    SettingsChange, Span, Timeout, WorkerId,
+    COMPACTION_ACTION, Change, Command, CronId, CronPolicy, JobSpec, Level, NewCron, Settings,
+    SettingsChange, Span, State, Timeout, WorkerId,
 };
 use stint_schedule::Schedule;
 use uuid::Uuid;
@@ -19,6 +20,8 @@ pub(crate) struct SettingsForm {
     pub(crate) to_keep: Option<u64>,
     /// How long history keeps a job; empty, and a duration of no length, are no bound.
     pub(crate) max_age: Option<String>,
+    /// How long a machine may be gone; empty is the default.
+    pub(crate) forget_workers_after: Option<String>,
 }
 
 /// The settings, and who tells them.
@@ -44,6 +47,12 @@ impl Api {
         let mut change = change(&form)?;
         if form.compaction_enabled == Some(true) {
             change.compaction_cron = Some(Box::new(self.compaction_cron()?));
+        }
+        // Clients send back what they have read, also while older replicas know only the default.
+        if change.forget_workers_after == Change::To(None)
+            && self.find(caller, State::level).await? < Level::FIFTH
+        {
+            change.forget_workers_after = Change::Keep;
         }
         self.order(caller, Command::PutSettings(change)).await?;
         let settings = self.replica.with_state(|state| state.settings().clone());
@@ -85,6 +94,7 @@ fn change(form: &SettingsForm) -> Result<SettingsChange, ApiError> {
         job_history_compaction_enabled: to(form.compaction_enabled),
         job_history_to_keep: to(form.to_keep.map(bound).transpose()?),
         job_history_max_age: to(form.max_age.as_deref().map(age).transpose()?),
+        forget_workers_after: to(form.forget_workers_after.as_deref().map(absence).transpose()?),
         compaction_cron: None,
     })
 }
@@ -107,6 +117,16 @@ fn bound(count: u64) -> Result<Option<u64>, ApiError> {
 fn age(text: &str) -> Result<Option<Timeout>, ApiError> {
     let age = parse::timeout("jobHistoryMaxAge", text)?;
     Ok(age.filter(|age| age.span() > Span::ZERO))
+}
+
+/// `None` is the default.
+fn absence(text: &str) -> Result<Option<Timeout>, ApiError> {
+    let absence = parse::timeout("forgetWorkersAfter", text)?;
+    if absence.as_ref().is_some_and(|absence| absence.span() < FORGET_WORKERS_MIN) {
+        let expected = format!("a duration of at least {}", parse::duration(FORGET_WORKERS_MIN));
+        return Err(ApiError::field("forgetWorkersAfter", expected, parse::quoted(text)));
+    }
+    Ok(absence.filter(|absence| absence.span() != FORGET_WORKERS_DEFAULT))
 }
 
 #[cfg(test)]

@@ -2,21 +2,108 @@
 
 use std::sync::Arc;
 
-use stint_core::{CapacityMap, Command, Timeout, Worker, WorkerId};
+use stint_core::{
+    CapacityMap, Command, Labels, MachinesChange, Timeout, WORKER_REFUSED, Worker, WorkerId,
+    WorkerStatus, check_labels,
+};
 
 use super::jobs::{at_most, bytes_of};
-use super::{Api, ApiError, Caller};
+use super::{Api, ApiError, Caller, Invited, issues};
+use crate::{limits, parse};
+
+/// Which workers are to be listed. What is empty is no filter.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WorkersQuery<'a> {
+    pub(crate) selector: &'a str,
+    pub(crate) status: &'a str,
+    pub(crate) id: &'a str,
+    /// Those behind this id.
+    pub(crate) after: &'a str,
+    /// No more than these; 0 is all.
+    pub(crate) limit: u64,
+}
+
+/// Workers in the order of their ids.
+pub(crate) struct WorkersPage {
+    pub(crate) workers: Vec<Arc<Worker>>,
+    /// The last of them, if more follow.
+    pub(crate) next: Option<WorkerId>,
+    /// How many match on all pages, and how many of those live; only where there is a limit.
+    pub(crate) counts: Option<(usize, usize)>,
+    /// Why replicas have turned machines away lately.
+    pub(crate) refused: Vec<String>,
+}
+
+/// Which machines may join.
+#[derive(Debug)]
+pub(crate) struct InvitationForm {
+    pub(crate) labels: Labels,
+    /// `None` is one.
+    pub(crate) uses: Option<u32>,
+    pub(crate) expires_in: Option<Timeout>,
+}
 
 impl Api {
-    /// All workers behind this id that the cluster remembers, in the order of their ids.
+    /// The workers that are asked for, of all that the cluster remembers.
     pub(crate) async fn list_workers(
         &self,
         caller: &Caller,
-        after: &str,
-    ) -> Result<Vec<Arc<Worker>>, ApiError> {
+        query: WorkersQuery<'_>,
+    ) -> Result<WorkersPage, ApiError> {
+        let WorkersQuery { selector, status, id, after, limit } = query;
+        let (selector, status) = (parse::selector(selector)?, parse::worker_status(status)?);
+        let only = parse::replica(id);
+        let mut workers: Vec<_> =
+            self.list(caller, |state| state.workers().cloned().collect()).await?;
+        workers.retain(|worker: &Arc<Worker>| {
+            (id.is_empty() || only == Some(worker.id))
+                && status.is_none_or(|status| worker.status == status)
+                && selector.as_ref().is_none_or(|selector| selector.selects(worker))
+        });
+        let live = workers.iter().filter(|worker| worker.status == WorkerStatus::Running).count();
+        let counts = (limit > 0).then_some((workers.len(), live));
         // Ids are of one length, so their texts are in their order.
-        let is_behind = |worker: &&Arc<Worker>| after.is_empty() || *worker.id.to_string() > *after;
-        self.list(caller, |state| state.workers().filter(is_behind).cloned().collect()).await
+        workers.drain(..workers.partition_point(|worker| *worker.id.to_string() <= *after));
+        let is_cut = workers.len() > limits::listed(limit);
+        workers.truncate(limits::listed(limit));
+        let next = workers.last().filter(|_| is_cut).map(|worker| worker.id);
+        Ok(WorkersPage { workers, next, counts, refused: self.refused_workers() })
+    }
+
+    /// A machine that tries one replica after the other is told of once.
+    fn refused_workers(&self) -> Vec<String> {
+        let status = self.replica.status();
+        let notices = issues::of_replicas(&status).map(|(_, notice)| notice);
+        let mut refused: Vec<_> =
+            notices.filter(|notice| notice.starts_with(WORKER_REFUSED)).cloned().collect();
+        refused.sort();
+        refused.dedup();
+        refused
+    }
+
+    /// Makes an invitation for machines, and says for how many.
+    pub(crate) async fn invite_worker(
+        &self,
+        caller: &Caller,
+        form: InvitationForm,
+    ) -> Result<(Invited, u32), ApiError> {
+        let InvitationForm { labels, uses, expires_in } = form;
+        check_labels(&labels).map_err(|problem| ApiError::meaningless("labels", problem))?;
+        let invited = self.draw_invitation(expires_in, |one| one.member.client_address).await?;
+        let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
+        let uses = uses.unwrap_or(1);
+        let change = MachinesChange::Invite { hash, labels, uses, expires_at };
+        self.order(caller, Command::Machines(Box::new(change))).await?;
+        Ok((invited, uses))
+    }
+
+    /// Shuts a machine out.
+    pub(crate) async fn revoke_worker(
+        &self,
+        caller: &Caller,
+        worker: WorkerId,
+    ) -> Result<(), ApiError> {
+        self.order(caller, Command::Machines(Box::new(MachinesChange::Revoke { worker }))).await
     }
 
     /// Changes what a worker has; it stays so when the worker starts anew.

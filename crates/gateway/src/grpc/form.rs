@@ -29,6 +29,7 @@ pub(super) fn submission(request: v0::SubmitJobRequest) -> Result<Submission, Ap
             priority: parse::priority(request.priority.map(u64::from))?,
             unique_key: Some(request.unique_key).filter(|key| !key.is_empty()),
             expires_at: instant("expiresAt", request.expires_at)?,
+            placement: parse::placement(&request.r#where, &request.prefer)?,
         },
         key: key(&request.idempotency_key)?,
     })
@@ -70,6 +71,7 @@ pub(super) fn cron_form(request: v0::PutCronRequest) -> Result<CronForm, ApiErro
             &request.overlap,
             &request.jitter,
             (request.except.into_iter().collect(), request.only.into_iter().collect()),
+            request.everywhere,
         )?,
     })
 }

@@ -9,8 +9,9 @@ use stint_proto::v0::jobs_server::Jobs;
 use tonic::{Request, Response, Status};
 
 use super::deadline::Deadline;
+use super::status::of_keyed;
 use super::{caller, form, page, service};
-use crate::api::{Api, JobsQuery, LogQuery, LogReader};
+use crate::api::{Api, Batch, JobsQuery, LogQuery, LogReader};
 use crate::parse;
 use crate::shape;
 
@@ -22,6 +23,7 @@ type Lines = Pin<Box<dyn Stream<Item = Result<v0::GetJobLogsResponse, Status>> +
 service!(Jobs for Service, GetJobLogsStream = Lines {
     list_jobs(v0::ListJobsRequest) -> v0::ListJobsResponse;
     submit_job(v0::SubmitJobRequest) -> v0::Job;
+    submit_jobs(v0::SubmitJobsRequest) -> v0::SubmitJobsResponse;
     get_job(v0::GetJobRequest) -> v0::Job;
     delete_job(v0::DeleteJobRequest) -> v0::DeleteJobResponse;
     cancel_job(v0::CancelJobRequest) -> v0::CancelJobResponse;
@@ -65,8 +67,23 @@ impl Service {
     ) -> Result<Response<v0::Job>, Status> {
         let caller = caller(&request)?;
         let submission = form::submission(request.into_inner())?;
-        let job = self.0.submit_job(&caller, submission).await?;
+        let has_key = submission.key.is_some();
+        let job = self.0.submit_job(&caller, submission).await;
+        let job = job.map_err(|error| of_keyed(has_key, &error))?;
         Ok(Response::new(shape::job(&job)))
+    }
+
+    async fn submit_jobs(
+        &self,
+        request: Request<v0::SubmitJobsRequest>,
+    ) -> Result<Response<v0::SubmitJobsResponse>, Status> {
+        let caller = caller(&request)?;
+        let v0::SubmitJobsRequest { jobs, idempotency_key } = request.into_inner();
+        let batch = Batch::read(jobs, form::submission)?.with_key(form::key(&idempotency_key)?);
+        let is_repeatable = batch.is_repeatable();
+        let jobs = self.0.submit_jobs(&caller, batch).await;
+        let jobs = jobs.map_err(|error| of_keyed(is_repeatable, &error))?;
+        Ok(Response::new(shape::submitted(&jobs)))
     }
 
     async fn get_job(
@@ -123,7 +140,9 @@ impl Service {
         let caller = caller(&request)?;
         let request = request.into_inner();
         let key = form::key(&request.idempotency_key)?;
-        let job = self.0.retry_job(&caller, parse::job_id(&request.id)?, key).await?;
+        let has_key = key.is_some();
+        let job = self.0.retry_job(&caller, parse::job_id(&request.id)?, key).await;
+        let job = job.map_err(|error| of_keyed(has_key, &error))?;
         Ok(Response::new(shape::job(&job)))
     }
 
@@ -133,7 +152,9 @@ impl Service {
     ) -> Result<Response<v0::BulkJobsResponse>, Status> {
         let caller = caller(&request)?;
         let form = form::bulk_form(request.into_inner())?;
-        let view = self.0.bulk_jobs(&caller, form).await?;
+        let has_key = form.key.is_some();
+        let view = self.0.bulk_jobs(&caller, form).await;
+        let view = view.map_err(|error| of_keyed(has_key, &error))?;
         Ok(Response::new(shape::bulk(view)))
     }
 

@@ -50,7 +50,15 @@ pub(super) fn part<T: Message>(
     items: impl Iterator<Item = T>,
     name: impl Fn(&T) -> &String,
 ) -> (Vec<T>, String) {
-    let mut bytes = 0;
+    part_beside(0, items, name)
+}
+
+/// The same of a message that has so many bytes already.
+pub(super) fn part_beside<T: Message>(
+    mut bytes: usize,
+    items: impl Iterator<Item = T>,
+    name: impl Fn(&T) -> &String,
+) -> (Vec<T>, String) {
     let mut part: Vec<T> = Vec::new();
     for item in items {
         bytes += item.encoded_len() + FIELD_BYTES_MAX;

@@ -36,6 +36,7 @@ impl Service {
             compaction_enabled: request.job_history_compaction_enabled,
             to_keep: request.job_history_to_keep,
             max_age: request.job_history_max_age,
+            forget_workers_after: request.forget_workers_after,
         };
         Ok(Response::new(shape::settings(&self.0.change_settings(&caller, form).await?)))
     }

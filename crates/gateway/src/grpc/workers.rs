@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use prost::Message as _;
 use stint_proto::v0;
 use stint_proto::v0::workers_server::Workers;
 use tonic::{Request, Response, Status};
 
 use super::{caller, form, page, service};
-use crate::api::Api;
+use crate::api::{Api, InvitationForm, WorkersQuery};
 use crate::parse;
 use crate::shape;
 
@@ -19,6 +20,8 @@ service!(Workers for Service {
     set_worker_capacity(v0::SetWorkerCapacityRequest) -> v0::SetWorkerCapacityResponse;
     drain_worker(v0::DrainWorkerRequest) -> v0::DrainWorkerResponse;
     resume_worker(v0::ResumeWorkerRequest) -> v0::ResumeWorkerResponse;
+    invite_worker(v0::InviteWorkerRequest) -> v0::InviteWorkerResponse;
+    revoke_worker(v0::RevokeWorkerRequest) -> v0::RevokeWorkerResponse;
 });
 
 impl Service {
@@ -26,10 +29,38 @@ impl Service {
         &self,
         request: Request<v0::ListWorkersRequest>,
     ) -> Result<Response<v0::ListWorkersResponse>, Status> {
-        let workers = self.0.list_workers(&caller(&request)?, &request.get_ref().after).await?;
-        let workers = workers.iter().map(|worker| shape::worker(worker));
-        let (workers, next) = page::part(workers, |worker| &worker.id);
-        Ok(Response::new(v0::ListWorkersResponse { workers, next }))
+        let v0::ListWorkersRequest { after, r#where, limit, status, id } = request.get_ref();
+        let query = WorkersQuery { selector: r#where, status, id, after, limit: *limit };
+        let found = self.0.list_workers(&caller(&request)?, query).await?;
+        let list = shape::beside_workers(&found);
+        let workers = found.workers.iter().map(|worker| shape::worker(worker));
+        let (workers, cut) = page::part_beside(list.encoded_len(), workers, |worker| &worker.id);
+        let next = if cut.is_empty() { list.next } else { cut };
+        Ok(Response::new(v0::ListWorkersResponse { workers, next, ..list }))
+    }
+
+    async fn invite_worker(
+        &self,
+        request: Request<v0::InviteWorkerRequest>,
+    ) -> Result<Response<v0::InviteWorkerResponse>, Status> {
+        let caller = caller(&request)?;
+        let request = request.into_inner();
+        let form = InvitationForm {
+            labels: request.labels.unwrap_or_default().entries,
+            uses: request.uses,
+            expires_in: parse::timeout("expiresIn", &request.expires_in)?,
+        };
+        let (invited, uses) = self.0.invite_worker(&caller, form).await?;
+        Ok(Response::new(shape::worker_invited(&invited, uses)))
+    }
+
+    async fn revoke_worker(
+        &self,
+        request: Request<v0::RevokeWorkerRequest>,
+    ) -> Result<Response<v0::RevokeWorkerResponse>, Status> {
+        let caller = caller(&request)?;
+        self.0.revoke_worker(&caller, parse::worker_id(&request.get_ref().id)?).await?;
+        Ok(Response::new(v0::RevokeWorkerResponse {}))
     }
 
     async fn set_worker_capacity(

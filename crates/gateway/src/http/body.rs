@@ -23,14 +23,15 @@ pub(super) async fn form<T: Send + 'static>(
     parsed(api, caller, body, move |body| shape(Json(body))).await
 }
 
-/// The same of declarations, which may be long.
-pub(super) async fn declarations<T: Send + 'static>(
+/// The same of a body that may be longer than most.
+pub(super) async fn form_up_to<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
     request: Request,
+    bytes_max: usize,
     shape: fn(Json<'_>) -> Result<T, ApiError>,
 ) -> Result<T, ApiError> {
-    let body = read(request, limits::DECLARATIONS_BYTES_MAX).await?;
+    let body = read(request, bytes_max).await?;
     parsed(api, caller, body, move |body| shape(Json(body))).await
 }
 

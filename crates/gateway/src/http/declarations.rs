@@ -8,6 +8,7 @@ use super::form;
 use super::query::Query;
 use super::{answer, body};
 use crate::api::{Api, ApiError, Caller};
+use crate::limits::DECLARATIONS_BYTES_MAX;
 use crate::{parse, shape};
 
 pub(super) async fn get(api: &Api, caller: &Caller, query: &str) -> Result<Response, ApiError> {
@@ -22,7 +23,8 @@ pub(super) async fn declare(
     caller: &Caller,
     request: Request,
 ) -> Result<Response, ApiError> {
-    let form = body::declarations(api, caller, request, form::declarations).await?;
+    let form =
+        body::form_up_to(api, caller, request, DECLARATIONS_BYTES_MAX, form::declarations).await?;
     let declared = api.declare(caller, form).await?;
     Ok(answer::json(StatusCode::OK, &shape::declared(declared)))
 }

@@ -15,6 +15,7 @@ use crate::api::{
     Api, ApiError, BulkForm, Caller, IdempotencyKey, JobView, JobsQuery, JobsReader, Selection,
     Submission,
 };
+use crate::limits::BATCH_BYTES_MAX;
 use crate::parse;
 use crate::shape;
 
@@ -141,6 +142,17 @@ pub(super) async fn submit(
     let submission = Submission { key: key?, ..submission };
     let job = api.submit_job(caller, submission).await?;
     Ok(answer::json(StatusCode::ACCEPTED, &shape::job(&job)))
+}
+
+pub(super) async fn submit_all(
+    api: &Api,
+    caller: &Caller,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let key = idempotency_key(request.headers());
+    let batch = body::form_up_to(api, caller, request, BATCH_BYTES_MAX, form::batch).await?;
+    let jobs = api.submit_jobs(caller, batch.with_key(key?)).await?;
+    Ok(answer::json(StatusCode::ACCEPTED, &shape::submitted(&jobs)))
 }
 
 /// The header `Idempotency-Key`. Of two it would be unclear which is meant.

@@ -13,6 +13,8 @@ use crate::limits;
 struct Rest<T, W> {
     things: Peekable<IntoIter<T>>,
     write: W,
+    /// What follows the last of them.
+    end: Vec<u8>,
 }
 
 /// `{"name":[...]}`. Whole lists are not made in memory: a thousand jobs or crons may have a quarter
@@ -22,8 +24,17 @@ where
     T: Send + 'static,
     W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
 {
-    let mut rest = Rest { things: things.into_iter().peekable(), write };
-    let mut first = format!("{{\"{name}\":[").into_bytes();
+    within(format!("{{\"{name}\":[]}}\n").into_bytes(), things, write)
+}
+
+/// The same within an answer whose first field is the list, still empty.
+pub(super) fn within<T, W>(mut first: Vec<u8>, things: Vec<T>, write: W) -> Body
+where
+    T: Send + 'static,
+    W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
+{
+    let end = first.iter().position(|byte| *byte == b']').expect("the answer has a list");
+    let mut rest = Rest { things: things.into_iter().peekable(), write, end: first.split_off(end) };
     rest.fill(&mut first);
     if rest.things.len() == 0 {
         return first.into();
@@ -52,7 +63,7 @@ impl<T, W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>> Rest<T, W> {
                 return;
             }
         }
-        piece.extend_from_slice(b"]}\n");
+        piece.append(&mut self.end);
     }
 }
 

@@ -13,7 +13,7 @@ use super::query::Query;
 use super::{answer, sse, status};
 use crate::api::{Api, ApiError, Caller, Message, Place, Topics, WatchQuery, WatchReader};
 use crate::limits::HEARTBEAT_INTERVAL;
-use crate::parse::quoted;
+use crate::parse::{first_index, quoted};
 use crate::shape;
 
 /// Answers with all that happens. An error after the beginning is the last that is sent.
@@ -26,7 +26,7 @@ pub(super) async fn get(
     let query = Query::parse(query)?;
     let names = query.text("kinds").split(',').map(str::trim).filter(|name| !name.is_empty());
     let topics = Topics::named(names, query.boolean("all")?)?;
-    let from = query.number("from")?;
+    let from = first_index(query.number("from")?, query.number("fromIndex")?)?;
     let query = match sse::last_id(headers)? {
         "" => WatchQuery { from, seen: None, topics },
         id => after(id, topics)?,

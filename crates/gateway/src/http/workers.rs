@@ -7,13 +7,22 @@ use http::StatusCode;
 use super::form;
 use super::query::Query;
 use super::{answer, body, list};
-use crate::api::{Api, ApiError, Caller};
+use crate::api::{Api, ApiError, Caller, WorkersQuery};
 use crate::parse;
 use crate::shape;
 
 pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Response, ApiError> {
-    let workers = api.list_workers(caller, Query::parse(query)?.text("after")).await?;
-    let workers = list::body("workers", workers, |piece, worker| {
+    let query = Query::parse(query)?;
+    let query = WorkersQuery {
+        selector: query.text("where"),
+        status: query.text("status"),
+        id: query.text("id"),
+        after: query.text("after"),
+        limit: query.number("limit")?.unwrap_or(0),
+    };
+    let page = api.list_workers(caller, query).await?;
+    let empty = answer::text(&shape::beside_workers(&page));
+    let workers = list::within(empty, page.workers, |piece, worker| {
         serde_json::to_writer(piece, &shape::worker(worker))
     });
     Ok(answer::json_bytes(StatusCode::OK, workers))
@@ -46,5 +55,20 @@ pub(super) async fn drain(
 
 pub(super) async fn resume(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
     api.resume_worker(caller, parse::worker_id(id)?).await?;
+    Ok(answer::empty(StatusCode::ACCEPTED))
+}
+
+pub(super) async fn invite(
+    api: &Api,
+    caller: &Caller,
+    request: Request,
+) -> Result<Response, ApiError> {
+    let form = body::form_or_none(api, caller, request, form::worker_invitation).await?;
+    let (invited, uses) = api.invite_worker(caller, form).await?;
+    Ok(answer::json(StatusCode::CREATED, &shape::worker_invited(&invited, uses)))
+}
+
+pub(super) async fn revoke(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {
+    api.revoke_worker(caller, parse::worker_id(id)?).await?;
     Ok(answer::empty(StatusCode::ACCEPTED))
 }

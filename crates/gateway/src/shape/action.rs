@@ -3,13 +3,14 @@
 use stint_core::{Declaration, OnWorkerLoss, Timeout};
 use stint_proto::v0;
 
-use super::amounts;
+use super::{amounts, placement};
 use crate::api::ActionView;
 use crate::parse::duration;
 
 pub(crate) fn action(view: ActionView) -> v0::Action {
     let (is_built_in, backoff_max) = (view.is_built_in(), view.backoff_max());
-    let ActionView { name, offer, set, workers } = view;
+    let ActionView { name, offer, set, workers, worker_count } = view;
+    let (r#where, prefer) = placement(offer.placement.as_deref());
     let text = |timeout: Option<Timeout>| timeout.map_or(String::new(), |time| time.to_string());
     let backoff = offer.traits.backoff;
     v0::Action {
@@ -32,6 +33,9 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         only_declared: offer.declarations.is_closed,
         children: offer.traits.has_children,
         set: set.unwrap_or_default(),
+        r#where,
+        prefer,
+        worker_count: u32::try_from(worker_count).unwrap_or(u32::MAX),
     }
 }
 

@@ -85,7 +85,10 @@ pub(crate) fn notifiers(all: Vec<NotifierView>) -> v0::ListNotifiersResponse {
 }
 
 pub(crate) fn notifications(jobs: &[JobView]) -> v0::ListJobNotificationsResponse {
-    v0::ListJobNotificationsResponse { jobs: jobs.iter().map(job).collect() }
+    // This list has no pages, and with their results its jobs might not fit into one message.
+    let jobs =
+        jobs.iter().map(|view| v0::Job { result: None, result_reference: None, ..job(view) });
+    v0::ListJobNotificationsResponse { jobs: jobs.collect() }
 }
 
 fn or_empty(value: Option<impl ToString>) -> String {

@@ -43,6 +43,7 @@ pub(crate) fn cron(cron: CronView<'_>) -> v0::Cron {
         except: cron.policy.except.iter().cloned().collect(),
         only: cron.policy.only.iter().cloned().collect(),
         health: cron.health.map(super::attention::health),
+        everywhere: cron.policy.everywhere,
     }
 }
 
@@ -59,6 +60,7 @@ pub(crate) fn tick(record: &TickRecord, status: Option<Status>) -> v0::CronTick 
         job_id: job.map_or_else(String::new, |job| job.to_string()),
         skip_reason: skip.map_or_else(String::new, |skip| skip.reason.name().to_owned()),
         detail: skip.map_or_else(String::new, |skip| skip.to_string()),
+        worker_id: record.worker.map_or_else(String::new, |worker| worker.to_string()),
         job_status: status.map_or_else(String::new, |status| status.to_string()),
     }
 }
@@ -101,6 +103,10 @@ pub(crate) fn settings(view: &SettingsView) -> v0::ClusterSettings {
         job_history_compaction_enabled: settings.job_history_compaction_enabled,
         job_history_to_keep: settings.job_history_to_keep.unwrap_or(0),
         job_history_max_age: text(settings.job_history_max_age.as_ref()),
+        forget_workers_after: settings.forget_workers_after.as_ref().map_or_else(
+            || format!("{}h", settings.absence_max().as_ms() / 3_600_000),
+            |set| set.text().to_owned(),
+        ),
     }
 }
 

@@ -149,6 +149,7 @@ static POLICY: CronPolicy = CronPolicy {
     jitter: None,
     except: BTreeSet::new(),
     only: BTreeSet::new(),
+    everywhere: false,
 };
 
 /// What comes after the fields of the documentation.
@@ -214,7 +215,7 @@ fn settings_that_bound_nothing_have_a_number_and_a_text_all_the_same() {
     let json = serde_json::to_string(&settings(&view)).unwrap();
     let expected = concat!(
         r#"{"jobHistoryCompactionEnabled":false,"jobHistoryToKeep":0,"#,
-        r#""jobHistoryMaxAge":"","replicaID":"00000000002a"}"#
+        r#""jobHistoryMaxAge":"","replicaID":"00000000002a","forgetWorkersAfter":"168h"}"#
     );
     assert_eq!(json, expected);
 }

@@ -148,7 +148,9 @@ fn viewers_change_nothing_and_only_admins_manage_tokens() {
         let is_inner = ["/tokens", "/audit", "/meta", "/declarations"]
             .iter()
             .any(|inner| path.starts_with(inner));
-        let is_of_admins = is_inner && !is_for_all || operation == Operation::CreateCheckUrl;
+        let is_of_admins = is_inner && !is_for_all
+            || [Operation::CreateCheckUrl, Operation::InviteWorker, Operation::RevokeWorker]
+                .contains(&operation);
         let expected = match (is_of_admins, method == http::Method::GET) {
             (true, _) => Role::Admin,
             (false, true) => Role::Viewer,

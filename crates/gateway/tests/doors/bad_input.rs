@@ -251,6 +251,7 @@ async fn content_types_matter_only_where_a_body_does() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_answers_with_and_without_a_slash_at_its_end() {
     let house = House::start().await;
+    crate::crons::risen(&house).await;
     for operation in Operation::ALL {
         let (method, path) = operation.http();
         for slash in ["", "/"] {

@@ -314,6 +314,7 @@ async fn crons_too_large_for_one_message_come_in_several_and_in_json_piece_by_pi
             .map(|action| (action.clone(), stint_core::ActionOffer::default()))
             .collect(),
         ttl: stint_core::Span::from_ms(60_000),
+        profile: None,
     };
     let registered = house.replica.propose(stint_core::Command::Register(registration)).await;
     registered.expect("an outcome").expect("a registration");

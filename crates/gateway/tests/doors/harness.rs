@@ -212,6 +212,7 @@ impl<'a> Puppet<'a> {
             capacity: capacity.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect(),
             actions: [("say".to_owned(), stint_core::ActionOffer::default())].into(),
             ttl: Span::from_ms(60_000),
+            profile: None,
         };
         let Reply::Registered { epoch } = propose(house, Command::Register(registration)).await
         else {
@@ -243,7 +244,7 @@ impl<'a> Puppet<'a> {
     pub(crate) async fn finish(&self, job: JobId, lease: LeaseId, code: i32) {
         let exit = Exit { cause: ExitCause::Own, code, signal: None };
         let (worker, epoch) = (self.id, self.epoch);
-        let runs = vec![Finished { job, lease, exit }];
+        let runs = vec![Finished { job, lease, exit, result: None }];
         propose(self.house, Command::Finish { worker, epoch, runs }).await;
     }
 

@@ -162,7 +162,8 @@ async fn workers_are_those_of_v0_and_their_capacity_can_be_set() {
         format!(
             "{{\"workers\":[{{\"id\":\"000000000000\",\"status\":\"running\",\
              \"capacityMap\":{{\"scan\":1,\"scanCheck\":1}},\"heartbeatExpiration\":{heartbeat},\
-             \"capacityInUse\":{{}},\"running\":0,\"actions\":[\"say\"],\"epoch\":1,\"draining\":false}}]}}"
+             \"capacityInUse\":{{}},\"running\":0,\"actions\":[\"say\"],\"epoch\":1,\"draining\":false,\
+             \"labels\":{{}},\"kind\":\"replica\",\"version\":\"\",\"warnings\":[]}}]}}"
         )
     );
     let path = "/api/v0/workers/000000000000/capacity";

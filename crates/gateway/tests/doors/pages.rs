@@ -26,6 +26,7 @@ async fn register(house: &House, worker: u64) {
         capacity: CapacityMap::default(),
         actions: (0..ACTIONS).map(|n| (name(n), ActionOffer::default())).collect(),
         ttl: Span::from_ms(600_000),
+        profile: None,
     };
     propose(house, Command::Register(registration)).await;
 }
@@ -51,7 +52,10 @@ async fn workers_and_queues_too_many_for_one_message_come_in_several_and_in_json
     let mut client = WorkersClient::new(channel(&house).await);
     let (mut after, mut workers, mut messages) = (String::new(), Vec::new(), 0);
     loop {
-        let part = client.list_workers(v0::ListWorkersRequest { after }).await.expect("a list");
+        let part = client
+            .list_workers(v0::ListWorkersRequest { after, ..Default::default() })
+            .await
+            .expect("a list");
         let part = part.into_inner();
         assert!(!part.workers.is_empty());
         workers.extend(part.workers.into_iter().map(|worker| worker.id));

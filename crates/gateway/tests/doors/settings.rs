@@ -12,13 +12,15 @@ const PATH: &str = "/api/v0/meta/settings";
 fn literal(is_enabled: bool, to_keep: u64, max_age: &str) -> String {
     format!(
         "{{\"jobHistoryCompactionEnabled\":{is_enabled},\"jobHistoryToKeep\":{to_keep},\
-         \"jobHistoryMaxAge\":\"{max_age}\",\"replicaID\":\"000000000000\"}}"
+         \"jobHistoryMaxAge\":\"{max_age}\",\"replicaID\":\"000000000000\",\
+         \"forgetWorkersAfter\":\"168h\"}}"
     )
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_change_where_they_are_named_and_stay_elsewhere() {
     let house = House::start().await;
+    crate::crons::risen(&house).await;
     assert_eq!(house.get(PATH).await.body, literal(false, 0, ""));
     for (body, expected) in [
         ("{}", literal(false, 0, "")),
@@ -37,6 +39,8 @@ async fn settings_change_where_they_are_named_and_stay_elsewhere() {
             literal(false, 9_223_372_036_854_775_807, "1h"),
         ),
         (r#"{"jobHistoryMaxAge":"","jobHistoryToKeep":5}"#, literal(false, 5, "")),
+        (r#"{"forgetWorkersAfter":"2d"}"#, literal(false, 5, "").replace("168h", "48h")),
+        (r#"{"forgetWorkersAfter":""}"#, literal(false, 5, "")),
     ] {
         let answer = house.post(PATH, body).await;
         assert_eq!((answer.status, answer.body), (202, expected.clone()), "{body}");
@@ -94,6 +98,7 @@ async fn settings_that_came_by_one_door_read_alike_by_both() {
         job_history_compaction_enabled: None,
         job_history_to_keep: to_keep,
         job_history_max_age: max_age.map(str::to_owned),
+        forget_workers_after: Some("7d".to_owned()),
     };
     for (request, expected) in [
         (change(Some(7), Some("24h")), literal(false, 7, "24h")),
@@ -108,6 +113,7 @@ async fn settings_that_came_by_one_door_read_alike_by_both() {
             job_history_to_keep,
             job_history_max_age,
             replica_id,
+            ..
         } = updated;
         assert_eq!(replica_id, "000000000000");
         let seen =

@@ -18,6 +18,7 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
     match operation {
         Operation::ListJobs => (200, "A page of jobs.", &[]),
         Operation::SubmitJob => (202, "The job, accepted and durable.", &[404, 409]),
+        Operation::SubmitJobs => (202, "The ids of all jobs, accepted and durable.", &[404, 409]),
         Operation::GetJob => (200, "The job.", &[]),
         Operation::DeleteJob => (204, "It is, or will be, gone.", &[]),
         Operation::CancelJob => (204, "It is canceled, or its worker is told to.", &[408, 409, 413]),
@@ -29,6 +30,8 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
         Operation::SetWorkerCapacity => (202, "It has it from now on.", &[]),
         Operation::DrainWorker => (202, "It takes no more jobs from now on.", &[]),
         Operation::ResumeWorker => (202, "It takes jobs from now on.", &[]),
+        Operation::InviteWorker => (201, "It is for `stint worker run`, and told this once.", &[]),
+        Operation::RevokeWorker => (202, "It is shut out.", &[409]),
         Operation::ListQueues => (200, "Queues, in the order of their actions.", &[]),
         Operation::PauseQueue | Operation::ResumeQueue => (200, "The queue as it is now.", &[]),
         Operation::ListCrons => (200, "The crons.", &[]),
@@ -213,6 +216,7 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
         let may_lack = matches!(
             operation,
             Operation::InviteReplica
+                | Operation::InviteWorker
                 | Operation::PauseQueue
                 | Operation::DrainWorker
                 | Operation::ReportCheck

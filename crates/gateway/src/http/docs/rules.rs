@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 use stint_core::limits::{
-    ATTEMPTS_MAX, CRON_CALENDARS_MAX, CRON_NAME_BYTES_MAX, DESCRIPTION_BYTES_MAX, NAME_BYTES_MAX,
-    PAUSE_REASON_BYTES_MAX, RETRIES_MAX, SCHEDULE_BYTES_MAX, TIMEOUT_BYTES_MAX,
-    UNIQUE_KEY_BYTES_MAX, WAIT_NAMES_MAX,
+    ATTEMPTS_MAX, BATCH_MAX, CRON_CALENDARS_MAX, CRON_NAME_BYTES_MAX, DESCRIPTION_BYTES_MAX,
+    NAME_BYTES_MAX, PAUSE_REASON_BYTES_MAX, RETRIES_MAX, SCHEDULE_BYTES_MAX, SELECTOR_BYTES_MAX,
+    TIMEOUT_BYTES_MAX, UNIQUE_KEY_BYTES_MAX, WAIT_NAMES_MAX,
 };
-use stint_core::{Missed, Overlap, Priority, Role, SkipReason, Status};
+use stint_core::{Missed, Overlap, Prefer, Priority, Role, SkipReason, Status};
 
 use crate::limits;
 use crate::reason;
@@ -31,6 +31,7 @@ pub(super) fn is_needed(message: &str, field: &str) -> bool {
             | ("PutCronRequest", "schedule")
             | ("CreateTokenRequest", "user" | "role")
             | ("BulkJobsRequest", "operation")
+            | ("SubmitJobsRequest", "jobs")
             | ("DeclareRequest", "text")
     )
 }
@@ -47,6 +48,7 @@ pub(super) fn is_duration(message: &str, field: &str) -> bool {
                 | "jitter"
                 | "expires_in"
                 | "job_history_max_age"
+                | "forget_workers_after"
         ) | ("DrainWorkerRequest", "limit")
             | ("Backoff", "first" | "max")
     )
@@ -61,7 +63,7 @@ fn of_one(message: &str, field: &str) -> Value {
     match (message, field) {
         _ if is_duration(message, field) => json!({"maxLength": TIMEOUT_BYTES_MAX}),
         ("Token", "id") => json!({"format": "uuid", "pattern": UUID}),
-        ("Job" | "Cron" | "ActionConfig", "id")
+        ("Job" | "SubmittedJob" | "Cron" | "ActionConfig", "id")
         | ("BulkJobsResponse", "ids")
         | (
             _,
@@ -71,7 +73,7 @@ fn of_one(message: &str, field: &str) -> Value {
         ("Job", "worker_id") | (_, "leader") => json!({"pattern": "^([0-9a-f]{12})?$"}),
         ("Worker" | "Member", "id")
         | ("Action", "workers")
-        | (_, "worker_id" | "worker_ids" | "replica" | "replica_id") => {
+        | (_, "worker_id" | "pinned_worker_id" | "worker_ids" | "replica" | "replica_id") => {
             json!({"pattern": "^[0-9a-f]{12}$"})
         }
         ("PutCronRequest", "schedule") => json!({"minLength": 1, "maxLength": SCHEDULE_BYTES_MAX}),
@@ -92,9 +94,11 @@ fn of_one(message: &str, field: &str) -> Value {
         ("SubmitJobRequest", "unique_key") => json!({"maxLength": UNIQUE_KEY_BYTES_MAX}),
         ("ListJobsRequest" | "JobFilter", "text") => json!({"maxLength": limits::TEXT_BYTES_MAX}),
         ("CreateTokenResponse", "secret") => json!({"pattern": "^stint_[A-Za-z0-9_-]{43}$"}),
-        ("InviteReplicaResponse", "invitation") => {
+        ("InviteReplicaResponse" | "InviteWorkerResponse", "invitation") => {
             json!({"pattern": "^stint_[A-Za-z0-9_-]{43}/[0-9a-f]{32}/[0-9a-f]{12}="})
         }
+        (_, "where") => json!({"maxLength": SELECTOR_BYTES_MAX}),
+        ("SubmitJobsRequest", "jobs") => json!({"additionalProperties": false}),
         ("ListAuditRequest", "after") => json!({"pattern": "^[0-9]*$"}),
         _ if names(message, field).is_empty() => number(message, field),
         _ => json!({"enum": names(message, field)}),
@@ -117,7 +121,8 @@ fn names(message: &str, field: &str) -> Vec<&'static str> {
         ("Job" | "LastRun", "status") | (_, "job_status" | "last_job_status") => {
             Status::ALL.map(Status::name).into()
         }
-        ("Worker", "status") => vec!["running", "dead", "shutdown"],
+        ("Worker", "kind") => vec!["replica", "machine"],
+        ("Worker" | "ListWorkersRequest", "status") => vec!["running", "dead", "shutdown"],
         ("ReportCheckRequest", "event") => vec!["", "start", "success", "failure"],
         ("Job", "end_reason") => vec!["expired"],
         ("WaitDetail", "kind") => reason::WAITS.into(),
@@ -131,6 +136,7 @@ fn names(message: &str, field: &str) -> Vec<&'static str> {
         ("Difference", "kind") => vec!["calendar", "action", "action_config", "schedule"],
         ("Action", "on_worker_loss") => vec!["reclaim", "abandon"],
         ("WatchRequest", "kinds") => vec!["jobs", "workers", "crons", "queues"],
+        (_, "prefer") => Prefer::ALL.map(Prefer::name).into(),
         (_, "missed") => Missed::ALL.map(Missed::name).into(),
         (_, "overlap") => Overlap::ALL.map(Overlap::name).into(),
         (_, "skip_reason") => SkipReason::ALL.map(SkipReason::name).into(),
@@ -150,6 +156,7 @@ fn number(message: &str, field: &str) -> Value {
         ("PreviewScheduleRequest", "count") => {
             json!({"minimum": 1, "maximum": limits::PREVIEW_MAX})
         }
+        ("InviteWorkerRequest", "uses") => json!({"minimum": 1, "maximum": u32::MAX}),
         // No amount is negative, though the type could be.
         ("CapacityMap", "entries") => json!({"minimum": 0}),
         ("Cron", "skipped")
@@ -163,6 +170,7 @@ fn number(message: &str, field: &str) -> Value {
 fn of_all(message: &str, field: &str) -> Value {
     match (message, field) {
         ("ListJobAttemptsResponse", "attempts") => json!({"maxItems": ATTEMPTS_MAX}),
+        ("SubmitJobsRequest", "jobs") => json!({"minItems": 1, "maxItems": BATCH_MAX}),
         ("Job", "attempts") => json!({"maxItems": limits::ATTEMPTS_SHOWN}),
         ("BulkJobsResponse", "ids") => json!({"maxItems": limits::BULK_IDS_SHOWN}),
         ("WaitDetail", "job_ids" | "worker_ids") => json!({"maxItems": WAIT_NAMES_MAX}),

@@ -12,6 +12,10 @@ use crate::operation::Operation;
 /// What messages are called in the document, where it is not their name.
 const NAMES: &[(&str, &str)] = &[
     ("SubmitJobRequest", "JobSubmission"),
+    ("SubmitJobsRequest", "Batch"),
+    ("SubmitJobsResponse", "SubmittedJobs"),
+    ("InviteWorkerRequest", "WorkerInvitationRequest"),
+    ("InviteWorkerResponse", "WorkerInvitation"),
     ("ListJobAttemptsResponse", "Attempts"),
     ("GetJobLogsResponse", "LogLines"),
     ("BulkJobsRequest", "BulkForm"),

@@ -105,7 +105,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
         Action ListActionsResponse ActionConfig ListActionConfigsResponse ClusterSettings
         GetDeclarationsResponse DeclareResponse
         GetAttentionResponse Check ListChecksResponse CreateCheckUrlResponse ListNotifiersResponse
-        ListJobNotificationsResponse
+        ListJobNotificationsResponse SubmitJobsResponse InviteWorkerResponse
         GetClusterStatusResponse GetStatisticsResponse DiagnosticsResponse InviteReplicaResponse
         CreateTokenResponse ListTokensResponse Caller ListAuditResponse WatchResponse
     )

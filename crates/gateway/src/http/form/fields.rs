@@ -1,6 +1,7 @@
 //! The fields of a JSON object, read one by one, so that an error names the field, what it should be
 //! and what came.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -35,10 +36,8 @@ impl<'a> Json<'a> {
         Self(if bytes.is_empty() { b"{}" } else { bytes })
     }
 
-    /// What it says of the fields of this form. A name in another letter case is read, as Go's decoder
-    /// does; one that is nearly that of a field is most likely meant to be it, and is refused; the others
-    /// are those of another version, and ignored.
-    pub(super) fn fields(self, names: Names) -> Result<Fields, ApiError> {
+    /// In UTF-8, however it was saved, unless it is nested too deeply.
+    pub(super) fn text(self) -> Result<Cow<'a, str>, ApiError> {
         let Self(bytes) = self;
         if bytes.is_empty() {
             return Err(ApiError::InvalidJson("the body is empty; a JSON object is needed".into()));
@@ -46,8 +45,16 @@ impl<'a> Json<'a> {
         let text = stint_text::decode(bytes).map(stint_text::plain_blanks);
         let text =
             text.map_err(|error| ApiError::InvalidJson(format!("the body is no text: {error}")))?;
+        check_depth(&text)?;
+        Ok(text)
+    }
+
+    /// What it says of the fields of this form. A name in another letter case is read, as Go's decoder
+    /// does; one that is nearly that of a field is most likely meant to be it, and is refused; the others
+    /// are those of another version, and ignored.
+    pub(super) fn fields(self, names: Names) -> Result<Fields, ApiError> {
+        let text = self.text()?;
         let text = &*text;
-        check_depth(text)?;
         let read = if text.trim_ascii_start().starts_with(['{', '[']) {
             read_known(text, names)
         } else {
@@ -104,6 +111,11 @@ impl Fields {
                 problem: format!("there is no such field; do you mean {place}{meant}?"),
             })
         })
+    }
+
+    /// Whether the field is there, and not null.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.found.get(name).is_some_and(|value| !value.is_null())
     }
 
     /// Takes the field, unless it is missing or null.

@@ -6,25 +6,35 @@ use stint_core::{CapacityMap, Policy, Timeout, limits::RETRIES_MAX};
 use super::super::time;
 use super::fields::{Fields, Json, Names, boolean, number, text, wrong};
 use crate::api::{
-    ActionConfigForm, ApiError, BulkForm, CronForm, DeclareForm, Prune, ReportForm, Selection,
-    SettingsForm, Submission, TokenRequest,
+    ActionConfigForm, ApiError, BulkForm, CronForm, DeclareForm, InvitationForm, Prune, ReportForm,
+    Selection, SettingsForm, Submission, TokenRequest,
 };
 use crate::parse;
 
+/// The fields of a job of a batch. A job by itself has the first in a header.
+pub(super) const JOB: Names = &[
+    "idempotencyKey",
+    "action",
+    "parameters",
+    "retries",
+    "capacityMap",
+    "deadline",
+    "stopTimeout",
+    "scheduledAt",
+    "priority",
+    "uniqueKey",
+    "expiresAt",
+    "where",
+    "prefer",
+];
+
 /// What a client wants to run. Its key is in a header.
 pub(in crate::http) fn submission(body: Json<'_>) -> Result<Submission, ApiError> {
-    let mut fields = body.fields(&[
-        "action",
-        "parameters",
-        "retries",
-        "capacityMap",
-        "deadline",
-        "stopTimeout",
-        "scheduledAt",
-        "priority",
-        "uniqueKey",
-        "expiresAt",
-    ])?;
+    job(&mut body.fields(JOB.split_at(1).1)?)
+}
+
+/// A job without its key.
+pub(super) fn job(fields: &mut Fields) -> Result<Submission, ApiError> {
     Ok(Submission {
         spec: fields.spec()?,
         retries: fields.count_if_given("retries", RETRIES_MAX)?,
@@ -33,6 +43,7 @@ pub(in crate::http) fn submission(body: Json<'_>) -> Result<Submission, ApiError
             priority: parse::priority(fields.if_given("priority", number)?)?,
             unique_key: fields.if_given("uniqueKey", text)?.filter(|key| !key.is_empty()),
             expires_at: time::parse("expiresAt", &fields.text("expiresAt")?)?,
+            placement: parse::placement(&fields.text("where")?, &fields.text("prefer")?)?,
         },
         key: None,
     })
@@ -126,6 +137,7 @@ pub(in crate::http) fn cron(body: Json<'_>) -> Result<CronForm, ApiError> {
         "only",
         "name",
         "paused",
+        "everywhere",
     ])?;
     Ok(CronForm {
         name: parse::cron_name(&fields.text("name")?)?,
@@ -139,6 +151,7 @@ pub(in crate::http) fn cron(body: Json<'_>) -> Result<CronForm, ApiError> {
             &fields.text("overlap")?,
             &fields.text("jitter")?,
             (fields.names("except")?, fields.names("only")?),
+            fields.if_given("everywhere", boolean)?.unwrap_or(false),
         )?,
     })
 }
@@ -186,6 +199,7 @@ pub(in crate::http) fn settings(body: Json<'_>) -> Result<(SettingsForm, Vec<Str
         "jobHistoryCompactionEnabled",
         "jobHistoryToKeep",
         "jobHistoryMaxAge",
+        "forgetWorkersAfter",
         // Who answers, which a client may send back with the rest.
         "replicaID",
     ])?;
@@ -193,6 +207,7 @@ pub(in crate::http) fn settings(body: Json<'_>) -> Result<(SettingsForm, Vec<Str
         compaction_enabled: fields.if_given("jobHistoryCompactionEnabled", boolean)?,
         to_keep: fields.if_given("jobHistoryToKeep", number)?,
         max_age: fields.if_given("jobHistoryMaxAge", text)?,
+        forget_workers_after: fields.if_given("forgetWorkersAfter", text)?,
     };
     Ok((form, fields.others))
 }
@@ -213,6 +228,16 @@ pub(in crate::http) fn drain_limit(body: Json<'_>) -> Result<Option<Timeout>, Ap
 pub(in crate::http) fn invitation_time(body: Json<'_>) -> Result<Option<Timeout>, ApiError> {
     let mut fields = body.fields(&["expiresIn"])?;
     parse::timeout("expiresIn", &fields.text("expiresIn")?)
+}
+
+/// Which machines may join.
+pub(in crate::http) fn worker_invitation(body: Json<'_>) -> Result<InvitationForm, ApiError> {
+    let mut fields = body.fields(&["labels", "uses", "expiresIn"])?;
+    Ok(InvitationForm {
+        labels: fields.texts("labels")?.as_ref().map(Into::into).unwrap_or_default(),
+        uses: fields.count_if_given("uses", u32::MAX)?,
+        expires_in: parse::timeout("expiresIn", &fields.text("expiresIn")?)?,
+    })
 }
 
 /// Why a queue is paused.

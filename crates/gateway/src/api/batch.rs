@@ -1,0 +1,166 @@
+//! Many jobs in one request and one entry: all or none.
+//!
+//! What a single submission pays for each job is paid once: the turn, the barrier, the look into history, the
+//! call for random numbers, the compiling of patterns. The answer has ids and no records.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use stint_consensus::in_place;
+use stint_core::limits::BATCH_MAX;
+use stint_core::{Accepted, Command, JobId, NewJob, Refusal, Reply, State};
+use uuid::Builder;
+
+use super::idempotency::{check_repeated, other};
+use super::jobs::{impossible, of_child, within_reason};
+use super::patterns::Patterns;
+use super::{Api, ApiError, Caller, IdempotencyKey, Submission};
+use crate::limits::SMALL_BATCH_MAX;
+
+/// Jobs that a client wants to run, 1 to [`BATCH_MAX`].
+#[derive(Debug)]
+pub(crate) struct Batch {
+    jobs: Vec<Submission>,
+    /// For the jobs that have no key of their own.
+    key: Option<IdempotencyKey>,
+}
+
+impl Batch {
+    /// Reads jobs as a door has them. An error names the job.
+    pub(crate) fn read<T>(
+        jobs: Vec<T>,
+        read: impl Fn(T) -> Result<Submission, ApiError>,
+    ) -> Result<Self, ApiError> {
+        Self::check_count(jobs.len())?;
+        let mut all = Vec::with_capacity(jobs.len());
+        for (index, job) in jobs.into_iter().enumerate() {
+            all.push(read(job).map_err(|error| error.in_batch(index))?);
+        }
+        Ok(Self { jobs: all, key: None })
+    }
+
+    pub(crate) fn check_count(jobs: usize) -> Result<(), ApiError> {
+        if (1..=BATCH_MAX).contains(&jobs) {
+            return Ok(());
+        }
+        Err(ApiError::field("jobs", format!("1 to {BATCH_MAX} jobs"), jobs.to_string()))
+    }
+
+    pub(crate) fn with_key(self, key: Option<IdempotencyKey>) -> Self {
+        Self { key, ..self }
+    }
+
+    /// Whether sending it twice creates no job twice.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.keyed().count() == self.jobs.len()
+    }
+
+    /// The places of the jobs that have a key, their own or the batch's.
+    fn keyed(&self) -> impl Iterator<Item = usize> {
+        let all = self.jobs.iter().enumerate();
+        all.filter(|(_, job)| self.key.is_some() || job.key.is_some()).map(|(index, _)| index)
+    }
+}
+
+impl Api {
+    /// Schedules all jobs that their keys have not scheduled before, or none. The answer is in their order.
+    pub(crate) async fn submit_jobs(
+        &self,
+        caller: &Caller,
+        batch: Batch,
+    ) -> Result<Vec<Accepted>, ApiError> {
+        let keyed = batch.keyed().collect();
+        let jobs = Arc::new(if batch.jobs.len() <= SMALL_BATCH_MAX {
+            self.checked(caller, batch)?
+        } else {
+            let _turn = self.turn_to_page(caller).await?;
+            in_place(|| self.checked(caller, batch))?
+        });
+        let mut all: Vec<_> =
+            jobs.iter().map(|job| Accepted { id: job.id, is_new: true }).collect();
+        for index in self.submitted_before(caller, &jobs, keyed).await? {
+            all.get_mut(index).expect("it is a place in the batch").is_new = false;
+        }
+        let jobs = Arc::unwrap_or_clone(jobs).into_iter().enumerate().zip(&all);
+        let (places, jobs): (Vec<usize>, Vec<NewJob>) =
+            jobs.filter_map(|(job, accepted)| accepted.is_new.then_some(job)).unzip();
+        // Who finds one of them knows that all are there, unless its unique key stood in its way.
+        let witness = jobs.iter().find(|job| job.policy.unique_key.is_none()).or(jobs.first());
+        let Some(witness) = witness.map(|job| job.id) else { return Ok(all) };
+        let reply = self.propose(caller, Command::SubmitAll(jobs)).await;
+        let reply = reply.map_err(|error| ApiError::of_submission(error, witness))?;
+        let reply = reply.map_err(|refusal| refused(refusal, &places))?;
+        let Reply::SubmittedAll(answers) = reply else { return Err(impossible(&reply)) };
+        for (proposed, answer) in all.iter_mut().filter(|job| job.is_new).zip(answers) {
+            *proposed = answer;
+        }
+        Ok(all)
+    }
+
+    /// The jobs with their ids. They are drawn before history is looked into: see `submit_once`.
+    fn checked(&self, caller: &Caller, batch: Batch) -> Result<Vec<NewJob>, ApiError> {
+        let drawn = self.replica.with_state(State::sequence);
+        let user = caller.user().unwrap_or_default();
+        let mut fresh = self.fresh_ids(batch.jobs.len() - batch.keyed().count())?;
+        let of_batch = batch.key.map(|key| key.jobs_of(user));
+        let (mut patterns, mut first_with) = (Patterns::default(), HashMap::new());
+        let mut all: Vec<NewJob> = Vec::with_capacity(batch.jobs.len());
+        for (job, place) in batch.jobs.into_iter().zip(0_u16..) {
+            let index = usize::from(place);
+            within_reason("submission", &job.spec)
+                .and_then(|()| patterns.check(&self.replica, &job.spec))
+                .map_err(|error| error.in_batch(index))?;
+            let own = job.key.as_ref().map(|key| key.job_of(user));
+            let id = own.or_else(|| Some(of_batch.as_ref()?(place))).or_else(|| fresh.next());
+            let job = job.into_job(caller, id.expect("each job without a key has an id"), drawn);
+            let first = own.and_then(|id| all.get(*first_with.entry(id).or_insert(index)));
+            if first.is_some_and(|first| *first != job) {
+                let why =
+                    "an earlier job has the same idempotency key and differs; give each its own";
+                return Err(ApiError::Conflict(why.to_owned()).in_batch(index));
+            }
+            all.push(job);
+        }
+        Ok(all)
+    }
+
+    /// New ids of version 7, ascending: lists show the jobs of one instant in the order of their ids.
+    fn fresh_ids(&self, count: usize) -> Result<std::vec::IntoIter<JobId>, ApiError> {
+        let mut random = vec![[0_u8; 10]; count];
+        getrandom::fill(random.as_flattened_mut())
+            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        let now = self.replica.now().as_ms();
+        let id = |random| Builder::from_unix_timestamp_millis(now, random).into_uuid().into_bytes();
+        let mut ids: Vec<_> = random.iter().map(id).map(JobId::from_bytes).collect();
+        ids.sort_unstable();
+        Ok(ids.into_iter())
+    }
+
+    /// Which of the jobs at these places are there already, live or in history.
+    async fn submitted_before(
+        &self,
+        caller: &Caller,
+        jobs: &Arc<Vec<NewJob>>,
+        places: Vec<usize>,
+    ) -> Result<Vec<usize>, ApiError> {
+        if places.is_empty() {
+            return Ok(places);
+        }
+        self.barrier().await?;
+        let _turn = self.turn_to_page(caller).await?;
+        let ids = places.into_iter().filter_map(|at| Some((at, jobs.get(at)?.id))).collect();
+        let jobs = Arc::clone(jobs);
+        let found = self.replica.look_at_jobs(ids, move |index, job| {
+            let new = jobs.get(index).expect("it is a place in the batch");
+            check_repeated(job, new).map(|()| index).map_err(|error| error.in_batch(index))
+        });
+        found.await.map_err(ApiError::of_read)?.into_iter().collect()
+    }
+}
+
+/// The log counts the jobs that were proposed, and the client those that it has sent.
+fn refused(refusal: Refusal, places: &[usize]) -> ApiError {
+    let Refusal::InBatch { index, refusal } = refusal else { return of_child(refusal) };
+    let error = if let Refusal::IdTaken(id) = *refusal { other(id) } else { of_child(*refusal) };
+    error.in_batch(places.get(index).copied().unwrap_or(index))
+}

@@ -1,0 +1,54 @@
+//! The jobs of a batch are counted before they are decoded: a message has room for two million, and decoded
+//! each takes hundreds of bytes.
+
+use std::io::Read as _;
+
+use flate2::read::MultiGzDecoder;
+use prost::Message;
+
+use crate::api::{ApiError, Batch};
+use crate::limits::BATCH_BYTES_MAX;
+
+/// `SubmitJobsRequest`, with jobs that take no memory.
+#[derive(Message)]
+struct Counted {
+    #[prost(message, repeated, tag = "1")]
+    jobs: Vec<()>,
+}
+
+/// Refuses a body with too many jobs. What else is wrong with it is for the decoder to say.
+pub(super) fn check_count(body: &[u8]) -> Result<(), ApiError> {
+    let [is_packed, _, _, _, _, message @ ..] = body else { return Ok(()) };
+    let mut unpacked = Vec::new();
+    if *is_packed != 0 {
+        let max = u64::try_from(BATCH_BYTES_MAX).unwrap_or(u64::MAX);
+        drop(MultiGzDecoder::new(message).take(max).read_to_end(&mut unpacked));
+    }
+    let mut counted = Counted::default();
+    drop(counted.merge(if *is_packed == 0 { message } else { unpacked.as_slice() }));
+    Batch::check_count(counted.jobs.len().max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::Compression;
+    use flate2::read::GzEncoder;
+    use stint_core::limits::BATCH_MAX;
+    use stint_proto::v0;
+
+    use super::*;
+
+    #[test]
+    fn too_many_jobs_are_refused_undecoded_whether_compressed_or_not() {
+        for count in [BATCH_MAX, BATCH_MAX + 1] {
+            let jobs =
+                vec![v0::SubmitJobRequest { action: "noop".into(), ..Default::default() }; count];
+            let message = v0::SubmitJobsRequest { jobs, ..Default::default() }.encode_to_vec();
+            let mut packed = vec![1, 0, 0, 0, 0];
+            GzEncoder::new(&*message, Compression::fast()).read_to_end(&mut packed).unwrap();
+            for body in [[vec![0; 5], message].concat(), packed] {
+                assert_eq!(check_count(&body).is_ok(), count == BATCH_MAX);
+            }
+        }
+    }
+}

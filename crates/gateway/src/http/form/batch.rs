@@ -1,0 +1,74 @@
+//! The jobs of a batch, read one at a time: the values of all together would take many times their text.
+//!
+//! A field that jobs do not have is refused here, since one mistake would go into thousands of them.
+
+use std::collections::BTreeMap;
+
+use serde_json::value::RawValue;
+use stint_proto::v0;
+
+use super::fields::{Fields, Json, wrong};
+use super::read::{JOB, job};
+use crate::api::{ApiError, Batch, IdempotencyKey, Submission};
+use crate::limits::BODY_BYTES_MAX;
+use crate::parse::{quoted, shown};
+use crate::shape;
+
+/// Jobs that a client wants to run. The key of them all is in a header.
+pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
+    let text = body.text()?;
+    let not_json = |error: serde_json::Error| {
+        let why = if error.is_data() { "it is no object".to_owned() } else { error.to_string() };
+        ApiError::InvalidJson(format!("the body is not JSON like {{\"jobs\":[...]}}: {why}"))
+    };
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).map_err(not_json)?;
+    let mut jobs: Option<Vec<&RawValue>> = None;
+    for (name, value) in fields {
+        if !name.eq_ignore_ascii_case("jobs") {
+            let why = "a batch has only `jobs`; one key for all is the header Idempotency-Key";
+            return Err(ApiError::meaningless(shown(&name), why));
+        }
+        if !value.get().starts_with(['[', '{'])
+            && let Some(other) = serde_json::from_str(value.get()).map_err(not_json)?
+        {
+            return Err(wrong("jobs", "an array of objects", &other));
+        }
+        let is_object = |_| ApiError::field("jobs", "an array of objects", "an object");
+        jobs = serde_json::from_str(value.get()).map_err(is_object)?;
+    }
+    Batch::read(jobs.unwrap_or_default(), |job| with_key(fields_of(job.get())?))
+}
+
+/// Reads the JSON of one job as `POST /jobs/batch` does, to be sent over gRPC. Its action may be missing.
+///
+/// # Errors
+/// Which field is wrong, and what it should be.
+pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
+    let fields = fields_of(text).map_err(|error| error.to_string())?;
+    let has_priority = fields.has("priority");
+    let job = shape::submission(with_key(fields).map_err(|error| error.to_string())?);
+    Ok(v0::SubmitJobRequest { priority: job.priority.filter(|_| has_priority), ..job })
+}
+
+fn fields_of(text: &str) -> Result<Fields, ApiError> {
+    if !text.starts_with('{') {
+        let why = format!("expected an object like {{\"action\":\"noop\"}}, got {}", quoted(text));
+        return Err(ApiError::InvalidParameters(why));
+    }
+    if text.len() > BODY_BYTES_MAX {
+        let why = format!("the job has more than {BODY_BYTES_MAX} bytes");
+        return Err(ApiError::InvalidParameters(why));
+    }
+    let fields = Json(text.as_bytes()).fields(JOB)?;
+    let Some(name) = fields.others.first() else { return Ok(fields) };
+    Err(ApiError::meaningless(
+        name,
+        format!("there is no such field; a job has {}", JOB.join(", ")),
+    ))
+}
+
+fn with_key(mut fields: Fields) -> Result<Submission, ApiError> {
+    let key = Some(fields.text("idempotencyKey")?).filter(|key| !key.is_empty());
+    let key = key.map(|key| IdempotencyKey::parse("idempotencyKey", key.as_bytes())).transpose()?;
+    Ok(Submission { key, ..job(&mut fields)? })
+}

@@ -1,0 +1,48 @@
+//! Workers, their list and their invitations.
+
+use stint_core::Worker;
+use stint_proto::v0;
+
+use super::{amounts, timestamp};
+use crate::api::{Invited, WorkersPage};
+
+pub(crate) fn worker(worker: &Worker) -> v0::Worker {
+    let profile = worker.profile.as_deref();
+    v0::Worker {
+        id: worker.id.to_string(),
+        status: worker.status.name().to_owned(),
+        capacity_map: Some(amounts(worker.capacity())),
+        heartbeat_expiration: Some(timestamp(worker.heartbeat_expiration)),
+        capacity_in_use: Some(amounts(&worker.capacity_in_use)),
+        running: u32::try_from(worker.runs.len()).unwrap_or(u32::MAX),
+        actions: worker.actions.keys().cloned().collect(),
+        epoch: worker.epoch.0,
+        draining: worker.draining.is_some(),
+        drain_stops_at: worker.draining.and_then(|drain| drain.stops_at).map(timestamp),
+        labels: worker.labels(),
+        kind: if worker.machine.is_some() { "machine" } else { "replica" }.to_owned(),
+        version: profile.map(|profile| profile.version.clone()).unwrap_or_default(),
+        warnings: profile.map(|profile| profile.warnings.clone()).unwrap_or_default(),
+        revoked: worker.is_revoked(),
+        joined_at: worker.machine.as_ref().map(|machine| timestamp(machine.joined_at)),
+    }
+}
+
+/// A list without its workers, which each door adds as far as it has room.
+pub(crate) fn beside_workers(page: &WorkersPage) -> v0::ListWorkersResponse {
+    let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+    let (total, live) = page.counts.unzip();
+    v0::ListWorkersResponse {
+        workers: Vec::new(),
+        next: page.next.map_or_else(String::new, |id| id.to_string()),
+        refused: page.refused.clone(),
+        total: total.map(count),
+        live: live.map(count),
+    }
+}
+
+/// An invitation, which is told this once.
+pub(crate) fn worker_invited(invited: &Invited, uses: u32) -> v0::InviteWorkerResponse {
+    let invitation = invited.invitation.reveal();
+    v0::InviteWorkerResponse { invitation, expires_at: Some(timestamp(invited.expires_at)), uses }
+}
