@@ -75,7 +75,7 @@ impl Client {
         parameters: BTreeMap<String, String>,
     ) -> Result<v0::ActionConfig, Error> {
         let parameters = &parameters;
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let parameters = Some(v0::StringMap { entries: parameters.clone() });
             let request = v0::PutActionConfigRequest { action: action.to_owned(), parameters };
             client::action_configs(channel).put_action_config(request).await
@@ -97,7 +97,7 @@ impl Client {
     /// [`Error::OutcomeUnknown`] if the call was sent and there is no answer: it is not repeated
     /// then, since that could remove what somebody else has put in between.
     pub async fn delete_action_config(&self, action: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmful, |channel| async {
+        self.change(Repeat::Harmful, |channel| async {
             let request = v0::DeleteActionConfigRequest { action: action.to_owned() };
             client::action_configs(channel).delete_action_config(request).await
         })

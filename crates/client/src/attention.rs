@@ -63,7 +63,7 @@ impl Client {
     /// [`crate::Code::NoSuchCheck`] if it is not declared.
     pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
         let ask = |line| async { client::checks(line).report_check(report.clone()).await };
-        self.call(Repeat::Harmless, ask).await
+        self.change(Repeat::Harmless, ask).await
     }
 
     /// Creates the URL at which a check reports without a token; its former one stops working. It has the
@@ -83,7 +83,7 @@ impl Client {
             let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
             client::checks(line).create_check_url(request).await
         };
-        let path = self.call(Repeat::Harmful, ask).await?.path;
+        let path = self.change(Repeat::Harmful, ask).await?.path;
         let replica = &self.endpoints().get(self.endpoints().last_good()).url;
         Ok(format!("{}{path}", replica.trim_end_matches('/')))
     }
@@ -120,7 +120,7 @@ impl Client {
             let request = v0::TestNotifierRequest { name: name.to_owned() };
             client::notifiers(line).test_notifier(request).await
         };
-        self.call(Repeat::Harmful, ask).await
+        self.change(Repeat::Harmful, ask).await
     }
 
     /// The jobs that tell people of a job, oldest first.

@@ -82,7 +82,7 @@ impl Client {
         &self,
         expires_in: &str,
     ) -> Result<v0::InviteReplicaResponse, Error> {
-        self.call(Repeat::Harmful, |channel| async {
+        self.change(Repeat::Harmful, |channel| async {
             let request = v0::InviteReplicaRequest { expires_in: expires_in.to_owned() };
             client::cluster(channel).invite_replica(request).await
         })

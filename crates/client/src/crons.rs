@@ -5,6 +5,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
+use crate::level;
 use crate::retry::Repeat;
 
 mod one;
@@ -112,8 +113,11 @@ impl Client {
         if !cron.name.is_empty() || cron.paused.is_some() || has_calendars {
             self.names_are_known().await?;
         }
+        if cron.everywhere {
+            self.needs_level(level::PLACEMENT, "crons that run everywhere").await?;
+        }
         let cron = &cron;
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             client::crons(channel).put_cron(cron.clone()).await
         })
         .await

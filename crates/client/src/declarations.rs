@@ -50,7 +50,7 @@ impl Client {
     ) -> Result<v0::DeclareResponse, Error> {
         let declarations = &declarations;
         // What is declared already changes nothing.
-        self.call_within(limits::DECLARE_MAX, Repeat::Harmless, |channel| async {
+        self.change_within(limits::DECLARE_MAX, Repeat::Harmless, |channel| async {
             client::declarations(channel).declare(declarations.clone()).await
         })
         .await

@@ -4,6 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
+use crate::level;
 use crate::limits;
 use crate::retry::Repeat;
 
@@ -33,10 +34,13 @@ impl Client {
     /// is never repeated then, since that could make two jobs of it. [`Code::Conflict`] if another
     /// submission has the key, or the job of the key was deleted.
     pub async fn submit_job(&self, submission: v0::SubmitJobRequest) -> Result<v0::Job, Error> {
+        if !submission.r#where.is_empty() {
+            self.needs_level(level::PLACEMENT, "jobs with `where`").await?;
+        }
         let submission = &submission;
         let has_key = !submission.idempotency_key.is_empty();
         let repeat = if has_key { Repeat::Harmless } else { Repeat::Harmful };
-        self.call(repeat, |channel| async {
+        self.change(repeat, |channel| async {
             client::jobs(channel).submit_job(submission.clone()).await
         })
         .await
@@ -173,7 +177,7 @@ impl Client {
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let has_key = !idempotency_key.is_empty();
         let repeat = if has_key { Repeat::Harmless } else { Repeat::Harmful };
-        self.call(repeat, |channel| async {
+        self.change(repeat, |channel| async {
             let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
             client::jobs(channel).retry_job(v0::RetryJobRequest { id, idempotency_key }).await
         })
@@ -210,7 +214,7 @@ impl Client {
         let is_told = !bulk.next.is_empty() || !bulk.idempotency_key.is_empty();
         let is_repeatable = bulk.dry_run || is_told || bulk.operation != "retry";
         let repeat = if is_repeatable { Repeat::Harmless } else { Repeat::Harmful };
-        self.call(repeat, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
+        self.change(repeat, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
             .await
     }
 
@@ -227,7 +231,7 @@ impl Client {
     /// [`Code::Conflict`] if the job is over; [`Code::NoSuchJob`] if there is none.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
         let canceled = self
-            .call(Repeat::Harmless, |channel| async {
+            .change(Repeat::Harmless, |channel| async {
                 client::jobs(channel).cancel_job(v0::CancelJobRequest { id: id.to_owned() }).await
             })
             .await;
@@ -252,7 +256,7 @@ impl Client {
     /// [`Code::NoSuchJob`] if there is none.
     pub async fn delete_job(&self, id: &str) -> Result<(), Error> {
         let deleted = self
-            .call(Repeat::Harmless, |channel| async {
+            .change(Repeat::Harmless, |channel| async {
                 client::jobs(channel).delete_job(v0::DeleteJobRequest { id: id.to_owned() }).await
             })
             .await;

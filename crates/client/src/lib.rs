@@ -1,7 +1,7 @@
 //! Talks to a stint cluster: finds a replica that answers, retries what is safe to retry.
 //!
-//! It speaks gRPC to any replica, and knows nothing of who leads. A call starts at the replica that
-//! answered last and goes on to the next one when there is no answer, for as long as the deadline
+//! It speaks gRPC to any replica. A read starts at the one that answered last, a change at the leader
+//! once that is known. Each goes on to the next one when there is no answer, for as long as the deadline
 //! of the [`Builder`]. What may be asked twice is decided in one place, by what a repetition could
 //! do: reads and calls that can be repeated are, a submission only where it is known not to have
 //! been carried out. Otherwise the answer is [`Error::OutcomeUnknown`], and never a second job.
@@ -27,15 +27,19 @@ mod actions;
 mod attention;
 mod audit;
 mod authority;
+mod batch;
 mod bearer;
 mod builder;
 mod client;
 mod cluster;
 mod crons;
 mod declarations;
+mod dial;
 mod endpoints;
 mod error;
 mod jobs;
+mod leader;
+mod level;
 mod limits;
 mod logs;
 mod queues;

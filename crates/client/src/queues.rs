@@ -48,7 +48,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn pause_queue(&self, action: &str, reason: &str) -> Result<v0::Queue, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let (action, reason) = (action.to_owned(), reason.to_owned());
             client::queues(channel).pause_queue(v0::PauseQueueRequest { action, reason }).await
         })
@@ -67,7 +67,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn resume_queue(&self, action: &str) -> Result<v0::Queue, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let action = action.to_owned();
             client::queues(channel).resume_queue(v0::ResumeQueueRequest { action }).await
         })

@@ -43,7 +43,7 @@ impl Client {
         change: v0::ChangeSettingsRequest,
     ) -> Result<v0::ClusterSettings, Error> {
         let change = &change;
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             client::settings(channel).change_settings(change.clone()).await
         })
         .await

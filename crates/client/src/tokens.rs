@@ -59,7 +59,7 @@ impl Client {
         new: v0::CreateTokenRequest,
     ) -> Result<v0::CreateTokenResponse, Error> {
         let new = &new;
-        self.call(Repeat::Harmful, |line| async {
+        self.change(Repeat::Harmful, |line| async {
             client::tokens(line).create_token(new.clone()).await
         })
         .await
@@ -78,7 +78,7 @@ impl Client {
     /// [`NoSuchToken`](crate::Code::NoSuchToken) if there is none, [`Conflict`](crate::Code::Conflict)
     /// if nobody could manage tokens without it.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmful, |line| async {
+        self.change(Repeat::Harmful, |line| async {
             client::tokens(line).revoke_token(v0::RevokeTokenRequest { id: id.to_owned() }).await
         })
         .await?;

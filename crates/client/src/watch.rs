@@ -125,7 +125,12 @@ impl Watch {
         let line = self.client.line(self.search.endpoint(self.client.endpoints()));
         let attempt_max = self.search.attempt_max(limits::ATTEMPT_MAX);
         let mut events = client::events(line);
-        match timeout(attempt_max, events.watch(v0::WatchRequest { from, kinds, all })).await {
+        match timeout(
+            attempt_max,
+            events.watch(v0::WatchRequest { from, kinds, all, from_index: None }),
+        )
+        .await
+        {
             Ok(Ok(response)) => {
                 self.search.has_answered(self.client.endpoints());
                 self.opened_at = Some(Instant::now());

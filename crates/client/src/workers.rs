@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use stint_proto::v0;
 
 use crate::client::{self, Client};
-use crate::error::Error;
+use crate::error::{Code, Error};
+use crate::level;
 use crate::retry::Repeat;
 
 impl Client {
@@ -20,20 +21,81 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_workers(&self) -> Result<Vec<v0::Worker>, Error> {
-        let mut list = Vec::new();
-        let mut request = v0::ListWorkersRequest::default();
+        Ok(self.workers_where(v0::ListWorkersRequest::default()).await?.workers)
+    }
+
+    /// The workers that match: as many as `limit` says, or all, from as many pages as that takes.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// use stint_client::v0;
+    ///
+    /// let which = v0::ListWorkersRequest { r#where: "gpu && zone != us".into(), ..Default::default() };
+    /// println!("{} match", client.workers_where(which).await?.workers.len());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn workers_where(
+        &self,
+        mut which: v0::ListWorkersRequest,
+    ) -> Result<v0::ListWorkersResponse, Error> {
+        let mut workers = Vec::new();
         loop {
-            let which = &request;
-            let part = self
-                .call(Repeat::Harmless, |channel| async {
-                    client::workers(channel).list_workers(which.clone()).await
-                })
-                .await?;
-            list.extend(part.workers);
-            if part.next.is_empty() {
-                return Ok(list);
+            let mut page = self.page_workers(which.clone()).await?;
+            let found = u64::try_from(page.workers.len()).unwrap_or(u64::MAX);
+            workers.append(&mut page.workers);
+            if page.next.is_empty() || (1..=found).contains(&which.limit) {
+                return Ok(v0::ListWorkersResponse { workers, ..page });
             }
-            request.after = part.next;
+            (which.after, which.limit) = (page.next, which.limit.saturating_sub(found));
+        }
+    }
+
+    /// One page of such a list. Its `next` is the `after` of the one that follows.
+    pub async fn page_workers(
+        &self,
+        which: v0::ListWorkersRequest,
+    ) -> Result<v0::ListWorkersResponse, Error> {
+        if !which.r#where.is_empty() {
+            self.needs_level(level::PLACEMENT, "labels of workers").await?;
+        }
+        let which = &which;
+        self.call(Repeat::Harmless, |channel| async {
+            client::workers(channel).list_workers(which.clone()).await
+        })
+        .await
+    }
+
+    /// Makes an invitation with which machines join as workers without a vote. It is told this once.
+    ///
+    /// If an answer is lost another one is made: nobody knows the secret of the first, and it expires.
+    pub async fn invite_worker(
+        &self,
+        terms: v0::InviteWorkerRequest,
+    ) -> Result<v0::InviteWorkerResponse, Error> {
+        let terms = &terms;
+        self.change(Repeat::Harmless, |channel| async {
+            client::workers(channel).invite_worker(terms.clone()).await
+        })
+        .await
+    }
+
+    /// Shuts out a worker without a vote, for good.
+    ///
+    /// # Errors
+    /// [`Code::NoSuchWorker`] if there is none; [`Code::Conflict`] if it is the worker of a replica.
+    pub async fn revoke_worker(&self, id: &str) -> Result<(), Error> {
+        let ask = |channel| async {
+            client::workers(channel)
+                .revoke_worker(v0::RevokeWorkerRequest { id: id.to_owned() })
+                .await
+        };
+        match self.change(Repeat::Harmless, ask).await {
+            // That it is gone may be the doing of an attempt whose answer was lost.
+            Ok(_) | Err(Error::Refused { code: Code::NoSuchWorker, is_repetition: true, .. }) => {
+                Ok(())
+            }
+            Err(error) => Err(error),
         }
     }
 
@@ -54,7 +116,7 @@ impl Client {
         capacity: BTreeMap<String, i64>,
     ) -> Result<(), Error> {
         let capacity = &capacity;
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let capacity_map = Some(v0::CapacityMap { entries: capacity.clone() });
             let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
             client::workers(channel).set_worker_capacity(request).await
@@ -76,7 +138,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if there is none.
     pub async fn drain_worker(&self, id: &str, limit: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
             client::workers(channel).drain_worker(request).await
         })
@@ -96,7 +158,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if there is none.
     pub async fn resume_worker(&self, id: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.change(Repeat::Harmless, |channel| async {
             let request = v0::ResumeWorkerRequest { id: id.to_owned() };
             client::workers(channel).resume_worker(request).await
         })

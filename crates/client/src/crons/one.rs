@@ -3,11 +3,9 @@
 use stint_proto::v0;
 
 use crate::client::{self, Client};
-use crate::error::{Code, Error};
+use crate::error::Error;
+use crate::level;
 use crate::retry::Repeat;
-
-/// The feature level of a cluster whose replicas all know that crons have names.
-const LEVEL: u32 = 3;
 
 /// One cron of an action: see [`Client::cron`]. That there is none is
 /// [`NoSuchCron`](crate::Code::NoSuchCron), whatever is asked of it.
@@ -64,7 +62,7 @@ impl OneCron {
             let (action, name) = self.names();
             client::crons(channel).delete_cron(v0::DeleteCronRequest { action, name }).await
         };
-        self.client.call(Repeat::Harmful, ask).await.map(drop)
+        self.client.change(Repeat::Harmful, ask).await.map(drop)
     }
 
     /// Lets its ticks wait, as [`Client::pause_cron`] does.
@@ -81,7 +79,7 @@ impl OneCron {
             let (action, name) = self.names();
             client::crons(channel).pause_cron(v0::PauseCronRequest { action, name }).await
         };
-        self.client.call(Repeat::Harmless, ask).await
+        self.client.change(Repeat::Harmless, ask).await
     }
 
     /// Lets its ticks go on, as [`Client::resume_cron`] does.
@@ -98,7 +96,7 @@ impl OneCron {
             let (action, name) = self.names();
             client::crons(channel).resume_cron(v0::ResumeCronRequest { action, name }).await
         };
-        self.client.call(Repeat::Harmless, ask).await
+        self.client.change(Repeat::Harmless, ask).await
     }
 
     /// Creates one of its jobs at once, as [`Client::run_cron`] does.
@@ -116,7 +114,7 @@ impl OneCron {
             let (action, name) = self.names();
             client::crons(channel).run_cron(v0::RunCronRequest { action, name }).await
         };
-        self.client.call(Repeat::Harmful, ask).await
+        self.client.change(Repeat::Harmful, ask).await
     }
 
     /// What became of its latest ticks, newest first.
@@ -144,44 +142,7 @@ impl Client {
     /// Refuses where a replica that knows of no names could be asked: it would pass over the name, and take
     /// the cron without one for the one that is meant.
     pub(super) async fn names_are_known(&self) -> Result<(), Error> {
-        all_know_names(self.cluster_status().await?)
-    }
-}
-
-fn all_know_names(status: v0::GetClusterStatusResponse) -> Result<(), Error> {
-    let knows = |member: &v0::Member| member.newest_feature_level >= Some(LEVEL);
-    if status.feature_level >= LEVEL || status.members.iter().all(knows) {
-        return Ok(());
-    }
-    Err(Error::Refused {
-        code: Code::NoLeader,
-        message: format!(
-            "crons with a name or with calendars, and those that are put paused, need feature level {LEVEL}, \
-             and the cluster has {}: upgrade all of its replicas first",
-            status.feature_level
-        ),
-        endpoint: status.replica,
-        is_repetition: false,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_cluster_with_a_replica_that_knows_no_names_is_asked_for_none() {
-        let member =
-            |newest_feature_level| v0::Member { newest_feature_level, ..v0::Member::default() };
-        let all_know = |feature_level, members: &[Option<u32>]| {
-            let members = members.iter().copied().map(member).collect();
-            let status =
-                v0::GetClusterStatusResponse { feature_level, members, ..Default::default() };
-            all_know_names(status).is_ok()
-        };
-        assert!(!all_know(2, &[Some(3), Some(2), Some(3)]));
-        assert!(!all_know(2, &[Some(3), None]), "nobody knows what it runs");
-        assert!(all_know(2, &[Some(3), Some(4)]), "the level is about to rise");
-        assert!(all_know(3, &[Some(3), None]), "no older one is let in any more");
+        let what = "crons with a name or with calendars, and those that are put paused,";
+        self.needs_level(level::NAMES, what).await
     }
 }

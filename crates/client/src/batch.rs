@@ -1,0 +1,48 @@
+//! Many jobs in one call.
+
+use stint_proto::v0;
+
+use crate::client::{self, Client};
+use crate::error::Error;
+use crate::limits;
+use crate::retry::Repeat;
+
+impl Client {
+    /// Schedules up to 10,000 jobs in up to 4 MiB, all or none, and returns their ids in the same order.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// use stint_client::v0;
+    ///
+    /// let job = v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
+    /// let batch = v0::SubmitJobsRequest { jobs: vec![job; 500], idempotency_key: "load-7".into() };
+    /// let jobs = client.submit_jobs(batch).await?;
+    /// println!("{} are new", jobs.iter().filter(|job| !job.existing).count());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// If the batch or each of its jobs has an `idempotency_key`, it is repeated until a replica answers.
+    ///
+    /// # Errors
+    /// Those of [`Client::submit_job`]. What is said of one job begins with `jobs[N]`, counted from 0.
+    pub async fn submit_jobs(
+        &self,
+        batch: v0::SubmitJobsRequest,
+    ) -> Result<Vec<v0::SubmittedJob>, Error> {
+        let batch = &batch;
+        let has_keys = !batch.idempotency_key.is_empty()
+            || batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
+        let repeat = if has_keys { Repeat::Harmless } else { Repeat::Harmful };
+        let ask = |channel| async { client::jobs(channel).submit_jobs(batch.clone()).await };
+        Ok(self.change_within(limits::BATCH_ATTEMPT_MAX, repeat, ask).await?.jobs)
+    }
+
+    /// [`Client::submit_jobs`] without a key for the batch as a whole.
+    pub async fn submit_all(
+        &self,
+        jobs: Vec<v0::SubmitJobRequest>,
+    ) -> Result<Vec<v0::SubmittedJob>, Error> {
+        self.submit_jobs(v0::SubmitJobsRequest { jobs, idempotency_key: String::new() }).await
+    }
+}

@@ -1,0 +1,68 @@
+//! An older replica passes over fields that it does not know. Where it would then do something else than was
+//! asked for, the client makes sure that there is none.
+
+use std::sync::atomic::Ordering;
+
+use stint_proto::v0;
+
+use crate::client::Client;
+use crate::error::{Code, Error};
+
+/// The feature level at which crons have names.
+pub(crate) const NAMES: u32 = 3;
+
+/// The one at which there are labels, `where` and `everywhere`.
+pub(crate) const PLACEMENT: u32 = 5;
+
+impl Client {
+    /// Refuses unless all replicas know this level. Once the cluster has it, nobody is asked again.
+    pub(crate) async fn needs_level(&self, level: u32, what: &str) -> Result<(), Error> {
+        if self.level().load(Ordering::Relaxed) >= level {
+            return Ok(());
+        }
+        let status = match Box::pin(self.cluster_status()).await {
+            // The token of a run may not ask.
+            Err(Error::Refused { code: Code::NotAuthorized, .. }) => return Ok(()),
+            status => status?,
+        };
+        let has = status.feature_level;
+        self.level().fetch_max(has, Ordering::Relaxed);
+        if is_known(level, &status) {
+            return Ok(());
+        }
+        Err(Error::Refused {
+            code: Code::NoLeader,
+            message: format!(
+                "{what} need feature level {level}, and the cluster has {has}: upgrade all of its replicas first"
+            ),
+            endpoint: status.replica,
+            is_repetition: false,
+        })
+    }
+}
+
+fn is_known(level: u32, status: &v0::GetClusterStatusResponse) -> bool {
+    let knows = |member: &v0::Member| member.newest_feature_level >= Some(level);
+    status.feature_level >= level || status.members.iter().all(knows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_with_a_replica_that_knows_no_names_is_asked_for_none() {
+        let member =
+            |newest_feature_level| v0::Member { newest_feature_level, ..v0::Member::default() };
+        let all_know = |feature_level, members: &[Option<u32>]| {
+            let members = members.iter().copied().map(member).collect();
+            let status =
+                v0::GetClusterStatusResponse { feature_level, members, ..Default::default() };
+            is_known(NAMES, &status)
+        };
+        assert!(!all_know(2, &[Some(3), Some(2), Some(3)]));
+        assert!(!all_know(2, &[Some(3), None]), "nobody knows what it runs");
+        assert!(all_know(2, &[Some(3), Some(4)]), "the level is about to rise");
+        assert!(all_know(3, &[Some(3), None]), "no older one is let in any more");
+    }
+}
