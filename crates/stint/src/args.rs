@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
@@ -28,14 +29,20 @@ pub(crate) mod notifier;
 pub(crate) mod queue;
 pub(crate) mod settings;
 pub(crate) mod token;
+pub(crate) mod worker;
 
 /// Where a cluster is looked for if nobody says: one replica, and those of `stint dev`.
-const ADDRESSES: [&str; 4] =
+pub(crate) const ADDRESSES: [&str; 4] =
     ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
+
+/// The version, with the commit and its date.
+static LONG_VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{} ({})", stint_consensus::VERSION, env!("STINT_ORIGIN")));
 
 /// A distributed job scheduler: a cluster of replicas that keeps a queue of jobs and runs them.
 #[derive(Debug, Parser)]
 #[command(name = "stint", version = stint_consensus::VERSION, after_help = exit::HELP, max_term_width = 100)]
+#[command(long_version = LONG_VERSION.as_str())]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -100,26 +107,30 @@ impl Cli {
         let matches = command.try_get_matches_from_mut(args)?;
         let cli = Self::from_arg_matches(&matches)?;
         // They stand anywhere in the line, so that clap itself cannot know which verbs have them.
-        let is_call = !matches!(
-            cli.command,
-            Command::Serve(_)
-                | Command::Init(_)
-                | Command::Dev(_)
-                | Command::Config(_)
-                | Command::Health(_)
-                | Command::Restore(_)
-                | Command::Repair(_)
-                | Command::Completion { .. }
-                | Command::Man(_)
-                | Command::Import(_)
-                | Command::Cluster(cluster::Command::Join(_))
-                | Command::Token(token::Command::ResetAdmin(_))
-        );
+        let is_worker = matches!(cli.command, Command::Worker(worker::Command::Run(_)));
+        let is_call = !is_worker
+            && !matches!(
+                cli.command,
+                Command::Serve(_)
+                    | Command::Init(_)
+                    | Command::Dev(_)
+                    | Command::Config(_)
+                    | Command::Health(_)
+                    | Command::Restore(_)
+                    | Command::Repair(_)
+                    | Command::Completion { .. }
+                    | Command::Man(_)
+                    | Command::Import(_)
+                    | Command::Cluster(cluster::Command::Join(_))
+                    | Command::Token(token::Command::ResetAdmin(_))
+            );
         let Some((verb, matches)) = matches.subcommand().filter(|_| !is_call) else {
             return Ok(cli);
         };
+        let verb = if is_worker { "worker run" } else { verb };
         for option in ["address", "ca", "output", "timeout", "token", "token_file"] {
-            if matches.value_source(option) == Some(ValueSource::CommandLine) {
+            let is_its_own = is_worker && option == "ca";
+            if !is_its_own && matches.value_source(option) == Some(ValueSource::CommandLine) {
                 let message = format!(
                     "--{} is of calls to a cluster; `stint {verb}` is none",
                     option.replace('_', "-")
@@ -154,7 +165,7 @@ pub(crate) enum Command {
     /// It is done once in the life of a replica. One that has lost its disk must not be prepared
     /// again under its old id: the others would take it for the one that still has its log.
     Init(Init),
-    /// Look at the configuration of a replica, without starting it.
+    /// Look at the configuration of a replica or a worker, without starting it.
     #[command(subcommand)]
     Config(Config),
     /// Say whether the replica on this machine can serve: the exit code is 0 if so.
@@ -173,9 +184,9 @@ pub(crate) enum Command {
     /// Look at the queues of actions, and pause and resume them.
     #[command(subcommand)]
     Queue(queue::Command),
-    /// Look at workers, and change what they have.
+    /// Look at workers, invite, drain and revoke them, or run one on this machine.
     #[command(subcommand)]
-    Worker(Worker),
+    Worker(worker::Command),
     /// Run actions by schedules.
     #[command(subcommand)]
     Cron(cron::Command),
@@ -294,7 +305,7 @@ impl Layered {
 /// `stint config ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Say whether a replica could start with it, and if not, what is wrong and where.
+    /// Say whether a replica or a worker could start with it, and if not, what is wrong and where.
     ///
     /// Certificates and the data directory are looked at; nothing is opened or changed.
     Check(Layered),
@@ -353,6 +364,10 @@ pub(crate) struct Dev {
     /// The first of three consecutive ports for the replicas themselves.
     #[arg(long, value_name = "PORT", default_value_t = 7501)]
     pub(crate) peer_port: u16,
+    /// Listen to clients on all addresses, as `docker run -p` needs it. Whoever reaches the ports can
+    /// run any command here, without a token.
+    #[arg(long)]
+    pub(crate) expose: bool,
     /// A TOML file of [actions.NAME] tables, in place of the actions for demonstration.
     #[arg(long, value_name = "FILE")]
     pub(crate) actions: Option<PathBuf>,
@@ -381,43 +396,6 @@ pub(crate) struct Top {
     pub(crate) once: bool,
 }
 
-/// `stint worker ...`.
-#[derive(Debug, Subcommand)]
-pub(crate) enum Worker {
-    /// All workers that the cluster knows, with what they have and what is in use.
-    List,
-    /// What a worker has and what is in use; with NAME=AMOUNT set what it has, in place of what its
-    /// configuration says.
-    Capacity {
-        /// The worker's id: 12 hexadecimal digits.
-        id: String,
-        /// What it has from now on; what is not named it has not.
-        #[arg(value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = amount)]
-        capacity: Vec<(String, u64)>,
-        /// It has nothing from now on, and runs only jobs that take nothing.
-        #[arg(long, conflicts_with = "capacity")]
-        none: bool,
-    },
-    /// Have a worker take no more jobs, also when it has started anew.
-    ///
-    /// What it runs goes on to its end, unless there is a limit.
-    Drain {
-        /// The worker's id: 12 hexadecimal digits.
-        id: String,
-        /// Stop what it still runs after so long; others run it again.
-        #[arg(long, value_name = "DURATION", value_parser = duration_text)]
-        limit: Option<String>,
-        /// Wait until it runs nothing, for at most --timeout.
-        #[arg(long)]
-        wait: bool,
-    },
-    /// Have a worker take jobs again.
-    Resume {
-        /// The worker's id: 12 hexadecimal digits.
-        id: String,
-    },
-}
-
 /// `stint watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
@@ -430,11 +408,16 @@ pub(crate) struct Watch {
 }
 
 /// Reads a path that may come from a variable, and with it the line end of the file that has set it.
-fn file() -> impl TypedValueParser<Value = PathBuf> {
+pub(crate) fn file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|path| match path.to_str() {
         Some(text) => PathBuf::from(stint_text::line(text)),
         None => path,
     })
+}
+
+/// A `where` goes to the cluster as it was written, if it is one.
+fn selector(text: &str) -> Result<String, stint_core::ParseSelectorError> {
+    text.parse::<stint_core::Selector>().map(|_| text.to_owned())
 }
 
 /// Reads `NAME=AMOUNT`.

@@ -79,6 +79,8 @@ pub(crate) fn client(
     timeout: Option<Duration>,
 ) -> Result<Client, stint_client::Error> {
     let mut builder = Client::builder().endpoints(addresses).deadline(timeout.unwrap_or(DEADLINE));
+    // The default ports may be those of two clusters: a replica's, and one of `stint dev`.
+    builder = builder.prefer_leader(addresses != crate::args::ADDRESSES);
     if timeout.is_none() {
         let is_watched = io::stderr().is_terminal();
         builder = builder.absence(if is_watched { Duration::ZERO } else { ABSENCE_MAX });

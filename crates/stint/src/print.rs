@@ -15,6 +15,7 @@ mod attention;
 pub(crate) mod documents;
 mod load;
 mod table;
+mod workers;
 
 pub(crate) use attention::shell_word;
 pub(crate) use load::{Better, Compared, Row, Unit};
@@ -47,8 +48,13 @@ pub(crate) fn line(text: &str) -> Result<(), Error> {
 
 /// Prints this text as it is.
 pub(crate) fn text(text: &str) -> Result<(), Error> {
+    raw(text.as_bytes())
+}
+
+/// Prints all that there is to read.
+pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
     let mut out = io::stdout().lock();
-    out.write_all(text.as_bytes())?;
+    io::copy(&mut source, &mut out)?;
     Ok(out.flush()?)
 }
 
@@ -264,18 +270,6 @@ impl Printer {
             Output::Table if event.kind == "bookmark" => Ok(()),
             Output::Table => line(&table::event(event)),
             Output::Json => json(event),
-        }
-    }
-
-    /// Workers.
-    pub(crate) fn workers(self, workers: &[stint_client::v0::Worker]) -> Result<(), Error> {
-        match self.0 {
-            Output::Table if workers.is_empty() => {
-                note("no workers");
-                Ok(())
-            }
-            Output::Table => line(&table::workers(workers)),
-            Output::Json => json(&under("workers", workers)),
         }
     }
 

@@ -137,6 +137,9 @@ pub(crate) struct Put {
     /// This long after SIGTERM it gets SIGKILL.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) stop_timeout: Option<String>,
+    /// At each tick, give a job to every worker that may run the action.
+    #[arg(long)]
+    pub(crate) everywhere: bool,
     /// Have its ticks wait until it is resumed.
     #[arg(long)]
     pub(crate) paused: bool,

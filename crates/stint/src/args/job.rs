@@ -1,22 +1,34 @@
 //! The words of `stint job`.
 
+use std::path::PathBuf;
+
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 
 use stint_client::Timestamp;
 
-use super::{amount, duration_text, pair};
+use super::{amount, duration_text, pair, selector};
 use crate::local::{ago, ahead};
 
 /// `stint job ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Schedule a job, and print its id.
-    Submit(Submit),
+    /// Schedule a job, or with --from those of a file, and print the ids.
+    Submit(Box<Submit>),
     /// Jobs, most recently scheduled first.
     List(List),
     /// One job, with its attempts and the reason why it waits.
     Get(One),
+    /// Print the result of a job: what its process wrote to the file `STINT_RESULT`.
+    ///
+    /// The exit code says how the job ended. What a job that failed has written goes to standard error.
+    Result {
+        /// The job's id.
+        id: String,
+        /// Wait until it is over, for at most --timeout.
+        #[arg(long)]
+        wait: bool,
+    },
     /// The output of a job.
     ///
     /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`.
@@ -64,7 +76,21 @@ pub(crate) struct Wait {
 pub(crate) struct Submit {
     /// What to run: an action that the operators have configured, or sleep, false, noop,
     /// webhook. `stint action list` shows all.
-    pub(crate) action: String,
+    #[arg(required_unless_present = "from")]
+    pub(crate) action: Option<String>,
+    /// Submit the jobs of a JSON Lines file; - is standard input.
+    ///
+    /// A line is a job as the API has it: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
+    /// other options fill in what a line leaves out. It is safe to repeat: jobs that were submitted from a
+    /// file of this name are not submitted twice, unless --idempotency-key is another one.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "expires", "unique", "wait", "follow"])]
+    pub(crate) from: Option<PathBuf>,
+    /// Only on workers whose labels match, as in "gpu && zone != us", of those that its action allows.
+    #[arg(long = "where", value_name = "CONDITION", value_parser = selector)]
+    pub(crate) selector: Option<String>,
+    /// Which worker gets it: the least busy (spread), the busiest (pack), or the last to run the action (same).
+    #[arg(long, value_name = "HOW", value_parser = ["spread", "pack", "same"])]
+    pub(crate) prefer: Option<String>,
     /// A parameter; can be given many times.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,

@@ -26,4 +26,7 @@ pub(crate) struct Set {
     /// How long history keeps a job; 0 is no bound.
     #[arg(long = "job-history-max-age", value_name = "DURATION", value_parser = duration_text)]
     pub(crate) max_age: Option<String>,
+    /// How long a worker without a vote may be gone before it is forgotten; 7d in a new cluster.
+    #[arg(long, value_name = "DURATION", value_parser = duration_text)]
+    pub(crate) forget_workers_after: Option<String>,
 }

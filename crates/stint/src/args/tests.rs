@@ -74,7 +74,9 @@ fn help_names_every_exit_code_and_hides_what_only_programs_use() {
 #[test]
 fn a_capacity_is_a_list_of_names_and_amounts() {
     let parsed = cli(&["worker", "capacity", "00000000002a", "scan=2", "io=1,gpu=0"]).unwrap();
-    let Command::Worker(Worker::Capacity { capacity, .. }) = parsed.command else {
+    let Command::Worker(worker::Command::Call(worker::Call::Capacity { capacity, .. })) =
+        parsed.command
+    else {
         panic!("{parsed:?}")
     };
     let amounts: Vec<_> = capacity.iter().map(|(name, n)| (name.as_str(), *n)).collect();

@@ -139,6 +139,7 @@ mod tests {
             job::Command::Submit(_)
             | job::Command::List(_)
             | job::Command::Get(_)
+            | job::Command::Result { .. }
             | job::Command::Logs(_)
             | job::Command::Attempts(_)
             | job::Command::Notifications(_)

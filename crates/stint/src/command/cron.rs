@@ -102,6 +102,7 @@ fn wanted(args: Put) -> Result<v0::PutCronRequest, Usage> {
         paused: args.paused.then_some(true),
         except: args.except,
         only: args.only,
+        everywhere: args.everywhere,
     })
 }
 
@@ -150,6 +151,7 @@ mod tests {
             "holidays,closed",
             "--only",
             "workdays",
+            "--everywhere",
         ])
         .unwrap();
         let parameters = [("A".to_owned(), "b=c".to_owned())].into();
@@ -171,6 +173,7 @@ mod tests {
             paused: Some(true),
             except: vec!["holidays".into(), "closed".into()],
             only: vec!["workdays".into()],
+            everywhere: true,
         };
         assert_eq!(cron, expected);
     }

@@ -1,5 +1,9 @@
 //! `stint job`.
 
+mod batch;
+mod file;
+mod result;
+
 use std::io::{IsTerminal as _, stderr};
 use std::time::SystemTime;
 
@@ -15,7 +19,8 @@ use crate::{local, print};
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
-        Command::Submit(args) => return submit(caller, args).await,
+        Command::Submit(args) => return submit(caller, *args).await,
+        Command::Result { id, wait } => return result::run(caller, &id, wait).await,
         Command::List(args) => {
             let mut which = which(args);
             which.parent = ids::job_or_none(caller, &which.parent).await?;
@@ -60,7 +65,10 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
     Ok(Exit::Done)
 }
 
-async fn submit(caller: &Caller, args: Submit) -> anyhow::Result<Exit> {
+async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
+    if let Some(file) = args.from.take() {
+        return batch::submit(caller, &file, &submission(args)?).await;
+    }
     let (is_followed, is_waited_for) = (args.follow, args.wait);
     let at = args.at;
     let job = caller.client.submit_job(submission(args)?).await?;
@@ -97,7 +105,7 @@ fn submission(args: Submit) -> Result<v0::SubmitJobRequest, Usage> {
     let parameters = parameters(args.params)?;
     let capacity = amounts(&args.capacity)?;
     Ok(v0::SubmitJobRequest {
-        action: args.action,
+        action: args.action.unwrap_or_default(),
         parameters: Some(v0::StringMap { entries: parameters })
             .filter(|map| !map.entries.is_empty()),
         retries: args.retries,
@@ -110,6 +118,8 @@ fn submission(args: Submit) -> Result<v0::SubmitJobRequest, Usage> {
         priority: args.priority,
         unique_key: args.unique.unwrap_or_default(),
         expires_at: args.expires,
+        r#where: args.selector.unwrap_or_default(),
+        prefer: args.prefer.unwrap_or_default(),
     })
 }
 
@@ -230,7 +240,7 @@ mod tests {
         let all = [&["stint", "job", "submit"], args].concat();
         let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
         let Verb::Job(Command::Submit(args)) = verb else { panic!("{verb:?}") };
-        submission(args).map_err(|error| error.to_string())
+        submission(*args).map_err(|error| error.to_string())
     }
 
     #[test]

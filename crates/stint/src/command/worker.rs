@@ -1,44 +1,89 @@
 //! `stint worker`.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use stint_client::{Code, Error, v0};
+use stint_gateway::Invitation;
 use tokio::time::Instant;
 
 use super::{Caller, ids};
-use crate::args::Worker;
+use crate::args::worker::{Call, Invite, List};
 use crate::exit::{Exit, Usage};
 use crate::limits::LOOK_PAUSE;
 use crate::print;
 
-pub(crate) async fn run(caller: &Caller, command: Worker) -> anyhow::Result<Exit> {
+pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> {
     match command {
-        Worker::List => {
-            let workers = caller.client.list_workers().await?;
-            caller.printer.workers(&workers)?;
+        Call::List(List { selector, status, limit, after }) => {
+            let which = v0::ListWorkersRequest {
+                after: ids::worker(&after.unwrap_or_default()),
+                r#where: selector.unwrap_or_default(),
+                limit,
+                status: status.unwrap_or_default(),
+                id: String::new(),
+            };
+            caller.printer.workers(&caller.client.workers_where(which).await?)?;
         }
-        Worker::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
+        Call::Invite(args) => invite(caller, args).await?,
+        Call::Revoke { id } => {
+            let id = ids::worker(&id);
+            caller.client.revoke_worker(&id).await?;
+            caller.printer.done(&format!("worker {id} is revoked"));
+        }
+        Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
             caller.printer.capacity(&find(caller, &ids::worker(&id)).await?)?;
         }
-        Worker::Capacity { id, capacity, .. } => {
+        Call::Capacity { id, capacity, .. } => {
             caller.client.set_worker_capacity(&ids::worker(&id), amounts(&capacity)?).await?;
         }
-        Worker::Drain { id, limit, wait } => {
+        Call::Drain { id, limit, wait } => {
             let id = ids::worker(&id);
             caller.client.drain_worker(&id, &limit.unwrap_or_default()).await?;
             if wait {
                 until_idle(caller, &id).await?;
             }
         }
-        Worker::Resume { id } => caller.client.resume_worker(&ids::worker(&id)).await?,
+        Call::Resume { id } => caller.client.resume_worker(&ids::worker(&id)).await?,
     }
     Ok(Exit::Done)
 }
 
-/// One worker of all.
+async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
+    let labels = Some(v0::StringMap { entries: labels(&args.labels)? });
+    let terms = v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
+    let invited = caller.client.invite_worker(terms).await?;
+    let replicas = Invitation::parse(&invited.invitation).map(|it| it.peers).unwrap_or_default();
+    let is_local = replicas.iter().all(|(_, address)| {
+        address.starts_with("localhost:")
+            || address.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback())
+    });
+    Ok(caller.printer.worker_invitation(&invited, caller.ca.as_deref(), is_local)?)
+}
+
+/// Labels by their names, each once. One without `=` has the empty value.
+fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
+    let mut labels = BTreeMap::new();
+    for label in given.iter().filter(|label| !label.trim().is_empty()) {
+        let (name, value) = label.split_once('=').unwrap_or((label, ""));
+        if value.starts_with('=') {
+            return Err(Usage(format!("--labels {label}: write it with one =, as NAME=VALUE")));
+        }
+        if labels.insert(name.trim().to_owned(), value.trim().to_owned()).is_some() {
+            return Err(Usage(format!("the label \"{name}\" is given twice")));
+        }
+    }
+    Ok(labels)
+}
+
+/// One worker, if it is there. An older replica answers with all.
+async fn one(caller: &Caller, id: &str) -> Result<Option<v0::Worker>, Error> {
+    let which = v0::ListWorkersRequest { id: id.to_owned(), ..Default::default() };
+    Ok(caller.client.workers_where(which).await?.workers.into_iter().find(|worker| worker.id == id))
+}
+
 async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
-    let workers = caller.client.list_workers().await?;
-    workers.into_iter().find(|worker| worker.id == id).ok_or_else(|| Error::Refused {
+    one(caller, id).await?.ok_or_else(|| Error::Refused {
         code: Code::NoSuchWorker,
         message: format!("no such worker: {id}"),
         endpoint: String::new(),
@@ -51,8 +96,7 @@ async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut said = None;
     loop {
-        let workers = caller.client.list_workers().await?;
-        let running = workers.iter().find(|worker| worker.id == id).map_or(0, |w| w.running);
+        let running = one(caller, id).await?.map_or(0, |w| w.running);
         if running == 0 {
             return Ok(());
         }

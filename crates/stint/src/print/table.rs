@@ -17,6 +17,7 @@ pub(super) use configuration::{action_config, action_configs, settings};
 pub(super) use cron::{cron, crons, preview, ticks};
 pub(super) use jobs::{Place, jobs};
 
+use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
 use crate::local;
 
 /// A table without borders: columns that can be selected and cut.
@@ -122,6 +123,9 @@ pub(super) fn job(job: &v0::Job) -> String {
         row("children", format!("{left} not over, {failed} failed"));
     }
     row("worker", plain(&job.worker_id));
+    row("where", plain(&job.r#where));
+    row("prefer", plain(&job.prefer));
+    row("only on worker", plain(&job.pinned_worker_id));
     row("scheduled", at(job.scheduled_at.as_ref()));
     row("updated", at(job.last_updated.as_ref()));
     if job.retries_total > 0 {
@@ -141,8 +145,24 @@ pub(super) fn job(job: &v0::Job) -> String {
     row("priority", job.priority.to_string());
     row("unique key", plain(&job.unique_key));
     row("expires", job.expires_at.as_ref().map_or_else(String::new, local::full));
+    row(if job.status == "error" { "failed with" } else { "result" }, result(job));
     let head = text(&table);
     if job.attempts.is_empty() { head } else { format!("{head}\n\n{}", attempts(&job.attempts)) }
+}
+
+/// The last lines of its result, or where that is.
+fn result(job: &v0::Job) -> String {
+    if let Some(file) = &job.result_reference {
+        return format!("{} bytes in {}", file.bytes, plain(&file.location));
+    }
+    let lines: Vec<_> = job.result().lines().collect();
+    let (left_out, last) = lines.split_at(lines.len().saturating_sub(RESULT_LINES_SHOWN));
+    let mut shown: Vec<String> =
+        last.iter().map(|line| line.chars().take(RESULT_LINE_CHARS_SHOWN).collect()).collect();
+    if !left_out.is_empty() || shown != last {
+        shown.push(format!("(all of it: stint job result {})", job.id));
+    }
+    shown.iter().map(|line| plain(&line.replace('\t', "    "))).collect::<Vec<_>>().join("\n")
 }
 
 pub(super) fn attempts(attempts: &[v0::Attempt]) -> String {
@@ -162,8 +182,18 @@ pub(super) fn attempts(attempts: &[v0::Attempt]) -> String {
 }
 
 pub(super) fn workers(workers: &[v0::Worker]) -> String {
-    let mut table =
-        new(&["id", "status", "running", "capacity", "in use", "lease until", "actions"]);
+    let mut table = new(&[
+        "id",
+        "status",
+        "running",
+        "capacity",
+        "in use",
+        "lease until",
+        "actions",
+        "kind",
+        "version",
+        "labels",
+    ]);
     for worker in workers {
         let capacity = |map: &Option<v0::CapacityMap>| {
             map.as_ref().map_or("-".to_owned(), |map| amounts(&map.entries))
@@ -175,10 +205,20 @@ pub(super) fn workers(workers: &[v0::Worker]) -> String {
             capacity(&worker.capacity_map),
             capacity(&worker.capacity_in_use),
             at(worker.heartbeat_expiration.as_ref()),
-            plain(&worker.actions.join(",")),
+            or_dash(&worker.actions.join(",")),
+            or_dash(&worker.kind),
+            or_dash(&worker.version),
+            labels(worker),
         ]);
     }
     text(&table)
+}
+
+fn labels(worker: &v0::Worker) -> String {
+    let labels = worker.labels.iter().map(|(name, value)| {
+        if value.is_empty() { name.clone() } else { format!("{name}={value}") }
+    });
+    or_dash(&labels.collect::<Vec<_>>().join(","))
 }
 
 /// What a worker has, line by line, and how much of it is in use.
@@ -201,6 +241,9 @@ pub(super) fn capacity(worker: &v0::Worker) -> String {
 
 /// Its status, and whether it takes jobs.
 fn worker_status(worker: &v0::Worker) -> String {
+    if worker.revoked {
+        return "revoked".to_owned();
+    }
     let status = plain(&worker.status);
     match (worker.draining, worker.drain_stops_at.as_ref()) {
         (false, _) => status,

@@ -55,6 +55,7 @@ fn changes(former: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
         ("missed window", or(&former.missed_window, "10s"), or(&wanted.missed_window, "10s")),
         ("overlap", or(&former.overlap, "allow"), or(&wanted.overlap, "allow")),
         ("jitter", or(&former.jitter, "none"), or(&wanted.jitter, "none")),
+        ("everywhere", former.everywhere.to_string(), wanted.everywhere.to_string()),
         ("except", names(&former.except), names(&wanted.except)),
         ("only", names(&former.only), names(&wanted.only)),
         (

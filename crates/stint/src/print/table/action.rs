@@ -11,7 +11,7 @@ pub(in crate::print) fn actions(actions: &[v0::Action]) -> String {
         let needed: Vec<_> = needed.map(|parameter| parameter.name.as_str()).collect();
         table.add_row([
             plain(&action.name),
-            action.workers.len().to_string(),
+            worker_count(action).to_string(),
             or_dash(&needed.join(",")),
             plain(&action.description),
         ]);
@@ -30,6 +30,11 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
     row("description", plain(&action.description));
     row("set", plain(&action.set));
     row("workers", or_dash(&action.workers.join(",")));
+    if worker_count(action) > action.workers.len() {
+        row("workers in all", action.worker_count.to_string());
+    }
+    row("where", plain(&action.r#where));
+    row("prefer", plain(&action.prefer));
     row("on worker loss", plain(&action.on_worker_loss));
     row("backoff", action.backoff.as_ref().map(backoff).unwrap_or_default());
     row("deadline", plain(&action.deadline));
@@ -57,6 +62,11 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
         ]);
     }
     format!("{head}\n\n{}", text(&table))
+}
+
+/// An older replica names them all, and does not count them.
+fn worker_count(action: &v0::Action) -> usize {
+    usize::try_from(action.worker_count).unwrap_or(usize::MAX).max(action.workers.len())
 }
 
 fn backoff(backoff: &v0::Backoff) -> String {

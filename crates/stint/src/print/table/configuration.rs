@@ -40,6 +40,7 @@ pub(in crate::print) fn settings(settings: &v0::ClusterSettings) -> String {
     let max_age = &settings.job_history_max_age;
     let is_bound = !max_age.is_empty();
     table.add_row(["job history max age".to_owned(), no_bound(plain(max_age), is_bound)]);
+    table.add_row(["forget workers after".to_owned(), or_dash(&settings.forget_workers_after)]);
     text(&table)
 }
 

@@ -58,6 +58,9 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     }
     row("missed", format!("{}, within {}", plain(&cron.missed), plain(&cron.missed_window)));
     row("overlap", plain(&cron.overlap));
+    if cron.everywhere {
+        row("everywhere", "a job on each worker that may run the action".to_owned());
+    }
     row("jitter", plain(&cron.jitter));
     row("except", plain(&cron.except.join(", ")));
     row("only", plain(&cron.only.join(", ")));
@@ -130,10 +133,15 @@ pub(in crate::print) fn ticks(ticks: &[v0::CronTick]) -> String {
 }
 
 fn became(tick: &v0::CronTick) -> String {
-    if tick.skip_reason.is_empty() {
-        format!("job {}", plain(&tick.job_id))
+    let on = if tick.worker_id.is_empty() {
+        String::new()
     } else {
-        format!("nothing: {}", plain(&tick.detail))
+        format!(" on worker {}", plain(&tick.worker_id))
+    };
+    if tick.skip_reason.is_empty() {
+        format!("job {}{on}", plain(&tick.job_id))
+    } else {
+        format!("nothing{on}: {}", plain(&tick.detail))
     }
 }
 

@@ -1,0 +1,83 @@
+//! `stint job submit --from`: the whole file is checked, and then sent batch by batch.
+
+use std::path::Path;
+
+use prost::Message as _;
+use stint_client::{Error, v0};
+use stint_core::limits::BATCH_MAX;
+
+use super::file::{self, OnLine};
+use crate::args::Output;
+use crate::command::Caller;
+use crate::exit::Exit;
+use crate::limits::BATCH_BYTES_MAX;
+use crate::print::{self, counted};
+
+pub(super) async fn submit(
+    caller: &Caller,
+    from: &Path,
+    defaults: &v0::SubmitJobRequest,
+) -> anyhow::Result<Exit> {
+    let mut left = file::read(from, defaults)?.into_iter();
+    let total = left.len();
+    let mut jobs = Vec::with_capacity(total);
+    while left.len() > 0 {
+        let count = within_one_batch(left.as_slice());
+        let (lines, batch): (Vec<_>, _) = left.by_ref().take(count).unzip();
+        let answer = caller.client.submit_all(batch).await.map_err(|error| {
+            let (done, jobs) = (jobs.len(), counted(total, "job"));
+            print::note(&format!(
+                "stopped after {done} of {jobs}; the same command again submits only the rest"
+            ));
+            with_line(error, from, &lines)
+        });
+        jobs.extend(answer?);
+        if left.len() > 0 {
+            print::note(&format!("{} of {total} jobs", jobs.len()));
+        }
+    }
+    let summary = summary(&jobs);
+    // Only now: a reader that goes away, as `head` does, must not end the submission.
+    let printed = match caller.printer.0 {
+        Output::Table => {
+            print::text(&jobs.iter().flat_map(|job| [job.id.as_str(), "\n"]).collect::<String>())
+        }
+        Output::Json => print::json(&v0::SubmitJobsResponse { jobs }),
+    };
+    print::note(&summary);
+    printed?;
+    Ok(Exit::Done)
+}
+
+/// How many of the first jobs one request takes: at least one.
+fn within_one_batch(jobs: &[OnLine<v0::SubmitJobRequest>]) -> usize {
+    let mut bytes = 0;
+    let fitting = jobs.iter().take(BATCH_MAX).take_while(|(_, job)| {
+        bytes += job.encoded_len();
+        bytes <= BATCH_BYTES_MAX
+    });
+    fitting.count().max(1)
+}
+
+/// The cluster names a job by its place in the batch, and people know it by its line.
+fn with_line(mut error: Error, from: &Path, lines: &[usize]) -> Error {
+    if let Error::Refused { message, .. } = &mut error
+        && let Some((index, why)) = message.strip_prefix("jobs[").and_then(|it| it.split_once(']'))
+        && let Some(line) = index.parse().ok().and_then(|index: usize| lines.get(index))
+    {
+        *message =
+            format!("{}:{line}: {}", file::name(from), why.trim_start_matches(['.', ':', ' ']));
+    }
+    error
+}
+
+fn summary(jobs: &[v0::SubmittedJob]) -> String {
+    let old = jobs.iter().filter(|job| job.existing).count();
+    let new = format!("{} submitted", counted(jobs.len() - old, "job"));
+    if old == 0 {
+        return new;
+    }
+    format!(
+        "{new}, {old} there already; to run a file a second time, give it a new --idempotency-key"
+    )
+}

@@ -1,0 +1,216 @@
+//! A file of jobs: JSON Lines, and what people save in its place, such as an array or the output of `jq`.
+//!
+//! A job without a key gets one from the name of the file, its own content, and how many equal jobs stand
+//! before it. Its line is no part of that, so a file can be corrected, extended or sorted and submitted again.
+
+use std::collections::HashMap;
+use std::io;
+use std::path::Path;
+
+use prost::Message as _;
+use serde::de::IgnoredAny;
+use sha2::{Digest as _, Sha256};
+use stint_client::v0::SubmitJobRequest;
+
+use crate::exit::Usage;
+use crate::limits::WRONG_JOBS_SHOWN;
+use crate::print::{counted, plain};
+
+/// Something with the line on which it begins.
+pub(super) type OnLine<T> = (usize, T);
+
+/// What messages call the file.
+pub(super) fn name(file: &Path) -> String {
+    if file.as_os_str() == "-" { "standard input".to_owned() } else { file.display().to_string() }
+}
+
+/// All jobs of a file, completed by `defaults`, each with a key.
+pub(super) fn read(
+    file: &Path,
+    defaults: &SubmitJobRequest,
+) -> Result<Vec<OnLine<SubmitJobRequest>>, Usage> {
+    let name = name(file);
+    let text = if file.as_os_str() == "-" {
+        stint_text::read_from(io::stdin())
+    } else {
+        stint_text::read(file)
+    };
+    let text = text.map_err(|error| {
+        let is_large = matches!(error, stint_text::Error::TooLarge);
+        let advice = if is_large { "; cut it into parts, as by `split -C 60m`" } else { "" };
+        Usage(format!("{name}: {error}{advice}"))
+    })?;
+    let scope = match defaults.idempotency_key.as_bytes() {
+        [] => file.file_name().unwrap_or_default().as_encoded_bytes(),
+        key => key,
+    };
+    jobs(&stint_text::plain_blanks(text.into()), defaults, scope).map_err(|wrong| {
+        let shown = wrong.iter().take(WRONG_JOBS_SHOWN);
+        let shown: Vec<_> =
+            shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();
+        Usage(format!(
+            "{}\n{}; nothing was submitted",
+            shown.join("\n"),
+            counted(wrong.len(), "error")
+        ))
+    })
+}
+
+fn jobs(
+    text: &str,
+    defaults: &SubmitJobRequest,
+    scope: &[u8],
+) -> Result<Vec<OnLine<SubmitJobRequest>>, Vec<OnLine<String>>> {
+    let (mut jobs, mut wrong) = (Vec::new(), Vec::new());
+    let mut equals: HashMap<u128, u32> = HashMap::new();
+    let scope = Sha256::new_with_prefix(Sha256::digest(scope));
+    for (line, json) in objects(text).map_err(|wrong| vec![wrong])? {
+        match stint_gateway::job_of_json(json).and_then(|job| completed(job, defaults)) {
+            Ok(job) if job.idempotency_key.is_empty() => {
+                let hash: [u8; 32] =
+                    scope.clone().chain_update(job.encode_to_vec()).finalize().into();
+                let hash = u128::from_be_bytes(*hash.first_chunk().expect("it has 32 bytes"));
+                let number = equals.entry(hash).and_modify(|count| *count += 1).or_default();
+                let idempotency_key = format!("{hash:032x}.{number}");
+                jobs.push((line, SubmitJobRequest { idempotency_key, ..job }));
+            }
+            Ok(job) => jobs.push((line, job)),
+            Err(why) => wrong.push((line, why)),
+        }
+    }
+    if wrong.is_empty() { Ok(jobs) } else { Err(wrong) }
+}
+
+/// The JSON objects of a text. Between them may be blanks, commas, comments, and the brackets of arrays.
+fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
+    let (mut all, mut line, mut array) = (Vec::new(), 1, None);
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '{' => object_bytes(rest, line)?,
+            '[' if array.is_none() => {
+                array = Some(line);
+                1
+            }
+            ']' if array.is_some() => {
+                array = None;
+                1
+            }
+            _ if first == '#' || rest.starts_with("//") => rest.find('\n').unwrap_or(rest.len()),
+            // The separator of RFC 7464, and the end of a file of DOS.
+            ',' | '\u{1e}' | '\u{1a}' => 1,
+            _ if first.is_whitespace() => first.len_utf8(),
+            _ => {
+                return Err((
+                    line,
+                    format!("expected a job like {{\"action\":\"noop\"}}, got {first:?}"),
+                ));
+            }
+        };
+        let piece;
+        (piece, rest) = rest.split_at(length);
+        all.extend((first == '{').then_some((line, piece)));
+        line += piece.matches('\n').count();
+    }
+    array.map_or(Ok(all), |line| {
+        Err((line, "this [ is never closed; is the file cut off?".to_owned()))
+    })
+}
+
+/// How long the object is that a text begins with, on this line.
+fn object_bytes(text: &str, line: usize) -> Result<usize, OnLine<String>> {
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let Some(Err(error)) = values.next() else { return Ok(values.byte_offset()) };
+    if error.is_eof() {
+        return Err((line, "the file ends within this job; is it cut off?".to_owned()));
+    }
+    let why = error.to_string();
+    let why = why.split(" at line ").next().unwrap_or_default();
+    let place = match error.line() {
+        0 | 1 => format!("at its byte {}", error.column()),
+        lines => format!("on line {}", line + lines - 1),
+    };
+    Err((line, format!("this job is not JSON: {why} {place}")))
+}
+
+/// With what the command line says of all that the job leaves out.
+fn completed(
+    mut job: SubmitJobRequest,
+    defaults: &SubmitJobRequest,
+) -> Result<SubmitJobRequest, String> {
+    for (own, default) in [
+        (&mut job.action, &defaults.action),
+        (&mut job.deadline, &defaults.deadline),
+        (&mut job.stop_timeout, &defaults.stop_timeout),
+        (&mut job.r#where, &defaults.r#where),
+        (&mut job.prefer, &defaults.prefer),
+    ] {
+        if own.is_empty() {
+            own.clone_from(default);
+        }
+    }
+    if job.action.is_empty() {
+        return Err(
+            "no \"action\"; add it, or name one for all: stint job submit ACTION --from FILE"
+                .to_owned(),
+        );
+    }
+    for (name, value) in defaults.parameters.iter().flat_map(|map| &map.entries) {
+        let own = &mut job.parameters.get_or_insert_default().entries;
+        own.entry(name.clone()).or_insert_with(|| value.clone());
+    }
+    job.capacity_map = job.capacity_map.or_else(|| defaults.capacity_map.clone());
+    job.retries = job.retries.or(defaults.retries);
+    job.priority = job.priority.or(defaults.priority);
+    Ok(job)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys(text: &str, scope: &str) -> Vec<String> {
+        let jobs = jobs(text, &SubmitJobRequest::default(), scope.as_bytes()).unwrap();
+        jobs.into_iter().map(|(_, job)| job.idempotency_key).collect()
+    }
+
+    #[test]
+    fn a_job_has_the_same_key_however_it_is_saved_and_in_every_version() {
+        let lines = "{\"action\":\"a\"}\n{\"action\":\"a\"}\n";
+        let expected = ["b2c916f8c8852eedc522c266209022b0.0", "b2c916f8c8852eedc522c266209022b0.1"];
+        for text in [
+            lines,
+            "# two\n\n{\"action\":\"a\"},\n// more\n{\"Action\":\"a\",\"retries\":null}",
+            "[\n  {\n    \"action\": \"a\"\n  },\n  {\"action\": \"\\u0061\"}\n]",
+        ] {
+            assert_eq!(keys(text, "f"), expected, "{text}");
+        }
+        assert_ne!(keys(lines, "g"), expected);
+    }
+
+    #[test]
+    fn a_mistake_is_told_with_the_line_of_its_job() {
+        for (text, words) in [
+            ("{\"action\":\"a\"\n{\"action\":\"b\"}", "on line 4"),
+            ("{\"action\":\"a", "cut off"),
+            ("[{\"action\":\"a\"},\n", "never closed"),
+            ("action,retries", "expected a job"),
+            ("{}", "no \"action\""),
+            (r#"{"action":"a","params":{}}"#, "params: there is no such field"),
+            (r#"{"action":"a","where":"gpu &&"}"#, "where: "),
+        ] {
+            let text = format!("{{\"action\":\n\"a\"}}\n{text}");
+            let wrong = jobs(&text, &SubmitJobRequest::default(), b"").unwrap_err();
+            assert!(matches!(&*wrong, [(3, why)] if why.contains(words)), "{text}: {wrong:?}");
+        }
+    }
+
+    #[test]
+    fn a_line_wins_over_the_command_line() {
+        let job = |json| stint_gateway::job_of_json(json).unwrap();
+        let defaults =
+            job(r#"{"action":"a","priority":9,"retries":2,"parameters":{"A":"1","B":"1"}}"#);
+        let line = job(r#"{"retries":0,"parameters":{"A":"2"}}"#);
+        let both = job(r#"{"action":"a","priority":9,"retries":0,"parameters":{"A":"2","B":"1"}}"#);
+        assert_eq!(completed(line, &defaults), Ok(both));
+    }
+}

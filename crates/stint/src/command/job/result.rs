@@ -1,0 +1,86 @@
+//! `stint job result`.
+
+use std::fs::{self, File};
+use std::io::{self, IsTerminal as _, Read as _, Seek as _, Take};
+
+use anyhow::{Context as _, ensure};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
+use stint_client::{is_over, v0};
+
+use super::{progress, wait};
+use crate::args::Output;
+use crate::command::{Caller, ids};
+use crate::exit::Exit;
+use crate::print::{self, plain};
+
+pub(super) async fn run(caller: &Caller, id: &str, waits: bool) -> anyhow::Result<Exit> {
+    let id = ids::job(caller, id).await?;
+    let job = if waits { wait(caller, &id).await? } else { caller.client.get_job(&id).await? };
+    if !waits && !is_over(&job) {
+        print::note(&format!("{}; --wait waits for its result", progress(&job)));
+        return Ok(Exit::TimedOut);
+    }
+    let exit = Exit::of_job(&job);
+    if caller.printer.0 == Output::Json {
+        let v0::Job { status, result, result_reference: file, .. } = job;
+        print::json(
+            &json!({"id": id, "status": status, "result": result, "resultReference": file}),
+        )?;
+    } else if exit == Exit::Done {
+        of_success(&job)?;
+    } else {
+        if !waits {
+            print::note(&progress(&job));
+        }
+        of_failure(&job);
+    }
+    Ok(exit)
+}
+
+fn of_success(job: &v0::Job) -> anyhow::Result<()> {
+    match (&job.result, &job.result_reference) {
+        (Some(text), _) if io::stdout().is_terminal() && !text.ends_with('\n') => {
+            print::line(text)?;
+        }
+        (Some(text), _) => print::text(text)?,
+        (None, Some(file)) => {
+            let elsewhere = || format!("{}, and cannot be read here", whereabouts(job, file));
+            print::raw(opened(file).with_context(elsewhere)?)?;
+        }
+        (None, None) => print::note(&format!("job {}: it has left no result", job.id)),
+    }
+    Ok(())
+}
+
+/// Nothing goes to standard output: a script would take the traceback for the result.
+fn of_failure(job: &v0::Job) {
+    if let Some(reason) = &job.result {
+        print::note(reason.trim_end());
+    }
+    if let Some(file) = &job.result_reference {
+        print::note(&whereabouts(job, file));
+    }
+    if !job.retried_by_id.is_empty() {
+        print::note(&format!("for its retry: stint job result {}", job.retried_by_id));
+    }
+}
+
+fn whereabouts(job: &v0::Job, file: &v0::ResultReference) -> String {
+    let (bytes, location) = (file.bytes, plain(&file.location));
+    format!(
+        "job {}: its result has {bytes} bytes and is in {location} on worker {}",
+        job.id, job.worker_id
+    )
+}
+
+/// The file, if this machine has it too. A worker names it, so only its checksum makes it the result.
+fn opened(reference: &v0::ResultReference) -> anyhow::Result<Take<File>> {
+    let found = fs::metadata(&reference.location)?;
+    ensure!(found.is_file() && found.len() == reference.bytes, "the file has another size");
+    let (mut file, mut hash) = (File::open(&reference.location)?, Sha256::new());
+    io::copy(&mut (&file).take(reference.bytes), &mut hash)?;
+    ensure!(format!("{:x}", hash.finalize()) == reference.sha256, "the file has another checksum");
+    file.rewind()?;
+    Ok(file.take(reference.bytes))
+}

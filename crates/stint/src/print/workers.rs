@@ -1,0 +1,82 @@
+//! Workers with what is wrong with them, and invitations for more.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use stint_client::v0;
+
+use super::{Error, Printer, counted, json, line, note, plain, shell_word, table};
+use crate::args::Output;
+use crate::limits::WARNED_WORKERS_SHOWN;
+use crate::local;
+
+impl Printer {
+    /// Workers, and beside them their warnings and who was turned away.
+    pub(crate) fn workers(self, list: &v0::ListWorkersResponse) -> Result<(), Error> {
+        if self.0 == Output::Json {
+            return json(list);
+        }
+        if list.workers.is_empty() {
+            note("no workers");
+        } else {
+            line(&table::workers(&list.workers))?;
+        }
+        for remark in warnings(&list.workers).iter().chain(&list.refused) {
+            note(&plain(remark));
+        }
+        if let Some(total) = list.total.filter(|_| !list.next.is_empty()) {
+            note(&format!(
+                "{} of {total} workers; --after {} has more",
+                list.workers.len(),
+                list.next
+            ));
+        }
+        Ok(())
+    }
+
+    /// The command to run on the new machine. `is_local` says that all replicas have loopback addresses.
+    pub(crate) fn worker_invitation(
+        self,
+        invited: &v0::InviteWorkerResponse,
+        ca: Option<&Path>,
+        is_local: bool,
+    ) -> Result<(), Error> {
+        if self.0 == Output::Json {
+            return json(invited);
+        }
+        let until = invited.expires_at.as_ref().map(local::in_full).unwrap_or_default();
+        let machines = counted(invited.uses, "machine");
+        note(&format!("{machines} can join with this until {until}; it is shown this once:"));
+        let command = format!("stint worker run --invitation {}", shell_word(&invited.invitation));
+        if let Some(ca) = ca {
+            line(&format!("{command} --ca {}", shell_word(&ca.to_string_lossy())))?;
+            note(&format!("copy {} to that machine first", ca.display()));
+        } else if is_local {
+            line(&command)?;
+        } else {
+            line(&format!("{command} --insecure-plain-text"))?;
+        }
+        if is_local {
+            note("the replicas have loopback addresses, so this works only on their own machine");
+        }
+        Ok(())
+    }
+}
+
+/// A line for each warning, with the workers that have it: a thousand may lack the same program.
+fn warnings(workers: &[v0::Worker]) -> Vec<String> {
+    let mut all: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for worker in workers {
+        for warning in &worker.warnings {
+            all.entry(warning).or_default().push(&worker.id);
+        }
+    }
+    let lines = all.into_iter().map(|(warning, ids)| {
+        let (shown, rest) = ids.split_at(ids.len().min(WARNED_WORKERS_SHOWN));
+        let who = if ids.len() == 1 { "worker" } else { "workers" };
+        let rest =
+            if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+        format!("{who} {}{rest}: {warning}", shown.join(", "))
+    });
+    lines.collect()
+}
