@@ -28,6 +28,7 @@ fn house() -> (Cluster, Document, Methods) {
         ..Options::default()
     };
     let cluster = Cluster::start(&options);
+    crate::placement::wait_for_labels(&cluster);
     let address = &cluster.replicas[0].address;
     let document = Document::of(address);
     let methods = Methods::of(address, cluster.admin.as_deref());
@@ -98,8 +99,8 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
     examples
 }
 
-/// What one replica alone refuses; `members` looks for the records of these.
-const OF_SEVERAL: &[&str] = &["RemoveReplica", "TransferLeader"];
+/// What one replica alone refuses; `members` and `placement` look for the records of these.
+const OF_SEVERAL: &[&str] = &["RemoveReplica", "TransferLeader", "RevokeWorker"];
 
 #[test]
 fn every_change_by_either_door_is_in_the_audit_log() {

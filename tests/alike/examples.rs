@@ -5,6 +5,7 @@
 
 mod attention;
 mod crons;
+mod workers;
 
 use serde_json::{Value, json};
 
@@ -102,6 +103,7 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
     match operation {
         "ListJobs" => list_jobs(cluster),
         "SubmitJob" => submit_job(),
+        "SubmitJobs" => submit_jobs(),
         "GetJob" => vec![
             same(about(ended(cluster))),
             same(about(waiting(cluster))),
@@ -127,7 +129,7 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
             same(about(waiting(cluster))),
             same(about(NOBODY)).refused("NO_SUCH_JOB"),
         ],
-        "ListWorkers" => vec![same(plain()).but(&["heartbeatExpiration"])],
+        "ListWorkers" | "InviteWorker" | "RevokeWorker" => workers::of(operation),
         "SetWorkerCapacity" => vec![
             same(about(WORKER).with_body(json!({"capacityMap": {"scan": 3}}))),
             same(about(WORKER).with_body(json!({}))),
@@ -155,7 +157,9 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
                 "jobHistoryCompactionEnabled": false,
                 "jobHistoryToKeep": 1_000_000,
                 "jobHistoryMaxAge": "48h",
+                "forgetWorkersAfter": "2d",
             }))),
+            same(body(json!({"forgetWorkersAfter": "0s"}))).refused("INVALID_PARAMETERS"),
             same(body(json!({"jobHistoryMaxAge": "soon"}))).refused("INVALID_PARAMETERS"),
         ],
         other => of_retries_and_queues(other, cluster),
@@ -346,7 +350,7 @@ fn submit_job() -> Vec<Example> {
     let full = json!({
         "action": "say", "parameters": {"A": "b", "": "é"}, "retries": 3,
         "capacityMap": {"scan": 1}, "deadline": "1h30m", "stopTimeout": "1.5h",
-        "scheduledAt": LATER,
+        "scheduledAt": LATER, "where": "gpu && zone != us", "prefer": "pack",
     });
     let with = |field: &str, value: Value| {
         let mut body = json!({"action": "noop", "scheduledAt": LATER});
@@ -359,11 +363,28 @@ fn submit_job() -> Vec<Example> {
         same(body(json!({}))).refused("INVALID_PARAMETERS"),
         same(with("action", json!("unheard-of"))).refused("NO_SUCH_ACTION"),
         same(with("retries", json!(1_001))).refused("INVALID_PARAMETERS"),
+        same(with("where", json!("gpu &&"))).refused("INVALID_PARAMETERS"),
+        same(with("prefer", json!("nearest"))).refused("INVALID_PARAMETERS"),
         same(with("deadline", json!("soon"))).refused("INVALID_PARAMETERS"),
         same(with("stopTimeout", json!("-1s"))).refused("INVALID_PARAMETERS"),
         same(with("capacityMap", json!({"scan": -1}))).refused("INVALID_PARAMETERS"),
         same(with("parameters", json!({"A": "x".repeat(300_000)}))).refused("INVALID_PARAMETERS"),
         same(with("parameters", json!({"A": "x".repeat(600_000)}))).refused("INVALID_PARAMETERS"),
+    ]
+}
+
+fn submit_jobs() -> Vec<Example> {
+    let first = json!({"action": "noop", "scheduledAt": LATER});
+    let beside = |job: Value| same(body(json!({"jobs": [first, job]})));
+    vec![
+        beside(first.clone()).but(&["id"]),
+        beside(json!({"action": "unheard-of"})).refused("NO_SUCH_ACTION"),
+        beside(json!({})).refused("INVALID_PARAMETERS"),
+        beside(json!({"action": "noop", "retries": 1_001})).refused("INVALID_PARAMETERS"),
+        beside(json!({"action": "noop", "idempotencyKey": "a b"})).refused("INVALID_PARAMETERS"),
+        same(body(json!({}))).refused("INVALID_PARAMETERS"),
+        same(body(json!({"jobs": vec![json!({"action": "noop"}); 10_001]})))
+            .refused("INVALID_PARAMETERS"),
     ]
 }
 
@@ -392,6 +413,8 @@ fn watch(cluster: &Cluster) -> Vec<Example> {
         same(query([("from", "0")])).first(12),
         same(query([("from", "0"), ("kinds", "jobs")])).first(6),
         same(query([("from", "0"), ("kinds", "crons,workers")])).first(3),
+        same(query([("fromIndex", "0")])).first(3),
+        same(query([("from", "0"), ("fromIndex", "1")])).refused("INVALID_PARAMETERS"),
         same(query([("kinds", "jobs,stars")])).refused("INVALID_PARAMETERS"),
     ]
 }

@@ -16,6 +16,8 @@ TEXTS = {
     "deadline": "1.5h",
     "stopTimeout": "300ms",
     "jobHistoryMaxAge": "24h",
+    "forgetWorkersAfter": "48h",
+    "where": "os == linux",
     "role": "operator",
 }
 

@@ -115,7 +115,15 @@ fn rightful(operation: &Described) -> &'static str {
     let path = operation.path.as_str();
     let is_look = operation.method == "GET";
     let is_for_all = ["/meta/settings", "/meta/cluster_status"].contains(&path) && is_look;
-    let inner = ["/tokens", "/audit", "/meta", "/declarations", "/checks/{id}/url"];
+    let inner = [
+        "/tokens",
+        "/audit",
+        "/meta",
+        "/declarations",
+        "/checks/{id}/url",
+        "/workers/invitations",
+        "/workers/{id}/revoke",
+    ];
     let is_inner = inner.iter().any(|inner| path.starts_with(inner));
     match (is_inner && !is_for_all, is_look) {
         (true, _) => "admin",

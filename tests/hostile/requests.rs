@@ -151,7 +151,11 @@ fn wrong_bodies(operation: &Described, cases: &mut Vec<Case>) {
     };
     // What a form does not have is passed over, whatever it says.
     let known = operation.fields.iter().flatten().map(|(name, _)| name).next().expect("a field");
-    let bytes = if path == "/declarations" { 16 << 20 } else { 1 << 20 };
+    let bytes = match path.as_str() {
+        "/declarations" => 16 << 20,
+        "/jobs/batch" => 4 << 20,
+        _ => 1 << 20,
+    };
     let large = format!(r#"{{"parameters":{{"p":"{}"}}}}"#, "x".repeat(bytes)).into_bytes();
     let bodies = [
         ("an open brace", b"{".to_vec(), NOT_JSON),
