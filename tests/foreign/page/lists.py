@@ -67,7 +67,7 @@ def a_job_that_waits_says_why(cluster, browser):
 
 def pages_and_sorting_go_through_many_jobs(cluster, browser):
     for number in range(60):
-        cluster.submit("noop", parameters={"batch": "pages", "number": str(number)})
+        cluster.submit("noop", parameters={"batch": "pages", "number": f"{number}th"})
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/jobs?text=pages&limit=25")
     keys = lambda: [it.get_attribute("data-key") for it in browser.all("tbody tr")]
@@ -128,7 +128,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
     browser.click(".pages button", "Newer")
     until("the next page of them", lambda: keys() == oldest[25:50])
     Select(browser.find("select[name=order]")).select_by_visible_text("newest first")
-    browser.fill("[name=text]", "59")
+    browser.fill("[name=text]", "59th")
     until("those of them alone", lambda: len(keys()) == 1)
     browser.driver.back()
     until("the first page of them", lambda: keys() == oldest[:25])
