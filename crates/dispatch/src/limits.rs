@@ -50,14 +50,23 @@ pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// A replica that has not answered after so long is not waited for alone: the next is asked, too.
 pub(crate) const HEAD_START: Duration = Duration::from_millis(400);
 
-/// How long a connection and its handshake may take.
+/// The same where no lease is at stake.
+pub(crate) const FIRST_HEAD_START: Duration = Duration::from_secs(2);
+
+/// How long a connection may take, without its handshake: to give that up would waste a busy replica's work.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The pause before the same replica is asked again, at first
+/// Streams in a row after which a worker's patience grows no more.
+pub(crate) const MISSES_MAX: u32 = 4;
+
+/// The pause before the same replica is asked again is this part of the search so far:
+pub(crate) const PAUSE_PART: u32 = 4;
+
+/// at least
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(100);
 
 /// and at most.
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes of a worker's message: no entry of its own is larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 1024 * 1024;

@@ -14,7 +14,9 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::limits::{CALL_TIMEOUT, CALLS_MAX, NEWS_MAX, OUTPUT_BYTES_PER_WORKER_MAX};
+use crate::limits::{
+    CALL_TIMEOUT, CALLS_MAX, FIRST_HEAD_START, NEWS_MAX, OUTPUT_BYTES_PER_WORKER_MAX,
+};
 use crate::wire::{self, Identity};
 
 pub use route::{Route, Tls};
@@ -25,10 +27,16 @@ use stream::{Asked, Carrier};
 /// # Errors
 /// [`Error::Refused`] with the cluster's reason, [`Error::Unavailable`] if no replica answers for a while.
 pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Result<(), Error> {
-    let joining = search::first(route, &route.addresses, Some(CALL_TIMEOUT), |mut client| {
-        let request = identity.sign(pb::JoinRequest { invitation: invitation.to_owned() });
-        async move { client.join(request).await }
-    });
+    let joining = search::first(
+        route,
+        &route.addresses,
+        FIRST_HEAD_START,
+        Some(CALL_TIMEOUT),
+        |mut client| {
+            let request = identity.sign(pb::JoinRequest { invitation: invitation.to_owned() });
+            async move { client.join(request).await }
+        },
+    );
     joining.await.map(drop)
 }
 

@@ -8,6 +8,7 @@ use hyper_util::rt::TokioIo;
 use stint_proto::work::v1::work_client::WorkClient;
 use stint_tls::{Carrier, Files, Network, Outgoing};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
@@ -51,16 +52,15 @@ impl Route {
             .map_err(|_| Status::failed_precondition("it is no address: write host:port"))?;
         let (route, address) = (self.clone(), address.to_owned());
         let connector = tower::service_fn(move |_| route.clone().dial(address.clone()));
-        let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT);
         let channel = endpoint.connect_with_connector(connector).await;
         channel.map(Client::new).map_err(|error| Status::unavailable(cause(&error)))
     }
 
     async fn dial(self, address: String) -> io::Result<TokioIo<Box<dyn Carrier>>> {
         if let Some(network) = self.network {
-            return Ok(TokioIo::new(network.connect(&address).await?));
+            return Ok(TokioIo::new(timeout(CONNECT_TIMEOUT, network.connect(&address)).await??));
         }
-        let stream = TcpStream::connect(&address).await?;
+        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await??;
         stream.set_nodelay(true)?;
         let Some(tls) = self.tls else { return Ok(TokioIo::new(Box::new(stream))) };
         let outgoing = tokio::task::spawn_blocking(move || tls.load()).await?;

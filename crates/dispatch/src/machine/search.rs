@@ -2,6 +2,8 @@
 //!
 //! Each address is tried by itself, again and again, so that one which never answers holds up no other: the
 //! worker's lease does not wait.
+//! But handshakes of all workers can keep busy replicas from ever electing a leader. So a connection is kept
+//! while its replica answers, and pauses grow with the search.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,32 +15,45 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Status};
 
 use super::route::{Client, Route, reason};
-use crate::limits::{CALL_TIMEOUT, HEAD_START, PAUSE_MAX, PAUSE_MIN};
+use crate::limits::{CALL_TIMEOUT, PAUSE_MAX, PAUSE_MIN, PAUSE_PART};
 
 /// The first of `addresses` at which `call` succeeds. Goes on for `limit`, or for ever, unless the cluster
 /// refuses.
 pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
     route: &Route,
     addresses: &[String],
+    head_start: Duration,
     limit: Option<Duration>,
     call: impl Fn(Client) -> Called,
 ) -> Result<(String, T), Error> {
     let call = &call;
-    let attempt = |address: String, pause: Duration| async move {
+    let attempt = |address: String, mut kept: Option<Client>, pause: Duration| async move {
         sleep(pause).await;
-        let calling = Box::pin(async { call(route.open(&address).await?).await });
+        let calling = Box::pin(async {
+            let client = match kept.take() {
+                Some(client) => client,
+                None => route.open(&address).await?,
+            };
+            let outcome = call(client.clone()).await;
+            // Behind a load balancer the next connection may lead to a replica that is well.
+            let is_answer = |status: &Status| std::error::Error::source(status).is_none();
+            kept = (pause < PAUSE_MAX && outcome.as_ref().is_err_and(is_answer)).then_some(client);
+            outcome
+        });
         let outcome = timeout(CALL_TIMEOUT, calling).await;
-        (address, pause, outcome.unwrap_or_else(|_| Err(Status::unavailable("it does not answer"))))
+        (address, kept, outcome.unwrap_or_else(|_| Err(Status::unavailable("it does not answer"))))
     };
-    let end = Instant::now() + limit.unwrap_or_default();
+    let began = Instant::now();
+    let end = began + limit.unwrap_or_default();
     let (mut untried, mut attempts) = (addresses.iter(), FuturesUnordered::new());
     let mut failures = Failures::default();
     while !addresses.iter().all(|address| failures.is_refused_by(address)) {
-        attempts.extend(untried.next().map(|address| attempt(address.clone(), Duration::ZERO)));
-        let (address, pause, outcome) = tokio::select! {
+        attempts
+            .extend(untried.next().map(|address| attempt(address.clone(), None, Duration::ZERO)));
+        let (address, kept, outcome) = tokio::select! {
             biased;
             Some(ended) = attempts.next() => ended,
-            () = sleep(HEAD_START), if untried.len() > 0 => continue,
+            () = sleep(head_start), if untried.len() > 0 => continue,
             () = sleep_until(end), if limit.is_some() => {
                 return Err(Error::Unavailable(failures.in_words()));
             }
@@ -47,7 +62,8 @@ pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
             Ok(answer) => return Ok((address, answer)),
             Err(status) => failures.note(&address, &status)?,
         }
-        attempts.push(attempt(address, (pause * 2).clamp(PAUSE_MIN, PAUSE_MAX)));
+        let pause = (began.elapsed() / PAUSE_PART).clamp(PAUSE_MIN, PAUSE_MAX);
+        attempts.push(attempt(address, kept, pause));
     }
     Err(Error::Refused(failures.in_words()))
 }

@@ -15,7 +15,7 @@ use tonic::Streaming;
 
 use super::route::{Route, reason};
 use super::search;
-use crate::limits::{NEWS_MAX, PATIENCE_MAX, PAUSE_MIN};
+use crate::limits::{FIRST_HEAD_START, HEAD_START, MISSES_MAX, NEWS_MAX, PATIENCE_MAX, PAUSE_MIN};
 use crate::wire::{self, Identity};
 
 /// A call that waits to be sent.
@@ -37,7 +37,7 @@ pub(super) struct Carrier {
     pub(super) learned: watch::Sender<Vec<String>>,
     /// In minutes, as the worker was told last.
     pub(super) clock_ahead: i64,
-    /// Streams in a row that were left with a renewal unanswered. The next has longer: all replicas may be slow.
+    /// Streams that were left since a renewal was answered in time. The next has longer: all replicas may be slow.
     pub(super) misses: u32,
 }
 
@@ -70,7 +70,7 @@ impl Carrier {
                 }
             };
             tracing::warn!(address = stream.address, why, "the worker leaves its replica");
-            self.misses += u32::from(!stream.vital.is_empty());
+            self.misses = (self.misses + 1).min(MISSES_MAX);
             left = Some(stream.address.clone());
             drop(stream);
             sleep_until(began + PAUSE_MIN).await;
@@ -85,7 +85,8 @@ impl Carrier {
         let first = id.checked_rem(addresses.len()).unwrap_or_default();
         addresses.rotate_left(first);
         addresses.extend(left.map(str::to_owned));
-        let found = search::first(&self.route, &addresses, None, |mut client| {
+        let head_start = if left.is_some() { HEAD_START * self.misses } else { FIRST_HEAD_START };
+        let found = search::first(&self.route, &addresses, head_start, None, |mut client| {
             let (up, said) = mpsc::channel(NEWS_MAX);
             let request = self.identity.sign(ReceiverStream::new(said));
             async move { Ok((up, client.attach(request).await?.into_inner())) }
@@ -106,9 +107,8 @@ impl Carrier {
 
     /// Carries one message, or says why the stream is of no more use.
     async fn carry(&mut self, stream: &mut Stream) -> Result<(), String> {
-        let grace = stream.patience * self.misses.min(2);
-        let since =
-            stream.vital.values().map(|sent| *sent + grace).fold(stream.heard_at, Instant::min);
+        let patience = stream.patience * (self.misses + 1);
+        let since = stream.vital.values().copied().fold(stream.heard_at, Instant::min);
         tokio::select! {
             biased;
             Some(asked) = self.asked.recv() => stream.ask(asked),
@@ -120,7 +120,7 @@ impl Carrier {
                 let message = heard.map_err(|status| reason(&status))?;
                 self.hear(stream, message.ok_or("it has ended the stream")?).await
             }
-            () = sleep_until(since + stream.patience) => Err("it does not answer in time".to_owned()),
+            () = sleep_until(since + patience) => Err("it does not answer in time".to_owned()),
         }
     }
 
