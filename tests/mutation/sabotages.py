@@ -156,8 +156,8 @@ SABOTAGES = [
      "    let (declared, limit) = (body.size_hint().lower(), limit << 8);",
      gateway("bad_input::")),
     ("an idempotency key is as good as none", "crates/gateway/src/api/idempotency.rs",
-     "        for part in [PURPOSE, user.as_bytes(), &self.0] {",
-     "        for part in [PURPOSE, user.as_bytes(), Builder::nil().as_uuid().as_bytes()] {",
+     "        id_of(hashed(&[PURPOSE, user.as_bytes(), &self.0]))",
+     "        id_of(hashed(&[PURPOSE, user.as_bytes(), Builder::nil().as_uuid().as_bytes()]))",
      gateway("idempot")),
     # The guardians of runs.
     ("a guardian may be paged out", "crates/worker/src/guardian/memory.rs",

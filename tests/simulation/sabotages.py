@@ -119,10 +119,10 @@ SABOTAGES = [
     ]),
     ("a submission that is sent again is another job", [
         ("gateway/src/api/idempotency.rs",
-         "        let hash: [u8; 32] = hash.finalize().into();\n",
+         "    let hash: [u8; 32] = hash.finalize().into();\n",
          "        if SABOTAGED {\n"
          "            hash.update(format!(\"{:?}\", std::time::SystemTime::now()));\n"
          "        }\n"
-         "        let hash: [u8; 32] = hash.finalize().into();\n"),
+         "    let hash: [u8; 32] = hash.finalize().into();\n"),
     ]),
 ]

@@ -71,7 +71,7 @@ async fn watch_by_grpc(
     secret: &Secret,
 ) -> Result<Streaming<v0::WatchResponse>, Status> {
     let mut events = EventsClient::new(channel.clone());
-    let message = v0::WatchRequest { from: None, kinds: Vec::new(), all: false };
+    let message = v0::WatchRequest::default();
     Ok(events.watch(request(secret, message)).await?.into_inner())
 }
 
