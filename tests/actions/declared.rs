@@ -116,6 +116,7 @@ fn actions_can_be_looked_at_and_tell_no_command() {
         "description": "Looks into an image.",
         "builtIn": false,
         "workers": ["000000000001"],
+        "workerCount": 1,
         "onWorkerLoss": "reclaim",
         "backoff": {"first": "10ms", "factorPercent": 200, "max": "1s", "jitterPercent": 50},
         "deadline": "1h",

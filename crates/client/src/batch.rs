@@ -39,6 +39,14 @@ impl Client {
     }
 
     /// [`Client::submit_jobs`] without a key for the batch as a whole.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let job = stint_client::v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
+    /// client.submit_all(vec![job; 500]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn submit_all(
         &self,
         jobs: Vec<v0::SubmitJobRequest>,

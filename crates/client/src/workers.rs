@@ -52,6 +52,14 @@ impl Client {
     }
 
     /// One page of such a list. Its `next` is the `after` of the one that follows.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let first = stint_client::v0::ListWorkersRequest { limit: 50, ..Default::default() };
+    /// println!("more after {}", client.page_workers(first).await?.next);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn page_workers(
         &self,
         which: v0::ListWorkersRequest,
@@ -69,6 +77,14 @@ impl Client {
     /// Makes an invitation with which machines join as workers without a vote. It is told this once.
     ///
     /// If an answer is lost another one is made: nobody knows the secret of the first, and it expires.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let invited = client.invite_worker(Default::default()).await?;
+    /// println!("stint worker run --invitation {}", invited.invitation);
+    /// # Ok(())
+    /// # }
+    /// ```
     pub async fn invite_worker(
         &self,
         terms: v0::InviteWorkerRequest,
@@ -81,6 +97,13 @@ impl Client {
     }
 
     /// Shuts out a worker without a vote, for good.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.revoke_worker("c787d7e2a5ba").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
     /// [`Code::NoSuchWorker`] if there is none; [`Code::Conflict`] if it is the worker of a replica.

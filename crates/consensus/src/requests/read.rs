@@ -16,8 +16,8 @@ use crate::codec::{decode_job, decode_lines};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{GAPS_PER_READ_MAX, LEADER_PAUSE, LINES_BYTES_MAX, LIST_LIVE_MAX};
-use crate::peers::troubles::unanswered;
 use crate::peers::Lane;
+use crate::peers::troubles::unanswered;
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, Place};
 
@@ -86,7 +86,8 @@ impl Inner {
         let client = self.peers.client(leader, &address, Lane::Request);
         let mut client = client.map_err(|status| unanswered(leader, &status))?;
         let request = pb::ReadIndexRequest { cluster: self.cluster.to_vec() };
-        let answer = client.read_index(request).await.map_err(|status| unanswered(leader, &status))?;
+        let answer =
+            client.read_index(request).await.map_err(|status| unanswered(leader, &status))?;
         match answer.into_inner().result {
             Some(pb::read_index_response::Result::ReadIndex(index)) => Ok(index),
             Some(pb::read_index_response::Result::Unavailable(why)) => Err(why),

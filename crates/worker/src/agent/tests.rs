@@ -122,6 +122,7 @@ async fn a_run_that_cannot_be_killed_does_not_hold_up_the_farewell() {
     agent.begin_farewell();
     // Nothing else is due for a long time.
     agent.renewal.at = Instant::now() + LONG;
+    agent.findings = Findings::default();
     let late = Instant::now() + drain_limit + DRAIN_GRACE;
     agent.leave(late);
     assert!(orders.borrow().is_lost, "what should be over goes on");
