@@ -217,6 +217,18 @@ impl State {
 
     /// Why a job of this action and this shape waits although it is due.
     fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
+        // Each submission asks this, and mostly one of the first workers could take it.
+        let could_take = |worker: &Worker| {
+            worker.is_ready()
+                && worker.draining.is_none()
+                && self.may_run(worker, action)
+                && shape.selects(worker)
+                && worker.capacity().fits(&CapacityMap::default(), &shape.need)
+                && worker.fits(&shape.need)
+        };
+        if shape.worker.is_none() && self.workers.values().any(|worker| could_take(worker)) {
+            return WaitReason::Soon;
+        }
         let (offering, need) = match self.workers_for(action, shape) {
             Ok(workers) => (workers, &shape.need),
             Err(reason) => return reason,
