@@ -390,7 +390,7 @@ pub(crate) fn parts() -> Parts {
         incarnation: Incarnation(5),
         status,
         is_confirmed: true,
-        actions: actions(),
+        actions: actions().into(),
         declared: None,
         offer_number: 3,
         capacity_declared: capacity(),

@@ -337,7 +337,7 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             other => return Err(Garbled::new("status of a worker", other)),
         },
         is_confirmed: worker.is_confirmed,
-        actions: offers_of((worker.actions, worker.offers))?,
+        actions: offers_of((worker.actions, worker.offers))?.into(),
         // In a chunk.
         declared: None,
         offer_number: worker.offer_number,

@@ -70,7 +70,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         incarnation: new.incarnation,
         status: WorkerStatus::Running,
         is_confirmed: false,
-        actions: new.actions,
+        actions: new.actions.into(),
         declared: None,
         offer_number: 0,
         capacity_declared: new.capacity,

@@ -23,7 +23,7 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
     let profile = new.profile.map(kept_profile).transpose()?;
     let id = new.worker;
     state.relist_worker(id, |worker| {
-        worker.actions = new.actions;
+        worker.actions = new.actions.into();
         worker.declared = new.declared;
         worker.offer_number = new.number;
         worker.capacity_declared = new.capacity;

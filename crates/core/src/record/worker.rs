@@ -43,8 +43,8 @@ pub struct Worker {
     pub status: WorkerStatus,
     /// Whether nothing of its former lives runs any more; it claims nothing before.
     pub is_confirmed: bool,
-    /// The actions that it offers.
-    pub actions: BTreeMap<String, ActionOffer>,
+    /// The actions that it offers. They are most of a record, of which each event keeps a copy.
+    pub actions: Arc<BTreeMap<String, ActionOffer>>,
     /// What it says of the declared actions; nothing if it accepts none.
     pub declared: Option<DeclaredOffer>,
     /// The number of the offer that they are from; 0 for those that it registered with.
@@ -105,7 +105,7 @@ impl Worker {
             incarnation: Incarnation(0),
             status: WorkerStatus::Shutdown,
             is_confirmed: false,
-            actions: BTreeMap::new(),
+            actions: Arc::default(),
             declared: None,
             offer_number: 0,
             capacity_declared: CapacityMap::default(),

@@ -91,11 +91,6 @@ impl State {
         !self.would_get(worker, 1).is_empty()
     }
 
-    /// Whether it would get a notification to send if it asked for no job at all.
-    pub fn has_notifications_for(&self, worker: WorkerId) -> bool {
-        !self.would_get(worker, 0).is_empty()
-    }
-
     /// The jobs that it would get if it asked for `max` now.
     pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());

@@ -63,7 +63,7 @@ impl Model {
             incarnation: new.incarnation,
             status: WorkerStatus::Running,
             is_confirmed: false,
-            actions: new.actions.clone(),
+            actions: new.actions.clone().into(),
             declared: None,
             offer_number: 0,
             capacity_declared: new.capacity.clone(),
