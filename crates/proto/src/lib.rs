@@ -7,6 +7,7 @@
 #![allow(clippy::all, reason = "the code is generated, and nobody formats or shapes it by hand")]
 
 mod answer;
+mod codec;
 mod json;
 mod presence;
 

@@ -68,8 +68,11 @@ impl RequestIds {
             return id.clone();
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        HeaderValue::try_from(format!("{}-{number}", self.prefix))
-            .expect("digits and a hyphen are a header value")
+        let mut id = HeaderValue::try_from([&self.prefix, "-", &number.to_string()].concat())
+            .expect("digits and a hyphen are a header value");
+        // It never comes again: in the table of HTTP/2 it would only push out headers that do.
+        id.set_sensitive(true);
+        id
     }
 }
 
