@@ -1,6 +1,5 @@
 //! What only the leader does by itself: the passing of time, ticks of crons, the end of leases.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +13,8 @@ use crate::limits::{DUE_LOOK, LEASE_LOOK};
 
 mod crons;
 
-/// The last renewal of each live worker, and when this leader saw it first, on its own clock.
-type Seen = BTreeMap<WorkerId, (Epoch, u64, Instant)>;
+/// The last renewal of each live worker, and when this leader saw it first, on its own clock. By id.
+type Seen = Vec<((WorkerId, Epoch, u64), Instant)>;
 
 /// What a leader knows of leases, and when it looks again.
 struct Leases {
@@ -121,23 +120,20 @@ async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
     let mut ends = Vec::new();
     {
         let view = inner.applied.read();
-        seen.retain(|id, _| view.state.worker(*id).is_some());
-        for worker in view.state.workers() {
-            if worker.status != WorkerStatus::Running {
-                seen.remove(&worker.id);
-                continue;
-            }
+        let before = std::mem::replace(seen, Vec::with_capacity(seen.len()));
+        let mut before = before.into_iter().peekable();
+        for worker in view.state.workers().filter(|worker| worker.status == WorkerStatus::Running) {
             let lease = Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin;
-            let last = seen.entry(worker.id).or_insert((worker.epoch, worker.renewal, now));
-            if (last.0, last.1) != (worker.epoch, worker.renewal) {
-                *last = (worker.epoch, worker.renewal, now);
-            }
-            if now.duration_since(last.2) >= lease {
-                over.push((worker.id, worker.epoch, worker.renewal));
+            let last = (worker.id, worker.epoch, worker.renewal);
+            while before.next_if(|(known, _)| *known < last).is_some() {}
+            let since = before.next_if(|(known, _)| *known == last).map_or(now, |(_, at)| at);
+            seen.push((last, since));
+            if since + lease <= now {
+                over.push(last);
                 // Unless it is over now, which is worth another try.
                 ends.push(now + LEASE_LOOK);
             } else {
-                ends.push(last.2 + lease);
+                ends.push(since + lease);
             }
         }
     }
