@@ -14,6 +14,15 @@ pub(crate) const OFFERS_MAX: usize = 4;
 /// After so long the jobs of an offer are offered to others, too: its worker may be frozen.
 pub(crate) const OFFER_PATIENCE: Duration = Duration::from_millis(100);
 
+/// How long a follower leaves a job to those who were faster last time: a few commits.
+pub(crate) const CEDE_TIME: Duration = Duration::from_millis(10);
+
+/// Jobs that it leaves to them at once. Where more come, there are some for everybody.
+pub(crate) const CEDED_MAX: usize = 4;
+
+/// Actions of which it remembers that others were faster.
+pub(crate) const LOST_ACTIONS_MAX: usize = 256;
+
 /// A worker's share of what waits is at least this, since an entry for each job is dear.
 pub(crate) const SHARE_MIN: usize = 8;
 
@@ -22,12 +31,6 @@ pub(crate) const UPKEEP_PAUSE: Duration = Duration::from_secs(2);
 
 /// How often it looks at the feature level, while that is too low for profiles.
 pub(crate) const LEVEL_PAUSE: Duration = Duration::from_millis(50);
-
-/// A renewal waits for others for this part of its lease,
-pub(crate) const RENEWAL_WAIT_PART: u32 = 40;
-
-/// and at most for so long.
-pub(crate) const RENEWAL_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// Renewals in one entry.
 pub(crate) const RENEWALS_MAX: usize = 1_024;
@@ -38,8 +41,14 @@ pub(crate) const PATIENCE_PART: u32 = 4;
 /// At least so long, or a busy machine would lose all its connections,
 pub(crate) const PATIENCE_MIN: Duration = Duration::from_millis(500);
 
-/// and at most so long. A replica speaks twice in that time.
-pub(crate) const PATIENCE_MAX: Duration = Duration::from_millis(2_400);
+/// and at most so long.
+pub(crate) const PATIENCE_MAX: Duration = Duration::from_millis(2_500);
+
+/// A replica speaks so long before its worker's patience ends, and not before half of it.
+pub(crate) const PULSE_LEAD: Duration = Duration::from_millis(700);
+
+/// After this part of that patience a pulse goes along with any answer: then it costs no packet of its own.
+pub(crate) const PULSE_ALONG_PART: u32 = 8;
 
 /// Unanswered calls of one worker. Renewals have as many places more.
 pub(crate) const CALLS_MAX: usize = 128;

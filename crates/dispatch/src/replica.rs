@@ -5,6 +5,7 @@ mod compaction;
 mod line;
 mod local;
 mod questions;
+mod races;
 mod renewals;
 mod rights;
 mod seats;
@@ -49,8 +50,6 @@ struct Hub {
     output: Arc<Semaphore>,
     /// Where clients reach the replicas.
     addresses: watch::Sender<Vec<String>>,
-    /// Pulses are counted from here, so that the replica wakes once for all of them.
-    began: Instant,
 }
 
 impl Dispatcher {
@@ -65,7 +64,6 @@ impl Dispatcher {
             refusals: Mutex::default(),
             output: Arc::new(Semaphore::new(OUTPUT_BYTES_MAX)),
             addresses: watch::Sender::default(),
-            began: Instant::now(),
             replica,
         });
         tasks.spawn(Arc::clone(&hub).follow(events));
@@ -124,7 +122,7 @@ impl Hub {
     /// Tells what has happened, or all anew if that is not known, and makes offers. Returns when the first of
     /// those lapses.
     fn dispatch(&self, happenings: Option<&[Happening]>, now: Instant) -> Option<Instant> {
-        let time = self.replica.now();
+        let (time, is_leader) = (self.replica.now(), self.replica.is_leader());
         let mut seats = self.seats.lock();
         self.replica.with_state(|state| {
             match happenings {
@@ -134,6 +132,9 @@ impl Hub {
                     }
                 }
                 None => seats.fall_behind(),
+            }
+            if is_leader {
+                seats.go_first();
             }
             seats.catch_up(state, time);
             seats.offer(state, now)

@@ -9,6 +9,7 @@ mod news;
 mod reach;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -25,6 +26,12 @@ pub struct Link {
     pub cluster: Cluster,
     /// What it hears, in the order of the log.
     pub news: mpsc::Receiver<News>,
+}
+
+/// How long a replica keeps a machine's renewal back, so that others ride in the same entry: a twentieth of the
+/// lease, and half a second at most.
+pub fn renewal_wait(lease: Duration) -> Duration {
+    (lease / 20).min(Duration::from_millis(500))
 }
 
 /// There is no answer. A refusal of the log is not here: it is one.

@@ -107,3 +107,28 @@ impl Failures {
         all.reduce(|all, one| format!("{all}; {one}")).unwrap_or("no replica answers".to_owned())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_replica_without_a_leader_is_asked_less_and_less_often_over_one_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let addresses = [listener.local_addr().unwrap().to_string()];
+        let calls = Cell::new(0);
+        let call = |_| {
+            calls.set(calls.get() + 1);
+            std::future::ready(Err::<(), _>(Status::unavailable("no leader")))
+        };
+        let limit = Some(PAUSE_MIN * 20);
+        let error = first(&Route::default(), &addresses, PAUSE_MIN, limit, call).await.unwrap_err();
+        assert!(error.to_string().ends_with("no leader"), "{error}");
+        assert!(calls.get() <= 13, "{} calls, where even pauses make 20", calls.get());
+        listener.set_nonblocking(true).unwrap();
+        assert_eq!(listener.incoming().map_while(Result::ok).count(), 1);
+    }
+}

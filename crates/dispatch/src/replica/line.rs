@@ -11,6 +11,7 @@ use stint_core::{JobId, State, WorkerId};
 use stint_work::Want;
 use tokio::time::Instant;
 
+use super::races::Races;
 use crate::limits::{OFFER_PATIENCE, OFFERS_MAX, SHARE_MIN};
 
 /// One attachment of a worker to a replica.
@@ -34,6 +35,7 @@ pub(super) struct Line {
     open: BTreeSet<String>,
     is_all_open: bool,
     offers: BTreeMap<SeatId, Offer>,
+    pub(super) races: Races,
 }
 
 struct Offer {
@@ -46,7 +48,7 @@ struct Round<'a> {
     state: &'a State,
     /// How many jobs an offer is for; `None` where there is nobody to share with.
     share: Option<usize>,
-    /// Jobs on offer that still wait.
+    /// Jobs on offer, or left to other replicas, that still wait.
     promised: BTreeSet<JobId>,
     /// How many more workers may be found that would get something.
     finds: usize,
@@ -85,8 +87,12 @@ impl Line {
         self.is_all_open = true;
     }
 
+    pub(super) fn heads_an_offer(&self, job: JobId) -> bool {
+        self.offers.values().any(|offer| offer.jobs.first() == Some(&job))
+    }
+
     pub(super) fn lapse_at(&self) -> Option<Instant> {
-        self.offers.values().map(|offer| offer.lapse_at).min()
+        self.offers.values().map(|offer| offer.lapse_at).chain(self.races.lapse_at()).min()
     }
 
     /// Who is offered how many jobs. Nobody is forgotten: a worker stays stirred, and an action open, until a look
@@ -98,6 +104,7 @@ impl Line {
         is_ready: impl Fn(SeatId) -> bool,
     ) -> Vec<(SeatId, u32)> {
         self.offers.retain(|_, offer| offer.lapse_at > now);
+        self.races.lapse(now);
         let mut round = self.round(state);
         let due = if self.is_all_open {
             state.due_count()
@@ -138,6 +145,7 @@ impl Line {
                 .offers
                 .values()
                 .flat_map(|offer| &offer.jobs)
+                .chain(self.races.ceded())
                 .copied()
                 .filter(waits)
                 .collect(),

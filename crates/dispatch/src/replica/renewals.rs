@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{Command, Epoch, Refusal, Reply, WorkerId};
-use stint_work::Error;
+use stint_work::{Error, renewal_wait};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::failed;
-use crate::limits::{RENEWAL_WAIT_MAX, RENEWAL_WAIT_PART, RENEWALS_MAX};
+use crate::limits::RENEWALS_MAX;
 
 type Answer = Result<Result<Reply, Refusal>, Error>;
 
@@ -35,7 +35,7 @@ impl Renewals {
     /// Answers as a heartbeat would be answered.
     pub(super) async fn renew(&self, life: (WorkerId, Epoch), lease: Duration) -> Answer {
         let (answer, answered) = oneshot::channel();
-        let by = Instant::now() + (lease / RENEWAL_WAIT_PART).min(RENEWAL_WAIT_MAX);
+        let by = Instant::now() + renewal_wait(lease);
         self.0.send(Renewal { life, by, answer }).await.map_err(|_| Error::ReplicaStopped)?;
         answered.await.unwrap_or(Err(Error::ReplicaStopped))
     }

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::line::{Line, SeatId};
+use super::races::Races;
 use crate::limits::SEATS_PER_WORKER_MAX;
 
 #[derive(Default)]
@@ -74,6 +75,7 @@ impl Seats {
         match event {
             Event::Claimed(job) => {
                 self.tell_holder(job, |_| claimed(state, job));
+                self.end_race(job);
                 if has_preference(state, job) {
                     // The next one may prefer another worker now.
                     self.line.open(&job.spec.action);
@@ -90,7 +92,10 @@ impl Seats {
             }
             Event::Due(job) => match job.policy.pinned_to() {
                 Some(worker) => self.of(worker).into_iter().for_each(|seat| self.line.stir(seat)),
-                None => self.line.open(&job.spec.action),
+                None => {
+                    self.line.races.due(job.id, &job.spec.action, Instant::now());
+                    self.line.open(&job.spec.action);
+                }
             },
             Event::QueueResumed(action) => self.line.open(action),
             Event::LimitFreed | Event::RulesDeclared => self.line.open_all(),
@@ -101,6 +106,19 @@ impl Seats {
             }
             _ => {}
         }
+    }
+
+    fn end_race(&mut self, job: &Job) {
+        self.line.races.claimed(job.id);
+        let is_elsewhere = || job.run().is_some_and(|run| self.of(run.worker).is_empty());
+        if self.line.heads_an_offer(job.id) && is_elsewhere() {
+            self.line.races.lose(&job.spec.action);
+        }
+    }
+
+    /// The leader cedes no job: its workers have the shortest way.
+    pub(super) fn go_first(&mut self) {
+        self.line.races = Races::default();
     }
 
     /// The replica has missed events.

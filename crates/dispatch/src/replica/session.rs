@@ -4,6 +4,7 @@
 
 use std::fmt::Display;
 use std::net::IpAddr;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use tonic::{Status, Streaming};
 use super::{Dispatcher, Hub, Seat, admission, compaction, failed, questions, rights};
 use crate::limits::{
     CALLS_MAX, OUTPUT_BYTES_PER_WORKER_MAX, PATIENCE_MAX, PATIENCE_MIN, PATIENCE_PART,
+    PULSE_ALONG_PART, PULSE_LEAD,
 };
 use crate::wire;
 
@@ -63,7 +65,9 @@ pub(super) struct Session {
     calls: JoinSet<pb::ToWorker>,
     output: Arc<Semaphore>,
     addresses: watch::Receiver<Vec<String>>,
-    pulse_at: Instant,
+    /// When the next pulse may go along with an answer, and when it goes by itself.
+    pulse: Range<Instant>,
+    has_answered: bool,
 }
 
 impl Session {
@@ -79,9 +83,18 @@ impl Session {
         let mut addresses = seat.hub().addresses.subscribe();
         addresses.mark_changed();
         let output = Arc::new(Semaphore::new(OUTPUT_BYTES_PER_WORKER_MAX));
-        let (calls, pulse_at) = (JoinSet::new(), Instant::now());
-        let session =
-            Box::new(Self { seat, caller, news, said, calls, output, addresses, pulse_at });
+        let (calls, pulse) = (JoinSet::new(), Instant::now()..Instant::now());
+        let session = Box::new(Self {
+            seat,
+            caller,
+            news,
+            said,
+            calls,
+            output,
+            addresses,
+            pulse,
+            has_answered: false,
+        });
         Box::pin(stream::unfold(session, |mut session| async move {
             Some((Ok(session.next().await?), session))
         }))
@@ -90,11 +103,17 @@ impl Session {
     /// The next message to the worker; `None` ends the stream.
     async fn next(&mut self) -> Option<pb::ToWorker> {
         let kind = loop {
+            if std::mem::take(&mut self.has_answered) && self.pulse.start <= Instant::now() {
+                break self.pulse();
+            }
             tokio::select! {
                 biased;
-                Some(answer) = self.calls.join_next() => return answer.ok(),
+                Some(answer) = self.calls.join_next() => {
+                    self.has_answered = true;
+                    return answer.ok();
+                }
                 news = self.news.recv() => break wire::news(news?)?,
-                () = sleep_until(self.pulse_at) => break self.pulse(),
+                () = sleep_until(self.pulse.end) => break self.pulse(),
                 said = self.said.message() => {
                     // Its record may have gone since the stream began.
                     let said = said.ok()?.filter(|_| self.caller.is_known(self.seat.hub()))?;
@@ -110,8 +129,9 @@ impl Session {
     fn pulse(&mut self) -> Kind {
         let hub = self.seat.hub();
         let patience = (self.caller.lease(hub) / PATIENCE_PART).clamp(PATIENCE_MIN, PATIENCE_MAX);
-        let next = (wire::ms(hub.began.elapsed()) + 1).next_multiple_of(wire::ms(patience / 2));
-        self.pulse_at = hub.began + Duration::from_millis(next);
+        let (now, silence) =
+            (Instant::now(), patience.saturating_sub(PULSE_LEAD).max(patience / 2));
+        self.pulse = now + patience / PULSE_ALONG_PART..now + silence;
         let now_ms = hub.replica.now().as_ms();
         let addresses = self.addresses.borrow_and_update();
         let addresses = if addresses.has_changed() { addresses.clone() } else { Vec::new() };

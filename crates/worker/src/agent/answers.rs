@@ -90,7 +90,10 @@ impl Agent {
                     self.life = Life::Living(epoch);
                 }
             }
-            Ask::Renew { sent } => self.renewed(sent),
+            Ask::Renew { sent } => {
+                self.renewed(sent);
+                self.fall_into_step();
+            }
             // What it has got is in the news.
             Ask::Claim => {}
             Ask::Finish(runs) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use stint_core::{Command, Epoch, Incarnation, LeaseId, Registration, Span};
 use stint_failpoint::failpoint;
+use stint_work::renewal_wait;
 use tokio::time::Instant;
 
 use crate::clock::Boottime;
@@ -195,6 +196,15 @@ impl Agent {
         } else if until > self.context.lease.now() {
             self.context.lease.begin(until);
             self.renewal.has_begun = true;
+        }
+    }
+
+    /// Machines that were answered together ask together next time, and their replica wakes once for all of them.
+    /// That makes no renewal later.
+    pub(super) fn fall_into_step(&mut self) {
+        if self.cluster().host().is_none() {
+            let pause = self.renewal_pause().saturating_sub(renewal_wait(self.config.ttl));
+            self.renewal.at = self.renewal.at.min(Instant::now() + pause);
         }
     }
 
