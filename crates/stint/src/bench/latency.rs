@@ -1,6 +1,6 @@
 //! One job after the other on an idle cluster, watched from outside.
 
-use stint_client::{is_over, v0};
+use stint_client::{Watch, WatchRange, is_over, v0};
 use tokio::time::Instant;
 
 use super::times::Times;
@@ -9,6 +9,9 @@ use crate::print::{Row, Unit};
 
 pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Result<Vec<Row>> {
     let client = target.client()?;
+    // To ask for the job again and again would hold it up: each read takes a round of heartbeats.
+    let mut watch = client.watch(WatchRange::default());
+    watch.next().await?;
     let mut ids = Vec::new();
     let (mut accepted, mut claimed, mut over) =
         (Times::default(), Times::default(), Times::default());
@@ -21,13 +24,12 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         let mut job = client.submit_job(job).await?;
         accepted.add(began.elapsed());
         ids.push(job.id.clone());
-        // A question follows the answer to the one before: the figures include its way.
-        while job.attempt == 0 {
-            job = client.get_job(&job.id).await?;
+        while job.attempt == 0 && !is_over(&job) {
+            job = next_of(&mut watch, &job.id).await?;
         }
         claimed.add(began.elapsed());
         while !is_over(&job) {
-            job = client.get_job(&job.id).await?;
+            job = next_of(&mut watch, &job.id).await?;
         }
         over.add(began.elapsed());
     }
@@ -42,4 +44,13 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         remove(&target.connections, ids).await?;
     }
     Ok(rows)
+}
+
+/// The job after its next change.
+async fn next_of(watch: &mut Watch, id: &str) -> anyhow::Result<v0::Job> {
+    loop {
+        if let Some(job) = watch.next().await?.job.filter(|job| job.id == id) {
+            return Ok(job);
+        }
+    }
 }

@@ -46,6 +46,8 @@ async fn measure(
 ) -> anyhow::Result<Vec<Row>> {
     fleet.join(target, args.count).await?;
     let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
+    // By then their renewals have fallen into step, as they stay.
+    pause(target, args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
     rows.extend(idle(target, args.load.seconds, alone).await?);
     rows.extend(latency(target, fleet, jobs).await?);
     if !target.is_stopped() {
