@@ -8,8 +8,11 @@ use std::process::Command;
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-changed=src/allocator.c");
-    // The addresses that the loader has to fix take a fortieth of the room, and of the time.
-    println!("cargo:rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    // The addresses that the loader has to fix take a fortieth of the room, and of the time. musl before 1.2.4
+    // would not fix them.
+    if std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|libc| libc == "gnu") {
+        println!("cargo:rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
+    }
     // Nobody refers to it, and jemalloc has a weak symbol in its place: so it is linked as a whole, by
     // whatever program has this crate.
     cc::Build::new().cargo_metadata(false).file("src/allocator.c").compile("stint_allocator");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lists what a release is made of, in CycloneDX, and gathers the licences: LIBC SBOM COPYRIGHT."""
+"""Lists what a release is made of, in CycloneDX, and gathers the licences: SBOM COPYRIGHT."""
 
 import json
 import subprocess
@@ -15,13 +15,11 @@ Part = tuple[dict[str, Any], list[Path]]
 NOTICES = ("LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE")
 
 
-def main(libc: str, sbom: str, notices: str) -> None:
+def main(sbom: str, notices: str) -> None:
     parts = [*crates(), *(debian(name, "in the image") for name in ["busybox-static", "ca-certificates", "tini"])]
     parts.append(({"type": "library", "name": "rust-std", "version": said("rustc", "-V").split()[1]}, []))
-    if libc == "glibc":
-        parts.append(debian("libc6-dev", "in the static programs"))
-    else:
-        parts.append(({"type": "library", "name": libc, "description": "in the static programs, from rust-std"}, []))
+    musl = {"type": "library", "name": "musl", "description": "in the static programs, as rust-std has it"}
+    parts.append((musl, [Path("/usr/share/doc/musl/copyright")]))
     version = tomllib.loads(Path("Cargo.toml").read_text())["workspace"]["package"]["version"]
     document = {
         "bomFormat": "CycloneDX",

@@ -4,7 +4,7 @@
 #include <nss.h>
 
 #if !__GLIBC_PREREQ(2, 36)
-#error "this needs glibc 2.36 or later, or else: rustup target add x86_64-unknown-linux-musl"
+#error "this needs glibc 2.36 or later"
 #endif
 
 __attribute__((constructor)) static void use_what_is_built_in(void) {
