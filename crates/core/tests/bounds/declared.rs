@@ -76,7 +76,7 @@ fn looks(cluster: &mut Cluster, number: u64, refused: &[&str]) {
         epoch: Epoch(1),
         number: known.offer_number + 1,
         capacity: known.capacity_declared.clone(),
-        actions: known.actions.clone(),
+        actions: (*known.actions).clone(),
         declared: Some(DeclaredOffer { number, refused }),
         profile: None,
     })));
