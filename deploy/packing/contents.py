@@ -32,8 +32,9 @@ def main(sbom: str, notices: str) -> None:
 
     holders = {Path("LICENSE").read_bytes(): ["stint"]}
     for component, files in parts:
+        holder = f"{component['name']} {component.get('version', '')}".strip()
         for file in files:
-            holders.setdefault(file.read_bytes(), []).append(f"{component['name']} {component['version']}")
+            holders.setdefault(file.read_bytes(), []).append(holder)
     # Debian's notices only point to these.
     for name in ["GPL-2", "LGPL-2.1"]:
         holders.setdefault(Path("/usr/share/common-licenses", name).read_bytes(), []).append(name)
