@@ -1,7 +1,7 @@
 //! What guards the runs of a real replica.
 
 use super::lines;
-use crate::harness::program::STINT;
+use crate::harness::program::under_test;
 use crate::harness::{Cluster, Options};
 
 const ACTIONS: &str = r#"
@@ -22,7 +22,7 @@ fn a_run_is_guarded_by_the_small_program_which_has_half_a_mebibyte_of_its_own() 
         let id = cluster.submit(0, r#"{"action":"look"}"#);
         cluster.wait_for_status(0, &id, "done");
         let said = lines(&cluster, 0, &id);
-        assert!(said[0].ends_with("-guardian") && said[0].starts_with(STINT), "{said:?}");
+        assert_eq!(said[0], format!("{}-guardian", under_test().display()));
         for (line, name, most) in [(&said[1], "VmHWM:", MOST), (&said[2], "RssAnon:", OWN)] {
             let mut words = line.split_ascii_whitespace();
             assert_eq!(words.next(), Some(name), "{said:?}");

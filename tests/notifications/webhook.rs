@@ -61,11 +61,15 @@ fn a_failure_is_told_once_with_all_that_one_needs_and_no_secret_is_shown() {
     let lines = (11..=60).map(|n| n.to_string()).collect::<Vec<_>>().join("\n");
     let link = format!("http://{}/jobs/{failed}", cluster.replicas[0].address);
     let retry = format!("stint job retry {failed}");
+    // The API leaves out zeros at the end of a time; a message does not.
+    let instant = |time| chrono::DateTime::parse_from_rfc3339(text(time)).expect("a time");
+    let job = cluster.job(0, failed);
+    assert_eq!(instant(&told["at"]), instant(&job["attempts"][0]["endedAt"]));
     let expected = json!({
         "id": refused["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
         "title": "backup failed with exit code 3", "exit_code": 3, "detail": "exit code 3",
         "action": "backup", "schedule": null, "check": null, "job": failed,
-        "at": cluster.job(0, failed)["attempts"][0]["endedAt"],
+        "at": told["at"],
         "output": lines, "link": link, "retry": retry,
     });
     assert_eq!((&requests[0].body, told), (&expected, &expected));
