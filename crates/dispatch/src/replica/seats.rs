@@ -90,13 +90,14 @@ impl Seats {
                 // Their streams end, and they are told why when they come again.
                 self.of(worker.id).into_iter().for_each(|seat| self.detach(seat));
             }
-            Event::Due(job) => match job.policy.pinned_to() {
-                Some(worker) => self.of(worker).into_iter().for_each(|seat| self.line.stir(seat)),
-                None => {
+            Event::Due(job) => {
+                if let Some(worker) = job.policy.pinned_to() {
+                    self.of(worker).into_iter().for_each(|seat| self.line.stir(seat));
+                } else {
                     self.line.races.due(job.id, &job.spec.action, Instant::now());
                     self.line.open(&job.spec.action);
                 }
-            },
+            }
             Event::QueueResumed(action) => self.line.open(action),
             Event::LimitFreed | Event::RulesDeclared => self.line.open_all(),
             Event::ActionsDeclared { .. } => {
