@@ -28,10 +28,15 @@ pub struct Link {
     pub news: mpsc::Receiver<News>,
 }
 
-/// How long a replica keeps a machine's renewal back, so that others ride in the same entry: a twentieth of the
-/// lease, and half a second at most.
+/// A renewal waits for others for this part of its lease,
+const RENEWAL_WAIT_PART: u32 = 20;
+
+/// and at most for so long.
+const RENEWAL_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// How long a replica keeps a machine's renewal back, so that others ride in the same entry.
 pub fn renewal_wait(lease: Duration) -> Duration {
-    (lease / 20).min(Duration::from_millis(500))
+    (lease / RENEWAL_WAIT_PART).min(RENEWAL_WAIT_MAX)
 }
 
 /// There is no answer. A refusal of the log is not here: it is one.
