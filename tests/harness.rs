@@ -1,5 +1,6 @@
 //! Real clusters of real processes, each on loopback addresses of its own.
 
+mod batch;
 pub(crate) mod certificates;
 pub(crate) mod cluster;
 mod condition;

@@ -15,7 +15,10 @@ use crate::harness::reflection::Methods;
 use crate::harness::{Cluster, Options};
 use requests::Case;
 
-/// How often all of it is asked once more while the memory is watched, after a first time.
+/// So many bad requests are made at least while the memory is watched, after each has been made once.
+const REQUESTS: usize = 4096;
+
+/// And so often bad frames are sent.
 const ROUNDS: usize = 4;
 
 /// How much memory a replica may take more after these rounds than before them: what an allocator keeps
@@ -40,7 +43,7 @@ fn every_bad_request_gets_the_answer_of_the_contract_by_both_doors() {
     assert!(count >= CASES_MIN, "{count} cases are too few");
     println!("{count} cases");
 
-    does_not_grow(&cluster, || {
+    does_not_grow(&cluster, REQUESTS.div_ceil(count), || {
         for case in &cases {
             assert_eq!(ask(address, case), None, "{}", case.name);
         }
@@ -82,7 +85,7 @@ fn slow_senders_half_closed_streams_and_rapid_resets_do_not_stop_others() {
     still_serves(&cluster);
     drop(held);
 
-    does_not_grow(&cluster, || {
+    does_not_grow(&cluster, ROUNDS, || {
         drop(frames::slow_senders(address));
         frames::half_closed(address);
         frames::rapid_resets(address);
@@ -93,14 +96,14 @@ fn slow_senders_half_closed_streams_and_rapid_resets_do_not_stop_others() {
 
 /// Does it again and again, and looks at the memory of the replica.
 #[expect(clippy::print_stdout, reason = "by how much it grew is worth knowing")]
-fn does_not_grow(cluster: &Cluster, round: impl Fn()) {
+fn does_not_grow(cluster: &Cluster, rounds: usize, round: impl Fn()) {
     let before = resident_kib(cluster.pid(0));
-    for _ in 0..ROUNDS {
+    for _ in 0..rounds {
         round();
     }
     let after = resident_kib(cluster.pid(0));
     let grown = after.saturating_sub(before);
-    println!("{before} KiB before {ROUNDS} rounds, {after} KiB after them");
+    println!("{before} KiB before {rounds} rounds, {after} KiB after them");
     assert!(grown < GROWTH_KIB_MAX, "it grew by {grown} KiB, from {before} KiB");
 }
 

@@ -69,8 +69,13 @@ fn unchunked(mut rest: &str) -> Option<String> {
     }
 }
 
+/// Each request has a connection of its own, whose buffers are cleared byte by byte in a debug build.
+const BUFFER_BYTES: usize = 16 * 1024;
+
 fn agent() -> ureq::Agent {
     ureq::Agent::config_builder()
+        .input_buffer_size(BUFFER_BYTES)
+        .output_buffer_size(BUFFER_BYTES)
         .http_status_as_error(false)
         .max_redirects(0)
         .timeout_global(Some(Duration::from_secs(30)))

@@ -1,5 +1,6 @@
 //! Bad calls by gRPC, of every method that reflection knows.
 
+use std::thread;
 use std::time::Duration;
 
 use h2::client::SendRequest;
@@ -8,6 +9,9 @@ use prost::bytes::{BufMut as _, Bytes, BytesMut};
 
 /// Longer than any of these calls takes.
 const PATIENCE: Duration = Duration::from_secs(20);
+
+/// A replica takes a second to refuse each message that is too large, so several are waited for at once.
+const CONNECTIONS: usize = 6;
 
 /// One bad call: the path, the literal bytes of its stream, its headers, and the codes allowed.
 #[derive(Debug)]
@@ -65,8 +69,17 @@ pub(crate) fn all(methods: &[String]) -> Vec<Call> {
     calls
 }
 
-/// Makes all calls on one connection, and says what is wrong with their answers.
+/// Makes all calls, and says what is wrong with their answers.
 pub(crate) fn check(address: &str, calls: &[Call]) -> Vec<String> {
+    thread::scope(|scope| {
+        let parts = calls.chunks(calls.len().div_ceil(CONNECTIONS));
+        let checks: Vec<_> = parts.map(|part| scope.spawn(|| in_turn(address, part))).collect();
+        checks.into_iter().flat_map(|check| check.join().expect("it ends")).collect()
+    })
+}
+
+/// The same on one connection.
+fn in_turn(address: &str, calls: &[Call]) -> Vec<String> {
     runtime().block_on(async {
         let mut client = connect(address).await;
         let mut wrong = Vec::new();

@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 use std::thread;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::program::stint;
-use crate::harness::{Cluster, Options, http, wait_for};
+use crate::harness::{Cluster, Options, wait_for};
 
 /// Ten times as many as one entry of the log changes.
 const JOBS: usize = 2_560;
-
-/// How many submit at a time.
-const SUBMITTERS: usize = 8;
 
 fn all(cluster: &Cluster, i: usize, query: &str) -> Vec<Value> {
     cluster.list(i, query).expect("a list")
@@ -26,18 +23,7 @@ fn ids_of(jobs: &[Value], name: &str) -> BTreeSet<String> {
 fn thousands_of_jobs_are_canceled_and_retried_once_each_though_the_leader_dies_meanwhile() {
     let mut cluster = Cluster::start(&Options::default());
     cluster.post(0, "/api/v0/queues/noop/pause", "").expect("an answer");
-    thread::scope(|scope| {
-        for i in 0..SUBMITTERS {
-            let address = &cluster.replicas[i % 3].address;
-            scope.spawn(move || {
-                let body = r#"{"action":"noop","parameters":{"WHY":"the bulk"}}"#;
-                for _ in 0..JOBS / SUBMITTERS {
-                    let answer = http::post(address, "/api/v0/jobs", body).expect("an answer");
-                    assert_eq!(answer.status, 202, "{answer:?}");
-                }
-            });
-        }
-    });
+    cluster.submit_many(JOBS, &json!({"action": "noop", "parameters": {"WHY": "the bulk"}}));
     let kept = cluster.submit(0, r#"{"action":"noop","parameters":{"WHY":"another thing"}}"#);
     let addresses = cluster.addresses();
     let of = |args: &[&str]| {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::harness::records::ms_of;
-use crate::harness::{Cluster, Options};
+use crate::harness::{Cluster, Options, wait_for};
 
 /// What one level of priority is worth.
 const STEP_MS: u64 = 36_000;
@@ -15,8 +15,8 @@ const STEP_MS: u64 = 36_000;
 /// Long after the last that may pass the other has come.
 const PATIENCE: Duration = Duration::from_mins(10);
 
-/// Much less than a run takes, so that there is always one that waits.
-const LOOK: Duration = Duration::from_millis(20);
+/// Less than a run takes, so that there is always one that waits.
+const LOOK: Duration = Duration::from_millis(100);
 
 const ACTIONS: &str = "[actions.work]\ncommand = [\"sleep\", \"0.2\"]\n";
 
@@ -62,17 +62,17 @@ fn a_stream_of_urgent_jobs_passes_another_for_as_long_as_its_head_start_and_no_l
     let (low, urgent) = thread::scope(|scope| {
         let flooding = scope.spawn(|| flood(&cluster, &is_over));
         // It comes when there is more to do than can be done.
-        let first_three = Instant::now() + Duration::from_secs(1);
-        while Instant::now() < first_three {
-            thread::yield_now();
-        }
+        wait_for("urgent jobs to wait", || {
+            let waiting = cluster.list(0, "status=waiting")?;
+            if waiting.len() >= 3 { Ok(()) } else { Err(format!("{waiting:?}")) }
+        });
         let low = submit(&cluster, 0);
         let job = loop {
             let job = cluster.job(0, &low);
             if job["status"] == "done" || Instant::now() > end {
                 break job;
             }
-            thread::sleep(Duration::from_millis(100));
+            thread::sleep(LOOK);
         };
         is_over.store(true, Ordering::Release);
         (job, flooding.join().expect("all are accepted"))

@@ -1,6 +1,6 @@
 //! kill -9 in the middle of a compaction.
 
-use std::thread;
+use serde_json::json;
 
 use crate::harness::{Cluster, Options, wait_for};
 
@@ -12,27 +12,30 @@ const JOBS: usize = 1_200;
 /// How many of all are to be left.
 const KEPT: usize = 20;
 
+/// A test that is kept waiting by a busy machine can miss the moment.
+const CLUSTERS_MAX: usize = 8;
+
 fn submit_all(cluster: &Cluster) {
-    thread::scope(|scope| {
-        for i in 0..3 {
-            scope.spawn(move || {
-                for _ in 0..JOBS / 3 {
-                    cluster.submit(i, r#"{"action":"noop"}"#);
-                }
-            });
-        }
-    });
+    cluster.submit_many(JOBS, &json!({"action": "noop"}));
     wait_for("all jobs to be over", || {
         let answer = cluster.get(0, &format!("/api/v0/jobs?start={}&limit=1", JOBS - 1))?;
         let running = cluster.get(0, "/api/v0/jobs?running=true")?;
         let job = &answer.json()["jobs"][0];
-        let is_over = job["status"] == "done" && running.json()["jobs"] == serde_json::json!([]);
+        let is_over = job["status"] == "done" && running.json()["jobs"] == json!([]);
         if is_over { Ok(()) } else { Err(format!("{answer:?} {running:?}")) }
     });
 }
 
 #[test]
 fn kills_of_its_worker_and_of_the_leader_do_not_keep_it_from_its_end() {
+    assert!(
+        (0..CLUSTERS_MAX).any(|_| outlasts_kills()),
+        "it was always over before the first kill"
+    );
+}
+
+/// Has a compaction end rightly in spite of two kills, and says whether the first came while it ran.
+fn outlasts_kills() -> bool {
     let mut cluster = Cluster::start(&Options { lease_ttl: "2s", ..Options::default() });
     submit_all(&cluster);
     // One after the other, so that those that were scheduled last have also ended last.
@@ -69,11 +72,11 @@ fn kills_of_its_worker_and_of_the_leader_do_not_keep_it_from_its_end() {
     }
     let alive = (0..3).find(|i| !killed.contains(i)).expect("two live");
     let job = cluster.wait_for_status(alive, &gc, "done");
-    assert!(job["attempt"].as_u64() >= Some(2), "it was over before the first kill: {job}");
     cluster.spawn(killed[0]);
     cluster.wait_until_whole();
     let left = list_of_all(&cluster);
     let ids = left.iter().map(|job| job["id"].as_str().expect("an id"));
     let left: Vec<_> = ids.filter(|id| *id != gc).collect();
     assert_eq!(left, newest, "{job}");
+    job["attempt"].as_u64() >= Some(2)
 }
