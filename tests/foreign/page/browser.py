@@ -1,6 +1,8 @@
 """One Chromium, and what tests do with it."""
 
 import json
+import shutil
+import sys
 import urllib.request
 
 import websocket
@@ -18,9 +20,10 @@ class Chromium:
     def __init__(self, shots, host):
         self.shots = shots
         options = webdriver.ChromeOptions()
-        options.binary_location = "/usr/bin/chromium"
+        # Without the browser's own windows and menus, which take more time than the pages.
+        options.binary_location = shutil.which("chromium-headless-shell") or sys.exit("install chromium-headless-shell")
         # The certificates are of an authority that is made for the test. Root runs it in CI.
-        for argument in ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors"]:
+        for argument in ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors"]:
             options.add_argument(argument)
         # Nothing here leads anywhere else, and to look for it takes time.
         for argument in ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-default-apps", "--disable-extensions"]:

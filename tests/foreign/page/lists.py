@@ -70,7 +70,7 @@ def pages_and_sorting_go_through_many_jobs(cluster, browser):
         cluster.submit("noop", parameters={"batch": "pages", "number": f"{number}th"})
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/jobs?text=pages&limit=25")
-    keys = lambda: [it.get_attribute("data-key") for it in browser.all("tbody tr")]
+    keys = lambda: browser.js("return [...document.querySelectorAll('tbody tr')].map((it) => it.dataset.key)")
     until("a page", lambda: len(keys()) == 25)
     seen = [keys()]
     for size in (25, 10):
