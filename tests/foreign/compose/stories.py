@@ -31,12 +31,8 @@ from project import (
 CONFIG = Path("config/stint.toml")
 SHIPPED = CONFIG.read_text()
 OVERRIDE = Path("compose.override.yaml")
-# Each process of `greedy` is smaller than a replica, which the kernel would so choose if it were not told otherwise.
-ACTIONS = """
-[actions.greedy]
-shell = '''
-for i in $(seq 100); do (dd if=/dev/zero bs=5M count=1 || kill $$) | sleep 600 & done
-wait'''
+GREEDY = (Path(__file__).parent.parent / "greedy.toml").read_text()
+UNTIDY = """
 [actions.untidy]
 shell = 'setsid sleep 987 & (true &); id -un; touch /file 2>&1; cat /proc/self/oom_score_adj'
 """
@@ -53,7 +49,7 @@ def up_is_all_that_a_new_cluster_takes() -> None:
 
 def a_job_leaves_nothing_behind_and_dies_before_its_replica() -> None:
     # As editors save.
-    Path("config/new").write_text(SHIPPED + ACTIONS)
+    Path("config/new").write_text(SHIPPED + GREEDY + UNTIDY)
     Path("config/new").replace(CONFIG)
     replica = container("replica-a")
     docker("kill", "-s", "HUP", replica)
