@@ -1,0 +1,11 @@
+# What one node takes: the replicas share it and its two processors, and have volumes on its disk.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - ../../../deploy/kubernetes/found
+patches:
+  - target: { kind: StatefulSet }
+    patch: |
+      - { op: remove, path: /spec/template/spec/affinity }
+      - { op: replace, path: /spec/template/spec/containers/0/resources/requests/cpu, value: 100m }
+      - { op: replace, path: /spec/minReadySeconds, value: 2 }
