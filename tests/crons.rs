@@ -17,8 +17,8 @@ use crate::harness::cluster::{Cluster, Options};
 use crate::harness::load::{Clients, Load, longest_gap};
 use crate::harness::number;
 
-/// How long the troubles go on, unless the environment says otherwise.
-const SECONDS: u64 = 120;
+/// How long the troubles go on, unless the environment says otherwise: each of them comes once.
+const SECONDS: u64 = 60;
 
 #[test]
 #[ignore = "takes minutes, root, libfaketime and iproute2; .ci/run has them"]

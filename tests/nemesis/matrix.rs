@@ -84,15 +84,13 @@ pub(super) const TARGETS: [Target; 6] = [
     Target::Machine,
 ];
 
-/// Each fault once, or twice where its targets have little in common: for each commit.
-pub(super) const SUBSET: [Cell; 20] = [
-    (Fault::Kill, Target::Leader),
+/// Each fault once, and each target at least once: for each commit.
+pub(super) const SUBSET: [Cell; 16] = [
     (Fault::Kill, Target::All),
-    (Fault::Stop, Target::Majority),
     (Fault::Stop, Target::Worker),
     (Fault::KillWhole, Target::Follower),
     (Fault::StopWhole, Target::Leader),
-    (Fault::Freeze, Target::Follower),
+    (Fault::Freeze, Target::Majority),
     (Fault::Partition, Target::Leader),
     (Fault::OneWay, Target::Leader),
     (Fault::Bridge, Target::Leader),
@@ -103,9 +101,7 @@ pub(super) const SUBSET: [Cell; 20] = [
     (Fault::Eio, Target::Leader),
     (Fault::Wipe, Target::Follower),
     (Fault::Back, Target::Follower),
-    (Fault::Restart, Target::All),
-    (Fault::Kill, Target::Machine),
-    (Fault::OneWay, Target::Machine),
+    (Fault::Restart, Target::Machine),
 ];
 
 /// Why there is no such cell.

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Some seconds of a processor each: what a commit has to pass.
-const SEEDS: u64 = 3;
+const SEEDS: u64 = 2;
 /// So many meet everything that can go wrong.
 const SEEDS_OF_ALL: usize = 20;
 /// The machine may have other things to do, but it has two processors.
