@@ -1,4 +1,4 @@
-//! HTTP and gRPC are two doors to one house: what can be asked by one can be asked by the other, in
+//! HTTP and gRPC are two protocols of one API: what can be asked by one can be asked by the other, in
 //! the same words, and gets the same answer.
 //!
 //! What there is to ask comes from `docs.json` and from reflection. An operation that is new fails
@@ -36,7 +36,7 @@ fn house() -> (Cluster, Document, Methods) {
 }
 
 #[test]
-fn every_operation_answers_alike_by_both_doors() {
+fn every_operation_answers_alike_by_both_protocols() {
     let (cluster, document, methods) = house();
     let described: BTreeSet<_> = document.operations.iter().map(|one| one.name.clone()).collect();
     let there: BTreeSet<_> = methods.by_name.keys().cloned().collect();
@@ -44,7 +44,7 @@ fn every_operation_answers_alike_by_both_doors() {
     let mut wrong = Vec::new();
     for operation in &document.operations {
         let method = &methods.by_name[&operation.name];
-        // No two of them are the same; `disaster` restores from one of each door.
+        // No two of them are the same; `disaster` restores from one of each protocol.
         if operation.name == "Backup" {
             continue;
         }
@@ -103,7 +103,7 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
 const OF_SEVERAL: &[&str] = &["RemoveReplica", "TransferLeader", "RevokeWorker"];
 
 #[test]
-fn every_change_by_either_door_is_in_the_audit_log() {
+fn every_change_by_either_protocol_is_in_the_audit_log() {
     let (cluster, document, methods) = house();
     let mut missing = Vec::new();
     let changes = document.operations.iter().filter(|one| one.method != "GET");
@@ -129,7 +129,7 @@ fn every_change_by_either_door_is_in_the_audit_log() {
 }
 
 #[test]
-fn every_operation_has_the_same_fields_at_both_doors() {
+fn every_operation_has_the_same_fields_by_both_protocols() {
     let (_cluster, document, methods) = house();
     let mut wrong = Vec::new();
     for operation in &document.operations {

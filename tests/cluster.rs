@@ -1,6 +1,6 @@
-//! Replicas as one cluster: bootstrap, forwarding, restart, hand-over, configuration, both doors.
+//! Replicas as one cluster: bootstrap, forwarding, restart, hand-over, configuration, both protocols.
 
 mod configuration;
-mod doors;
+mod protocols;
 mod restart;
 mod tls;

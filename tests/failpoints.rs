@@ -142,7 +142,7 @@ fn what_fails_between_replicas_loses_nothing() {
 
 #[test]
 #[ignore = "needs the program that tests/upgrade/build makes"]
-fn what_fails_at_a_worker_or_at_a_door_loses_nothing() {
+fn what_fails_at_a_worker_or_at_the_gateway_loses_nothing() {
     reach_all(Part::Edge);
 }
 

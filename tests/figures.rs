@@ -6,9 +6,9 @@
 
 mod back;
 mod crons;
-mod doors;
 mod failover;
 mod pages;
+mod protocols;
 mod retention;
 
 use std::fs;

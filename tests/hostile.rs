@@ -30,7 +30,7 @@ const CASES_MIN: usize = 300;
 
 #[test]
 #[expect(clippy::print_stdout, reason = "how many there are is worth knowing")]
-fn every_bad_request_gets_the_answer_of_the_contract_by_both_doors() {
+fn every_bad_request_gets_the_answer_of_the_contract_by_both_protocols() {
     let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
     let address = &cluster.replicas[0].address;
     let cases = requests::all(&Document::of(address));
@@ -54,7 +54,7 @@ fn every_bad_request_gets_the_answer_of_the_contract_by_both_doors() {
 
 #[test]
 #[expect(clippy::print_stdout, reason = "how many there are is worth knowing")]
-fn wrong_and_weak_credentials_open_neither_door_to_any_operation() {
+fn wrong_and_weak_credentials_allow_no_operation_by_either_protocol() {
     let options = Options { replicas: 1, is_closed: true, ..Options::default() };
     let cluster = Cluster::start(&options);
     let address = &cluster.replicas[0].address;

@@ -1,4 +1,4 @@
-//! One example, asked by either door.
+//! One example, asked by either protocol.
 
 use prost_reflect::{MethodDescriptor, ReflectMessage as _};
 use serde_json::{Map, Value};
@@ -12,7 +12,7 @@ use crate::harness::document::Described;
 use crate::harness::http;
 use crate::harness::reflection::Methods;
 
-/// An answer, without the door that it came by.
+/// An answer, without the protocol that it came by.
 #[derive(Debug, PartialEq)]
 pub(super) enum Answer {
     /// What was sent: one object, or those of a list or a stream.

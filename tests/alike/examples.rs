@@ -63,7 +63,7 @@ impl Asked {
     }
 }
 
-/// The same by both doors.
+/// The same by both protocols.
 fn same(asked: Asked) -> Example {
     each(asked.clone(), asked)
 }

@@ -36,7 +36,7 @@ fn entries(message: &MessageDescriptor) -> Option<FieldDescriptor> {
     message.get_field_by_name("entries").filter(FieldDescriptor::is_map)
 }
 
-/// A message with these fields. A name that it does not have is a difference between the doors.
+/// A message with these fields. A name that it does not have is a difference between the protocols.
 pub(super) fn message(
     descriptor: &MessageDescriptor,
     fields: &Map<String, Json>,
@@ -144,7 +144,7 @@ fn of_value(value: &Value) -> Json {
     }
 }
 
-/// JSON in the one form in which both doors can be compared: a field that has its default is as good
+/// JSON in the one form in which both protocols can be compared: a field that has its default is as good
 /// as none, an instant has one spelling, and of what cannot be the same twice only that it is there,
 /// or not even that, where it may be its default: `name?`.
 pub(super) fn compared(json: Json, differs: &[&str]) -> Json {

@@ -31,7 +31,7 @@ fn wait_for_log(cluster: &Cluster, i: usize, texts: &[&str]) {
 }
 
 #[test]
-fn an_encrypted_cluster_works_by_both_doors_and_the_command_line() {
+fn an_encrypted_cluster_works_by_both_protocols_and_the_command_line() {
     let cluster = Cluster::start(&options(3));
     let id = cluster.submit(0, r#"{"action":"noop"}"#);
     cluster.wait_for_status(1, &id, "done");

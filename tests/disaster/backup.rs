@@ -192,7 +192,7 @@ fn now() -> String {
 }
 
 #[test]
-fn both_doors_give_a_backup_to_administrators_only() {
+fn both_protocols_give_a_backup_to_administrators_only() {
     let cluster = Cluster::start(&Options { replicas: 1, ..options() });
     let over = cluster.submit(0, r#"{"action":"say"}"#);
     cluster.wait_for_status(0, &over, "done");

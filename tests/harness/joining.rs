@@ -11,7 +11,7 @@ use super::wait_for;
 
 /// Where a new replica is, if not where its number says.
 #[derive(Debug, Default)]
-pub(crate) struct Place {
+pub(crate) struct Layout {
     pub(crate) data_dir: Option<PathBuf>,
     /// The last number of its address.
     pub(crate) host: Option<usize>,
@@ -20,13 +20,13 @@ pub(crate) struct Place {
 impl Cluster {
     /// A replica of this number that is no member yet, with a configuration and nothing else.
     pub(crate) fn newcomer(&mut self, number: usize, options: &Options) -> usize {
-        let replica = self.outsider(number, &Place::default(), options);
+        let replica = self.outsider(number, &Layout::default(), options);
         self.replicas.push(replica);
         self.replicas.len() - 1
     }
 
     /// The same at a place of its own, and not among the replicas yet.
-    pub(crate) fn outsider(&self, number: usize, place: &Place, options: &Options) -> Replica {
+    pub(crate) fn outsider(&self, number: usize, place: &Layout, options: &Options) -> Replica {
         let address = &self.replicas[0].address;
         let net = address.rsplit_once('.').expect("an address of IPv4").0;
         let base = self.dir.path().join(number.to_string());

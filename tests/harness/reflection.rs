@@ -23,12 +23,12 @@ use tonic_reflection::pb::v1::{ServerReflectionRequest, ServerReflectionResponse
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// A connection that says who calls.
-type Line = InterceptedService<Channel, Bearer>;
+type Authorized = InterceptedService<Channel, Bearer>;
 
 /// The methods of the API at one server, which can be called.
 pub(crate) struct Methods {
     runtime: tokio::runtime::Runtime,
-    line: Line,
+    line: Authorized,
     /// By their names, which no two services share.
     pub(crate) by_name: BTreeMap<String, MethodDescriptor>,
 }
@@ -115,7 +115,7 @@ fn path(method: &MethodDescriptor) -> String {
 }
 
 /// All files that describe our services.
-async fn files(line: Line) -> Vec<FileDescriptorProto> {
+async fn files(line: Authorized) -> Vec<FileDescriptorProto> {
     let mut client = ServerReflectionClient::new(line);
     let answer = ask(&mut client, MessageRequest::ListServices(String::new())).await;
     let MessageResponse::ListServicesResponse(services) = answer else {
@@ -141,7 +141,7 @@ async fn files(line: Line) -> Vec<FileDescriptorProto> {
 }
 
 async fn ask(
-    client: &mut ServerReflectionClient<Line>,
+    client: &mut ServerReflectionClient<Authorized>,
     question: MessageRequest,
 ) -> MessageResponse {
     let request = ServerReflectionRequest { host: String::new(), message_request: Some(question) };

@@ -132,7 +132,7 @@ fn rightful(operation: &Described) -> &'static str {
     }
 }
 
-/// What becomes of somebody at a door.
+/// What becomes of a request of somebody.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Admission {
     Stranger,
@@ -140,7 +140,7 @@ enum Admission {
     In,
 }
 
-/// Has everybody ask for every operation by both doors, in vain or without effect: nothing has the id
+/// Has everybody ask for every operation by both protocols, in vain or without effect: nothing has the id
 /// that is asked about, and the bodies are empty. Says what is wrong with the answers.
 pub(crate) fn check(
     address: &str,

@@ -168,7 +168,7 @@ fn settled(cluster: &Cluster, dice: &mut Dice) -> Vec<Value> {
 }
 
 #[test]
-fn a_filtered_list_is_what_a_look_at_each_job_would_be_by_both_doors_page_by_page() {
+fn a_filtered_list_is_what_a_look_at_each_job_would_be_by_both_protocols_page_by_page() {
     let actions = "[actions.say]\ncommand = [\"echo\", \"word\"]\n\
                    [actions.rest]\ncommand = [\"sleep\", \"3600\"]\n";
     // A run that moves to another worker would change what is compared.

@@ -18,7 +18,7 @@ def consensus(name):
 
 
 def gateway(name):
-    return ("stint-gateway", ["--test", "doors", name])
+    return ("stint-gateway", ["--test", "protocols", name])
 
 
 SABOTAGES = [
@@ -138,7 +138,7 @@ SABOTAGES = [
      "        job.status = Status::Deleted;\n        unwritten.push(record(&job));",
      "        job.status = Status::Deleted;",
      consensus("compaction::")),
-    # The doors.
+    # The gateway.
     ("a role is not looked at", "crates/gateway/src/api/access.rs",
      "Proof::User(token) if token.role >= needed => return Ok(()),",
      "Proof::User(token) if token.role <= needed || token.role >= needed => return Ok(()),",

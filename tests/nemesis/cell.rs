@@ -16,7 +16,7 @@ use crate::harness::wait_for;
 use crate::harness::watcher::{Watcher, now};
 
 use super::inflict::Inflicted;
-use super::load::{Door, Load};
+use super::load::{Caller, Load};
 use super::matrix::{Cell, Target, name_of};
 use super::notes::{Notes, Outcome, summary};
 use super::site::Site;
@@ -49,7 +49,7 @@ impl Stage {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let beats = Beats::new(dir.path());
         let site = Site::found(&beats);
-        let commits = Watcher::start(Door::of(&site).client(), &[]);
+        let commits = Watcher::start(Caller::of(&site).client(), &[]);
         let put = |(action, missed): (&str, &str)| {
             let body = json!({"action": action, "schedule": "@every 1s", "missed": missed});
             let answer = site.cluster.post(0, "/api/v0/crons", &body.to_string());
@@ -64,10 +64,10 @@ impl Stage {
     /// Plays a cell, and gives what was seen of it.
     pub(super) fn play(&mut self, cell: Cell, seed: u64) -> String {
         let mut dice = Dice::new(seed);
-        let door = Door::of(&self.site);
+        let caller = Caller::of(&self.site);
         let name = format!("{}.{seed}", name_of(cell));
-        let beating = self.start_beats(&door, &name);
-        let mut load = Load::start(&door, &name, seed);
+        let beating = self.start_beats(&caller, &name);
+        let mut load = Load::start(&caller, &name, seed);
         wait_for("the clients to be served", || match load.notes.known().len() {
             0..5 => Err("not yet"),
             _ => Ok(()),
@@ -76,21 +76,21 @@ impl Stage {
         let inflicted = Inflicted::new(&mut self.site, cell, &mut dice);
         let until = Instant::now() + HOLD;
         let victims = inflicted.victims.clone();
-        let change = self.change_members(&door, until);
+        let change = self.change_members(&caller, until);
         thread::sleep(until.saturating_duration_since(Instant::now()));
         inflicted.heal(&mut self.site);
         let healed = Instant::now();
-        writes_again(&door);
+        writes_again(&caller);
         let silence = healed.elapsed();
 
-        self.settle_members(&door, &change);
+        self.settle_members(&caller, &change);
         self.site.cluster.wait_until_whole();
         for machine in &self.site.machines {
             machine.wait_until(&self.site.cluster, "running");
         }
         load.end();
         self.end_beats(&beating, &load.notes);
-        self.wait_for_rest(&door, &name);
+        self.wait_for_rest(&caller, &name);
         let told = self.commits.told().clone();
         let found = Found {
             cluster: &self.site.cluster,
@@ -128,14 +128,14 @@ impl Stage {
     }
 
     /// Tries, while the fault lasts, to have a fourth replica join, or the one that there is leave.
-    fn change_members(&mut self, door: &Door, until: Instant) -> Change {
+    fn change_members(&mut self, caller: &Caller, until: Instant) -> Change {
         if self.site.count() == 4 {
             let path = format!("/api/v0/meta/members/{}", self.site.cluster.replicas[3].id);
-            door.until(until, ("DELETE", &path), "");
+            caller.until(until, ("DELETE", &path), "");
             return Change::Leave;
         }
         self.site.add_outsider();
-        let invitation = invite(door, until).ok();
+        let invitation = invite(caller, until).ok();
         if let Some(invitation) = &invitation {
             let mut join = self.join(invitation);
             while Instant::now() < until && matches!(join.try_wait(), Ok(None)) {
@@ -155,11 +155,11 @@ impl Stage {
     }
 
     /// Ends what was begun.
-    fn settle_members(&mut self, door: &Door, change: &Change) {
+    fn settle_members(&mut self, caller: &Caller, change: &Change) {
         match change {
             Change::Leave => self.site.remove_fourth(),
             Change::Join(invitation) => {
-                let again = || wait_for("an invitation", || invite(door, Instant::now()));
+                let again = || wait_for("an invitation", || invite(caller, Instant::now()));
                 let invitation = invitation.clone().unwrap_or_else(again);
                 wait_for("the fourth to be invited in", || {
                     let joined = self.site.cluster.join(3, &invitation);
@@ -170,12 +170,12 @@ impl Stage {
         }
     }
 
-    fn start_beats(&self, door: &Door, name: &str) -> Vec<String> {
+    fn start_beats(&self, caller: &Caller, name: &str) -> Vec<String> {
         let beat = |(n, place)| {
             let (needs, cell) = (json!({"slots": 1}), json!({"CELL": name}));
             let job =
                 json!({"action": "beat", "where": place, "capacityMap": needs, "parameters": cell});
-            let id = door.submit(&format!("beat-{n}-{name}"), &job.to_string());
+            let id = caller.submit(&format!("beat-{n}-{name}"), &job.to_string());
             self.beats.wait_for(&id);
             id
         };
@@ -200,13 +200,13 @@ impl Stage {
     }
 
     /// Waits until nothing of this cell goes on, and the watch has told of it.
-    fn wait_for_rest(&self, door: &Door, name: &str) {
+    fn wait_for_rest(&self, caller: &Caller, name: &str) {
         wait_for("all jobs of the cell to be over", || {
             let jobs = self.site.cluster.list(0, &format!("text={name}"))?;
             let live: Vec<_> = jobs.iter().filter(|job| !is_over(job)).collect();
             if live.is_empty() { Ok(()) } else { Err(format!("{live:?}")) }
         });
-        let marker = door.submit(&format!("marker-{name}"), r#"{"action":"noop"}"#);
+        let marker = caller.submit(&format!("marker-{name}"), r#"{"action":"noop"}"#);
         wait_for("the watch to have come as far", || {
             let told = self.commits.told();
             let mut events = told.iter().rev().filter_map(|(_, event)| event.as_ref());
@@ -217,9 +217,9 @@ impl Stage {
 }
 
 /// Waits until some replica accepts a job.
-fn writes_again(door: &Door) {
+fn writes_again(caller: &Caller) {
     wait_for("writes to go on", || {
-        match door.until(Instant::now(), ("POST", "/api/v0/jobs"), r#"{"action":"noop"}"#) {
+        match caller.until(Instant::now(), ("POST", "/api/v0/jobs"), r#"{"action":"noop"}"#) {
             Outcome::Done(_) => Ok(()),
             other @ (Outcome::Refused(..) | Outcome::Unknown(_)) => Err(other),
         }
@@ -227,9 +227,9 @@ fn writes_again(door: &Door) {
 }
 
 /// Asks one replica after the other for an invitation, until then.
-fn invite(door: &Door, until: Instant) -> Result<String, Outcome> {
+fn invite(caller: &Caller, until: Instant) -> Result<String, Outcome> {
     let asked = ("POST", "/api/v0/meta/invitations");
-    match door.until(until, asked, r#"{"expiresIn":"10m"}"#) {
+    match caller.until(until, asked, r#"{"expiresIn":"10m"}"#) {
         Outcome::Done(answer) => {
             Ok(answer["invitation"].as_str().expect("an invitation").to_owned())
         }

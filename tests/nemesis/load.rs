@@ -30,7 +30,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// Where clients ask, and as whom.
 #[derive(Debug, Clone)]
-pub(super) struct Door {
+pub(super) struct Caller {
     addresses: Vec<String>,
     ca: PathBuf,
     header: String,
@@ -44,7 +44,7 @@ pub(super) struct Load {
     clients: Vec<JoinHandle<()>>,
 }
 
-impl Door {
+impl Caller {
     pub(super) fn of(site: &Site) -> Self {
         let token = site.cluster.admin.clone().expect("it is closed");
         Self {
@@ -73,7 +73,7 @@ impl Door {
     }
 }
 
-impl Door {
+impl Caller {
     /// Submits a job, by whichever replica accepts it, and gives its id.
     pub(super) fn submit(&self, key: &str, body: &str) -> String {
         let mut at = 0;
@@ -108,11 +108,11 @@ impl Door {
 
 impl Load {
     /// Clients whose jobs have a parameter `CELL` of this name.
-    pub(super) fn start(door: &Door, cell: &str, seed: u64) -> Self {
+    pub(super) fn start(caller: &Caller, cell: &str, seed: u64) -> Self {
         let (notes, is_over) = (Arc::new(Notes::default()), Arc::new(AtomicBool::new(false)));
         let clients = (0..=CLIENTS).map(|number| {
             let mut person = Person {
-                door: door.clone(),
+                caller: caller.clone(),
                 notes: Arc::clone(&notes),
                 is_over: Arc::clone(&is_over),
                 dice: Dice::new(seed * 100 + number),
@@ -140,7 +140,7 @@ impl Drop for Load {
 }
 
 struct Person {
-    door: Door,
+    caller: Caller,
     notes: Arc<Notes>,
     is_over: Arc<AtomicBool>,
     dice: Dice,
@@ -185,7 +185,7 @@ impl Person {
 
     /// Asks once, at some replica, and notes what came of it.
     fn one(&mut self, ask: Ask, job: Option<JobId>, has_key: bool) -> Outcome {
-        let by = self.door.addresses[self.dice.index(self.door.addresses.len())].clone();
+        let by = self.caller.addresses[self.dice.index(self.caller.addresses.len())].clone();
         let path = job.map_or_else(String::new, |job| format!("/{job}"));
         let (method, path, key, body) = match &ask {
             Ask::Submit(number) => {
@@ -196,7 +196,7 @@ impl Person {
             Ask::Read | Ask::TooMuch | Ask::Page(_) => ("GET", path, None, String::new()),
         };
         let began = now();
-        let answer = self.door.ask(&by, (method, &format!("/api/v0/jobs{path}")), key, &body);
+        let answer = self.caller.ask(&by, (method, &format!("/api/v0/jobs{path}")), key, &body);
         let (ended, outcome) = (now(), Outcome::of(answer));
         let job = match &outcome {
             Outcome::Done(new) if job.is_none() => Some(id_of(new)),
@@ -220,7 +220,7 @@ impl Person {
     fn follows(&mut self) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime");
-        let client = self.door.client();
+        let client = self.caller.client();
         let mut turn = 0;
         while !self.is_over() {
             let number = format!("{}.follower.{}", self.cell, 3 * turn);

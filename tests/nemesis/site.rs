@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::fencing::beats::Beats;
 use crate::harness::disk::{Disk, copy};
-use crate::harness::joining::Place;
+use crate::harness::joining::Layout;
 use crate::harness::machine::Machine;
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
@@ -128,7 +128,7 @@ impl Site {
 
     fn outsider(&mut self, i: usize) -> crate::harness::cluster::Replica {
         self.newest += 1;
-        let place = Place { data_dir: self.options.data_dirs.get(i).cloned(), host: Some(i + 1) };
+        let place = Layout { data_dir: self.options.data_dirs.get(i).cloned(), host: Some(i + 1) };
         self.cluster.outsider(self.newest, &place, &self.options)
     }
 }

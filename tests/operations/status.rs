@@ -48,7 +48,7 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
 }
 
 #[test]
-fn work_that_cannot_go_on_is_warned_of_at_each_door() {
+fn work_that_cannot_go_on_is_warned_of_by_each_protocol() {
     let options = Options {
         replicas: 1,
         capacity: "{ scan = 1 }",

@@ -9,7 +9,7 @@ use stint_promises::KEY;
 use crate::harness::cluster::path;
 use crate::harness::dice::Dice;
 use crate::harness::disk::{Disk, cut_power, flip_in_each};
-use crate::harness::joining::Place;
+use crate::harness::joining::Layout;
 use crate::harness::load::{Clients, Load};
 use crate::harness::program::stint;
 use crate::harness::{Cluster, Options, wait_for};
@@ -142,7 +142,7 @@ impl House {
         }
         self.newest += 1;
         let options = options(&self.disks);
-        let place = Place { data_dir: Some(place), host: None };
+        let place = Layout { data_dir: Some(place), host: None };
         self.cluster.replicas[i] = self.cluster.outsider(self.newest, &place, &options);
         self.cluster.admit(by, i);
         self.load.ask(self.cluster.endpoints());

@@ -11,7 +11,7 @@ use tonic::{Request, Status};
 use crate::error::Error;
 
 /// A connection over which each call says who calls.
-pub(crate) type Line = InterceptedService<Channel, Bearer>;
+pub(crate) type Authorized = InterceptedService<Channel, Bearer>;
 
 /// Says who calls, if there is a token that says it.
 #[derive(Clone, Default)]

@@ -21,7 +21,7 @@ use stint_proto::v0::tokens_client::TokensClient;
 use stint_proto::v0::workers_client::WorkersClient;
 use tonic::{Response, Status};
 
-use crate::bearer::{Bearer, Line};
+use crate::bearer::{Authorized, Bearer};
 use crate::builder::Builder;
 use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::Error;
@@ -84,8 +84,8 @@ impl Client {
     }
 
     /// The connection to this replica, by which each call says who calls.
-    pub(crate) fn line(&self, endpoint: &Endpoint) -> Line {
-        Line::new(endpoint.channel(), self.inner.bearer.clone())
+    pub(crate) fn line(&self, endpoint: &Endpoint) -> Authorized {
+        Authorized::new(endpoint.channel(), self.inner.bearer.clone())
     }
 
     pub(crate) fn search(&self) -> Search {
@@ -96,7 +96,7 @@ impl Client {
     pub(crate) async fn call<T, F>(
         &self,
         repeat: Repeat,
-        ask: impl Fn(Line) -> F,
+        ask: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -109,7 +109,7 @@ impl Client {
         &self,
         longest: Duration,
         repeat: Repeat,
-        ask: impl Fn(Line) -> F,
+        ask: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -121,7 +121,7 @@ impl Client {
     pub(crate) async fn change<T, F>(
         &self,
         repeat: Repeat,
-        ask: impl Fn(Line) -> F,
+        ask: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -134,7 +134,7 @@ impl Client {
         &self,
         longest: Duration,
         repeat: Repeat,
-        ask: impl Fn(Line) -> F,
+        ask: impl Fn(Authorized) -> F,
     ) -> impl Future<Output = Result<T, Error>>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -151,7 +151,7 @@ impl Client {
         mut search: Search,
         longest: Duration,
         repeat: Repeat,
-        ask: impl Fn(Line) -> F,
+        ask: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -200,76 +200,76 @@ impl Client {
 }
 
 /// The job calls over this connection.
-pub(crate) fn jobs(line: Line) -> JobsClient<Line> {
+pub(crate) fn jobs(line: Authorized) -> JobsClient<Authorized> {
     JobsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The calls about what happens over this connection.
-pub(crate) fn events(line: Line) -> EventsClient<Line> {
+pub(crate) fn events(line: Authorized) -> EventsClient<Authorized> {
     EventsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The worker calls over this connection.
-pub(crate) fn workers(line: Line) -> WorkersClient<Line> {
+pub(crate) fn workers(line: Authorized) -> WorkersClient<Authorized> {
     WorkersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The queue calls over this connection.
-pub(crate) fn queues(line: Line) -> QueuesClient<Line> {
+pub(crate) fn queues(line: Authorized) -> QueuesClient<Authorized> {
     QueuesClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The cron calls over this connection.
-pub(crate) fn crons(line: Line) -> CronsClient<Line> {
+pub(crate) fn crons(line: Authorized) -> CronsClient<Authorized> {
     CronsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The action config calls over this connection.
-pub(crate) fn action_configs(line: Line) -> ActionConfigsClient<Line> {
+pub(crate) fn action_configs(line: Authorized) -> ActionConfigsClient<Authorized> {
     ActionConfigsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The calls about actions over this connection.
-pub(crate) fn actions(line: Line) -> ActionsClient<Line> {
+pub(crate) fn actions(line: Authorized) -> ActionsClient<Authorized> {
     ActionsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The calls about declarations over this connection.
-pub(crate) fn declarations(line: Line) -> DeclarationsClient<Line> {
+pub(crate) fn declarations(line: Authorized) -> DeclarationsClient<Authorized> {
     DeclarationsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The settings calls over this connection.
-pub(crate) fn settings(line: Line) -> SettingsClient<Line> {
+pub(crate) fn settings(line: Authorized) -> SettingsClient<Authorized> {
     SettingsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The cluster calls over this connection.
-pub(crate) fn cluster(line: Line) -> ClusterClient<Line> {
+pub(crate) fn cluster(line: Authorized) -> ClusterClient<Authorized> {
     ClusterClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The audit calls over this connection.
-pub(crate) fn audit(line: Line) -> AuditClient<Line> {
+pub(crate) fn audit(line: Authorized) -> AuditClient<Authorized> {
     AuditClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The token calls over this connection.
-pub(crate) fn tokens(line: Line) -> TokensClient<Line> {
+pub(crate) fn tokens(line: Authorized) -> TokensClient<Authorized> {
     TokensClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The call about what needs somebody over this connection.
-pub(crate) fn attention(line: Line) -> AttentionClient<Line> {
+pub(crate) fn attention(line: Authorized) -> AttentionClient<Authorized> {
     AttentionClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The check calls over this connection.
-pub(crate) fn checks(line: Line) -> ChecksClient<Line> {
+pub(crate) fn checks(line: Authorized) -> ChecksClient<Authorized> {
     ChecksClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
 /// The notifier calls over this connection.
-pub(crate) fn notifiers(line: Line) -> NotifiersClient<Line> {
+pub(crate) fn notifiers(line: Authorized) -> NotifiersClient<Authorized> {
     NotifiersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }

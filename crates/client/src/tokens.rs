@@ -26,7 +26,7 @@ impl Client {
         Ok(list.tokens)
     }
 
-    /// As whom the cluster takes this client, and what that user may do.
+    /// The authenticated caller, and what that user may do.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {

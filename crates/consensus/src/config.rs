@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stint_core::WorkerId;
-use stint_tls::Door;
+use stint_tls::BoundListener;
 
 use crate::clock::WallClock;
 use crate::limits;
@@ -24,7 +24,7 @@ pub struct Config {
     /// among them has joined by an invitation (`recovery/join.rs`).
     pub founders: BTreeMap<WorkerId, Member>,
     /// Where peers connect to, bound by the caller.
-    pub peer_listener: Door,
+    pub peer_listener: BoundListener,
     /// What the machine takes for the time.
     pub wall_clock: WallClock,
     /// What this process may have of memory.

@@ -54,5 +54,5 @@ pub use requests::audit::{AuditFilter, AuditPage};
 pub use requests::backup::Backup;
 pub use requests::compaction::Outdated;
 pub use requests::memory::{Filling, Memory};
-pub use requests::page::{JobPage, List, Place};
+pub use requests::page::{JobPage, List, PageStart};
 pub use version::{Build, VERSION};

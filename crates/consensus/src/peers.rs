@@ -10,7 +10,7 @@ use std::sync::Arc;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use stint_proto::peer::v1::peer_client::PeerClient;
-use stint_tls::{Line, Network, Stream};
+use stint_tls::{Network, Socket, Stream};
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
@@ -111,9 +111,9 @@ async fn dial(
     address: String,
     tls: Option<stint_tls::Peers>,
     network: Option<Arc<dyn Network>>,
-) -> io::Result<TokioIo<Line>> {
+) -> io::Result<TokioIo<Socket>> {
     if let Some(network) = network {
-        return Ok(TokioIo::new(Line::Right(network.connect(&address).await?)));
+        return Ok(TokioIo::new(Socket::Right(network.connect(&address).await?)));
     }
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
@@ -121,5 +121,5 @@ async fn dial(
         Some(tls) => tls.connect(stream, peer).await?,
         None => Stream::Left(stream),
     };
-    Ok(TokioIo::new(Line::Left(stream)))
+    Ok(TokioIo::new(Socket::Left(stream)))
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use stint_core::{Command, Refusal, Reply, State, Timestamp, WorkerId};
 use stint_proto::peer::v1::peer_server::PeerServer;
 use stint_storage::Store;
-use stint_tls::{Door, Listener};
+use stint_tls::{BoundListener, Listener};
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -123,8 +123,8 @@ impl Replica {
             health: Health::new(config.memory),
             failure,
         });
-        let doors = (listen(config.peer_listener)?, config.peer_tls);
-        let mut running = spawn(&inner, doors, config.keep, to_forward, to_answer);
+        let listening = (listen(config.peer_listener)?, config.peer_tls);
+        let mut running = spawn(&inner, listening, config.keep, to_forward, to_answer);
         let founds = is_new && !has_joined;
         let founders = founds.then_some(config.founders);
         running.running.spawn(returned::run(Arc::clone(&inner), founders));
@@ -244,8 +244,8 @@ impl Replica {
     }
 }
 
-fn listen(door: Door) -> Result<Listener, Error> {
-    door.listen().map_err(|error| Error::Failed(format!("the peer address: {error}")))
+fn listen(bound: BoundListener) -> Result<Listener, Error> {
+    bound.listen().map_err(|error| Error::Failed(format!("the peer address: {error}")))
 }
 
 fn spawn(

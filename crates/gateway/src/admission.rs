@@ -6,7 +6,7 @@ mod connections;
 mod shares;
 mod turns;
 
-pub(crate) use clients::{Client, Clients, Place};
+pub(crate) use clients::{Client, Clients, Permit};
 pub use connections::raise_open_files;
 pub(crate) use connections::{Connected, Connections};
 pub(crate) use shares::{Share, Shares, Taken};

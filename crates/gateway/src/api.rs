@@ -53,7 +53,7 @@ pub(crate) use crons::{
 };
 pub(crate) use declarations::{DeclareForm, Declared, Difference, Prune};
 pub(crate) use diagnostics::Diagnostics;
-pub(crate) use events::{Message, Place, Subject, Topics, WatchQuery, WatchReader};
+pub(crate) use events::{Message, Position, Subject, Topics, WatchQuery, WatchReader};
 pub(crate) use idempotency::IdempotencyKey;
 pub(crate) use jobs::{JobView, JobsQuery, JobsReader, Submission, latest};
 pub(crate) use logs::{LogQuery, LogReader, Page, source};

@@ -1,4 +1,4 @@
-//! What an operator may choose about the doors of a replica.
+//! What an operator may choose about the gateway of a replica.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;

@@ -100,13 +100,13 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
     Ok((routes.prepare().into_axum_router(), health))
 }
 
-/// Who asks. The doors let nobody pass who is not known.
+/// Who asks. The frontend lets nobody pass who is not known.
 fn caller<T>(request: &Request<T>) -> Result<Caller, ApiError> {
     let stranger = ApiError::NotAuthenticated("a token is needed");
     request.extensions().get::<Caller>().cloned().ok_or(stranger)
 }
 
-/// Whether the request is for this door.
+/// Whether the request is for this protocol.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE).map(http::HeaderValue::as_bytes);
     let suffix = kind.and_then(|kind| kind.strip_prefix(b"application/grpc"));

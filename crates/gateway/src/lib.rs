@@ -1,7 +1,7 @@
 //! The outside of a replica: translates v0 JSON and gRPC to the functions in `api`, and back.
 //!
 //! It holds no state of the cluster, decides nothing about jobs, and knows neither Raft nor disks:
-//! all that it asks and orders goes through `stint_consensus::Replica`. Both doors stand on one
+//! all that it asks and orders goes through `stint_consensus::Replica`. Both protocols stand on one
 //! port: a request whose content type is `application/grpc` goes to the services of
 //! `proto/stint/v0`, every other one to the paths under `/api/v0`.
 //!

@@ -1,4 +1,4 @@
-//! The words that both doors know: what a text of a request means in types of the core.
+//! The words that both protocols know: what a text of a request means in types of the core.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;

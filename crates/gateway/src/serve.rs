@@ -2,11 +2,11 @@
 
 pub(crate) mod connection;
 mod cors;
-mod door;
 mod frontend;
 mod gateway;
 pub(crate) mod inbound;
 mod marks;
+mod protocol;
 mod wire;
 mod workers;
 

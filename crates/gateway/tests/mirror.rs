@@ -1,4 +1,4 @@
-//! HTTP and gRPC are two doors to one house: every operation has one route of each.
+//! HTTP and gRPC are two protocols of one API: every operation has one route of each.
 
 use std::collections::BTreeSet;
 

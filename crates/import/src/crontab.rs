@@ -17,7 +17,7 @@ mod line;
 mod prefix;
 mod variables;
 
-use line::{Entry, Line};
+use line::{Entry, Parsed};
 use variables::Variables;
 
 /// Reads crontabs.
@@ -68,8 +68,8 @@ impl<'a> Reader<'a> {
     fn source(&mut self, source: &Source) {
         let lines: Vec<_> = source.text.lines().map(line::read).collect();
         let entries = lines.iter().filter_map(|line| match line {
-            Line::Entry(entry) => Some(entry.rest),
-            Line::Blank | Line::Comment(_) | Line::Variable(..) | Line::Wrong(_) => None,
+            Parsed::Entry(entry) => Some(entry.rest),
+            Parsed::Blank | Parsed::Comment(_) | Parsed::Variable(..) | Parsed::Wrong(_) => None,
         });
         let entries: Vec<_> = entries.collect();
         let is_system = match &self.options.form {
@@ -95,17 +95,17 @@ impl<'a> Reader<'a> {
         for (at, line) in lines.iter().enumerate() {
             let place = source.lines(at + 1, at + 1);
             match line {
-                Line::Blank => self.comments(source, &mut comments),
-                Line::Comment(text) => comments.push((at + 1, (*text).to_owned())),
-                Line::Variable(name, value) => {
+                Parsed::Blank => self.comments(source, &mut comments),
+                Parsed::Comment(text) => comments.push((at + 1, (*text).to_owned())),
+                Parsed::Variable(name, value) => {
                     self.comments(source, &mut comments);
                     let remarks = variables.set(name, value, &place).into_iter().map(Part::Remark);
                     self.plan.parts.extend(remarks);
                 }
-                Line::Wrong(what) => self.problems.push(format!("{place}: {what}")),
-                Line::Entry(entry) => {
+                Parsed::Wrong(what) => self.problems.push(format!("{place}: {what}")),
+                Parsed::Entry(entry) => {
                     // What stands above several entries is about all of them.
-                    if matches!(lines.get(at + 1), Some(Line::Entry(_))) {
+                    if matches!(lines.get(at + 1), Some(Parsed::Entry(_))) {
                         self.comments(source, &mut comments);
                     }
                     let texts = self.without_templates(source, std::mem::take(&mut comments));

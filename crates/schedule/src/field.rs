@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{FieldProblem, ScheduleError, shown};
-use crate::place::Place;
+use crate::place::MonthDay;
 
 /// A field of a crontab line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) struct Values {
     /// The field's text starts with `*` or `?`: crontab's sign of a field that is not restricted.
     pub(crate) is_starred: bool,
     /// Days that follow from the month.
-    pub(crate) places: Vec<Place>,
+    pub(crate) places: Vec<MonthDay>,
     /// The first release does not read it.
     pub(crate) is_new: bool,
 }
@@ -133,7 +133,7 @@ impl Values {
     }
 
     fn add(&mut self, field: Field, item: &str, reading: Reading) -> Result<(), FieldProblem> {
-        if let Some(place) = Place::parse(field, item, reading) {
+        if let Some(place) = MonthDay::parse(field, item, reading) {
             self.places.push(place?);
             self.is_new |= !item.eq_ignore_ascii_case("L");
             return Ok(());

@@ -7,7 +7,7 @@ use crate::field::{self, Field, Reading, SUNDAY_AT_THE_END};
 
 /// A day of each month, or of some.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum MonthDay {
     /// The day of this number.
     Day(DayOfMonth),
     /// The day from Monday to Friday that is nearest to it, and in the same month.
@@ -33,7 +33,7 @@ const BEFORE_LAST_MAX: u8 = 30;
 /// As often as a day of the week can be in a month.
 const NTH_MAX: u8 = 5;
 
-impl Place {
+impl MonthDay {
     /// Reads an item of a field of days; `None` if it is not written like one of these.
     pub(crate) fn parse(
         field: Field,

@@ -59,7 +59,7 @@ pub(crate) struct Config {
     /// How much memory it may take, where that is not all there is.
     pub(crate) memory_bytes: Option<u64>,
     /// How it serves them, and whether they need a token.
-    pub(crate) doors: stint_gateway::Config,
+    pub(crate) gateway: stint_gateway::Config,
     /// The hash of the first token, which closes the cluster.
     pub(crate) admin_token_hash: Option<TokenHash>,
     /// Where it listens to its peers.

@@ -20,7 +20,7 @@ use crate::command::client;
 use crate::exit::Exit;
 use crate::print;
 use crate::stops::Signals;
-use plan::{Place, Plan};
+use plan::{Layout, Plan};
 use replica::Replica;
 
 /// How long the cluster may take until it has a leader and all its workers. It takes about two
@@ -130,7 +130,7 @@ async fn supervise(
         print::line(&guide::obituary(plan, &dead))?;
     }
     // All that is left was started by hand.
-    while plan.places.iter().any(Place::is_in_use) {
+    while plan.places.iter().any(Layout::is_in_use) {
         sleep(LOOK_INTERVAL).await;
     }
     bail!("all replicas have ended")
@@ -196,7 +196,7 @@ async fn stop_all(
             }
         }
         // Those that were started by hand are nobody's children here.
-        while plan.places.iter().any(Place::is_in_use) {
+        while plan.places.iter().any(Layout::is_in_use) {
             sleep(LOOK_INTERVAL).await;
         }
         failed

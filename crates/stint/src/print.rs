@@ -95,13 +95,13 @@ pub(crate) fn table_of<const N: usize>(
 }
 
 /// Where standard output goes.
-fn place() -> table::Place {
+fn place() -> table::Medium {
     let Ok(size) = rustix::termios::tcgetwinsize(io::stdout()) else {
-        return table::Place::Elsewhere;
+        return table::Medium::Elsewhere;
     };
     // As https://no-color.org has it: any value but none.
     let is_coloured = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    table::Place::Terminal { columns: usize::from(size.ws_col), is_coloured }
+    table::Medium::Terminal { columns: usize::from(size.ws_col), is_coloured }
 }
 
 /// Says something beside the result, on standard error.

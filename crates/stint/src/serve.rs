@@ -1,5 +1,5 @@
 //! `stint serve`: the composition root. One replica: its disk, its part in the log, its worker and
-//! its doors, started in this order and stopped in the reverse.
+//! its gateway, started in this order and stopped in the reverse.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -52,7 +52,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         tracing::warn!("{note}");
     }
     process_info.configured(config::told(&layers)?);
-    config.doors.process_info = Arc::clone(&process_info);
+    config.gateway.process_info = Arc::clone(&process_info);
     let certificates = Certificates::load(&config)?;
     stint_gateway::raise_open_files();
     let clients = bind("client_address", config.client_address)?;
@@ -135,7 +135,7 @@ async fn start(
 ) -> anyhow::Result<Parts> {
     let first_token = first_token::hash(&config)?;
     let reset_token = reset_admin::waiting(&config.data_dir)?;
-    let is_open = config.doors.is_open && first_token.is_none();
+    let is_open = config.gateway.is_open && first_token.is_none();
     let (id, data_dir) = (config.id, config.data_dir);
     tracing::info!(replica = %id, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
     let taking_part = stint_consensus::Config {
@@ -164,8 +164,9 @@ async fn start(
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
     let dispatcher = Dispatcher::start(replica.clone());
     let workers = Some(dispatcher.service());
-    let doors = stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.doors };
-    let gateway = Gateway::start(clients, replica.clone(), doors, certificates.clients)?;
+    let served =
+        stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.gateway };
+    let gateway = Gateway::start(clients, replica.clone(), served, certificates.clients)?;
     let worker =
         config.worker.map(|worker| Worker::start(dispatcher.link(), worker)).transpose()?;
     Ok(Parts { replica, gateway, worker, traces, first_token, reset_token, data_dir })
@@ -202,7 +203,7 @@ async fn break_off(parts: Parts) {
     }
 }
 
-/// The worker first, while it can still say goodbye through the log; then the doors; then the log.
+/// The worker first, while it can still say goodbye through the log; then the gateway; then the log.
 async fn stop(parts: Parts) -> anyhow::Result<Exit> {
     let Parts { replica, gateway, worker, traces, .. } = parts;
     gateway.leave();

@@ -1,5 +1,5 @@
 //! What has started this process and watches over it, where that is systemd: it is told when the
-//! doors are open, that the replica still moves, and that it stops. Others hear nothing.
+//! listeners are open, that the replica still moves, and that it stops. Others hear nothing.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use stint_consensus::Replica;
 /// How often in the time of the watchdog a sign of life is given: one that is late is no death.
 const SIGNS_PER_WATCHDOG: u32 = 3;
 
-/// The doors are open.
+/// The listeners are open.
 pub(crate) fn ready() {
     tell(&[NotifyState::Ready]);
 }

@@ -47,12 +47,12 @@ impl Dice {
 }
 
 /// A directory of its own, with its lock.
-pub(crate) struct Place {
+pub(crate) struct Scratch {
     pub(crate) dir: TempDir,
     pub(crate) lock: Arc<DirLock>,
 }
 
-impl Place {
+impl Scratch {
     pub(crate) fn new() -> Self {
         let dir = TempDir::new().unwrap();
         let lock = DirLock::take(dir.path()).unwrap();

@@ -7,11 +7,11 @@
 #![deny(missing_docs)]
 
 mod accept;
-mod door;
 mod error;
 mod files;
 mod lasting;
 mod limits;
+mod listener;
 mod live;
 mod name;
 mod outgoing;
@@ -27,10 +27,10 @@ use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 pub use accept::Refused;
-pub use door::{Carrier, Door, Line, Listener, Network};
 pub use error::Error;
 pub use files::{Files, PeerFiles};
 pub use lasting::{Notice, Urgency};
+pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
 pub use name::PeerName;
 pub use outgoing::{Outgoing, Outward};
 pub use peers::Peers;

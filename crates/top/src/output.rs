@@ -10,7 +10,7 @@ use crate::text;
 
 /// One line, without what terminals obey.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Line {
+pub(crate) struct Printable {
     pub(crate) number: u64,
     pub(crate) source: Source,
     pub(crate) text: String,
@@ -28,7 +28,7 @@ pub(crate) enum Source {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Output {
     pub(crate) job: String,
-    pub(crate) lines: VecDeque<Line>,
+    pub(crate) lines: VecDeque<Printable>,
     /// The first line that is shown; none is the last screen full, whatever comes.
     pub(crate) place: Option<usize>,
     /// What is looked for.
@@ -51,7 +51,7 @@ impl Output {
             };
             let written = Written::of(&line).bytes;
             let text = text::output(&String::from_utf8_lossy(&written), limits::LINE_CHARS_MAX);
-            self.lines.push_back(Line { number: line.line_num, source, text });
+            self.lines.push_back(Printable { number: line.line_num, source, text });
             if self.lines.len() > limits::LINES_MAX {
                 self.lines.pop_front();
                 self.place = self.place.map(|place| place.saturating_sub(1));

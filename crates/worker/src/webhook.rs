@@ -37,7 +37,7 @@ mod target;
 
 pub use target::Allowed;
 
-pub(crate) use request::{Delivery, Place};
+pub(crate) use request::{Delivery, Url};
 
 /// What an operator says of webhooks.
 #[derive(Debug, Default)]

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::anyhow;
 use plotters::prelude::*;
 
-use crate::report::{LINES, Line, Report};
+use crate::report::{LINES, Report, Row};
 use crate::round::{Load, Side};
 
 /// Of each picture, in pixels.
@@ -28,7 +28,7 @@ pub(crate) fn all(report: &Report, dir: &Path) -> anyhow::Result<()> {
 }
 
 /// A group of bars for each load: the median of each of the two, with all rounds as points on it.
-fn one(report: &Report, line: &Line, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
+fn one(report: &Report, line: &Row, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
     let of = line.of();
     let bars: Vec<_> = (0..)
         .zip(Load::BOTH)

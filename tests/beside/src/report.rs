@@ -20,30 +20,30 @@ pub(crate) struct Report {
 }
 
 /// One figure of the comparison.
-pub(crate) struct Line {
+pub(crate) struct Row {
     pub(crate) what: &'static str,
     pub(crate) unit: &'static str,
     digits: usize,
     of: fn(&Round) -> f64,
 }
 
-pub(crate) const LINES: [Line; 6] = [
-    Line { what: "rate", unit: "/s", digits: 0, of: |round| round.per_second },
-    Line { what: "p50", unit: " ms", digits: 2, of: |round| round.p50_ms },
-    Line { what: "p99", unit: " ms", digits: 2, of: |round| round.p99_ms },
-    Line {
+pub(crate) const LINES: [Row; 6] = [
+    Row { what: "rate", unit: "/s", digits: 0, of: |round| round.per_second },
+    Row { what: "p50", unit: " ms", digits: 2, of: |round| round.p50_ms },
+    Row { what: "p99", unit: " ms", digits: 2, of: |round| round.p99_ms },
+    Row {
         what: "processor time of all members, each",
         unit: " ms",
         digits: 3,
         of: |round| round.members_cpu_ms,
     },
-    Line {
+    Row {
         what: "processor time of the load, each",
         unit: " ms",
         digits: 3,
         of: |round| round.load_cpu_ms,
     },
-    Line {
+    Row {
         what: "bytes written by all members, each",
         unit: "",
         digits: 0,
@@ -51,7 +51,7 @@ pub(crate) const LINES: [Line; 6] = [
     },
 ];
 
-impl Line {
+impl Row {
     pub(crate) fn of(&self) -> fn(&Round) -> f64 {
         self.of
     }
@@ -86,7 +86,7 @@ impl Report {
         self.rounds.iter().filter(is_meant).filter(counts).collect()
     }
 
-    pub(crate) fn median(&self, load: Load, side: Side, line: &Line) -> f64 {
+    pub(crate) fn median(&self, load: Load, side: Side, line: &Row) -> f64 {
         median(self.counted(load, side).into_iter().map(line.of).collect())
     }
 

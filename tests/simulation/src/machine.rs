@@ -37,8 +37,11 @@ impl Machine {
     async fn live(self) -> Outcome {
         self.trace.say(now(), self.name, "starts");
         let addresses = self.replicas.iter().map(|name| member(name).client_address).collect();
-        let route =
-            Route { addresses, network: net::door(CLIENTS).await?.network(), ..Route::default() };
+        let route = Route {
+            addresses,
+            network: net::listener(CLIENTS).await?.network(),
+            ..Route::default()
+        };
         for replica in self.replicas.iter().cycle() {
             if self.has_joined.load(Ordering::Relaxed) || self.join(&route, replica).await.is_some()
             {

@@ -1,4 +1,4 @@
-//! The simulated network as the replicas' doors see it.
+//! The simulated network as the replicas' listeners see it.
 
 use std::fmt;
 use std::io;
@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use stint_tls::{Carrier, Door, Network};
+use stint_tls::{BoundListener, Carrier, Network};
 use turmoil::net::{TcpListener, TcpStream};
 
 type Opening<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-/// One door of one host.
+/// One listener of one host.
 struct Net {
     listener: TcpListener,
     address: SocketAddr,
@@ -23,11 +23,11 @@ impl fmt::Debug for Net {
     }
 }
 
-/// A door at this port of the host that this runs on.
-pub(crate) async fn door(port: u16) -> io::Result<Door> {
+/// A listener at this port of the host that this runs on.
+pub(crate) async fn listener(port: u16) -> io::Result<BoundListener> {
     let listener = TcpListener::bind(("0.0.0.0", port)).await?;
     let address = listener.local_addr()?;
-    Ok(Door::Simulated(Arc::new(Net { listener, address })))
+    Ok(BoundListener::Simulated(Arc::new(Net { listener, address })))
 }
 
 impl Network for Net {

@@ -16,7 +16,7 @@ use stint_gateway::Gateway;
 use stint_promises::Run;
 use stint_proto::log::v1 as pb;
 use stint_storage::{Identity, Store};
-use stint_tls::Door;
+use stint_tls::BoundListener;
 use stint_worker::{Action, CommandLine, RunOutput, Runner, Worker};
 
 use crate::disk::Medium;
@@ -125,7 +125,7 @@ impl Host {
         let identity = Identity { replica: self.id.get(), cluster: CLUSTER };
         let store = Store::open_on(&self.medium.dir(), identity, &self.medium.disk())?;
         self.check_vote(&store)?;
-        let peer_listener = net::door(PEERS).await?;
+        let peer_listener = net::listener(PEERS).await?;
         self.join(&store, &peer_listener).await?;
         let skew = Arc::clone(&self.skew_ms);
         let config = Config {
@@ -142,14 +142,15 @@ impl Host {
         let eyes = Arc::new(Eyes::new(&self.name, &self.trace, &self.last));
         let replica = Replica::start_seen(config, store, Some(eyes)).await?;
         let dispatcher = Dispatcher::start(replica.clone());
-        let doors = stint_gateway::Config {
+        let gateway = stint_gateway::Config {
             is_open: true,
             workers: Some(dispatcher.service()),
             // By default it depends on the machine.
             pages_at_once: 2,
             ..stint_gateway::Config::default()
         };
-        let _gateway = Gateway::start(net::door(CLIENTS).await?, replica.clone(), doors, None)?;
+        let _gateway =
+            Gateway::start(net::listener(CLIENTS).await?, replica.clone(), gateway, None)?;
         let worker = Worker::start(dispatcher.link(), worker(self.medium.dir(), &self.trace))?;
         tokio::select! {
             error = replica.failed() => Ok(error.to_string()),
@@ -173,7 +174,7 @@ impl Host {
     }
 
     /// Has the cluster take it in, if it is no founder; once is enough, and again is the same.
-    async fn join(&self, store: &Store, door: &Door) -> Outcome {
+    async fn join(&self, store: &Store, listener: &BoundListener) -> Outcome {
         let Some(invitation) = &self.invitation else { return Ok(()) };
         let text = loop {
             let text = invitation.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -194,7 +195,7 @@ impl Host {
             peers: invited.peers.clone(),
             peer_tls: None,
         };
-        while let Err(error) = join_over(door.network(), joining(), store).await {
+        while let Err(error) = join_over(listener.network(), joining(), store).await {
             self.trace.say(now(), &self.name, &format!("does not join: {error}"));
             tokio::time::sleep(PAUSE).await;
         }

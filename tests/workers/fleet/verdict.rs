@@ -16,7 +16,7 @@ use crate::harness::watcher::Told;
 use crate::workers::text;
 
 /// A line that a run has written.
-struct Line<'a> {
+struct Written<'a> {
     lease: u64,
     worker: &'a str,
     word: &'a str,
@@ -38,13 +38,13 @@ pub(super) fn judge(dir: &Path, jobs: &[Value], told: &[Told], span_ms: Range<u6
         PLAN.iter().map(|planned| check_ticks(planned, jobs, told, &span_ms, &mut wrong)).sum();
 
     let written = fs::read_to_string(dir.join("written")).expect("jobs have run");
-    let mut of_job: BTreeMap<&str, Vec<Line<'_>>> = BTreeMap::new();
+    let mut of_job: BTreeMap<&str, Vec<Written<'_>>> = BTreeMap::new();
     for line in written.lines() {
         let [job, lease, worker, word] = line.split(' ').collect::<Vec<_>>()[..] else {
             panic!("no run writes this: {line}")
         };
         let lease = lease.parse().expect("a lease");
-        of_job.entry(job).or_default().push(Line { lease, worker, word });
+        of_job.entry(job).or_default().push(Written { lease, worker, word });
     }
     let workers: BTreeSet<_> = of_job.values().flatten().map(|line| line.worker).collect();
     for job in jobs {
@@ -104,10 +104,10 @@ fn check_ticks(
 }
 
 /// The runs of one job: one after the other, each under a lease of its own, the last one to its end.
-fn check_runs(dir: &Path, job: &Value, lines: &[Line<'_>]) -> Vec<String> {
+fn check_runs(dir: &Path, job: &Value, lines: &[Written<'_>]) -> Vec<String> {
     let attempts = job["attempts"].as_array().cloned().unwrap_or_default();
     let is_of =
-        |line: &Line<'_>, it: &Value| it["lease"] == line.lease && it["workerID"] == line.worker;
+        |line: &Written<'_>, it: &Value| it["lease"] == line.lease && it["workerID"] == line.worker;
     let begun = lines.iter().filter(|line| line.word == "begins").map(|line| line.lease);
     let pinned = job["pinnedWorkerID"].as_str().unwrap_or_default();
     let last = lines.last().zip(attempts.last());

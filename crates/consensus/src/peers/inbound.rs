@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use stint_tls::{Carrier, Line, Listener, Refused, Stream};
+use stint_tls::{Carrier, Listener, Refused, Socket, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -22,7 +22,7 @@ use crate::limits::{
 
 /// A connection of a peer.
 pub(crate) struct Inbound {
-    stream: Line,
+    stream: Socket,
     sender: Sender,
 }
 
@@ -111,13 +111,15 @@ async fn open(
                 Some(tls) => {
                     let accepted = tls.accept(stream, HANDSHAKE_TIMEOUT).await;
                     let (stream, name) = accepted.map_err(|why| (peer, why))?;
-                    Inbound { stream: Line::Left(stream), sender: Sender(Some(name.replica)) }
+                    Inbound { stream: Socket::Left(stream), sender: Sender(Some(name.replica)) }
                 }
-                None => Inbound { stream: Line::Left(Stream::Left(stream)), sender: Sender(None) },
+                None => {
+                    Inbound { stream: Socket::Left(Stream::Left(stream)), sender: Sender(None) }
+                }
             }
         }
         (Either::Right(carrier), _) => {
-            Inbound { stream: Line::Right(carrier), sender: Sender(None) }
+            Inbound { stream: Socket::Right(carrier), sender: Sender(None) }
         }
     };
     // Nobody takes it if the replica has just been stopped.

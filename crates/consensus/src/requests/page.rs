@@ -17,7 +17,7 @@ use crate::requests::read::decoded;
 
 /// Where a page begins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct PageStart {
     /// Behind this job; `None` is the beginning of the list.
     pub after: Option<ListKey>,
     /// So many that match are left out first.
@@ -32,7 +32,7 @@ pub struct List {
     /// From which end it is read.
     pub order: Order,
     /// Where the page begins.
-    pub from: Place,
+    pub from: PageStart,
     /// At most so many.
     pub limit: usize,
 }
@@ -50,17 +50,20 @@ pub(crate) enum Found {
 pub struct JobPage {
     state: StateStore,
     left: VecDeque<Found>,
-    rest: Option<Place>,
+    rest: Option<PageStart>,
 }
 
 impl JobPage {
-    pub(crate) fn new(state: StateStore, (found, rest): (VecDeque<Found>, Option<Place>)) -> Self {
+    pub(crate) fn new(
+        state: StateStore,
+        (found, rest): (VecDeque<Found>, Option<PageStart>),
+    ) -> Self {
         Self { state, left: found, rest }
     }
 
     /// Where the list goes on; `None` if nothing is left. A page may be short, or empty, and go on:
     /// no more than a bounded number of jobs is looked at for one.
-    pub fn rest(&self) -> Option<Place> {
+    pub fn rest(&self) -> Option<PageStart> {
         self.rest
     }
 
@@ -221,7 +224,7 @@ pub(crate) fn read(
     state: &StateStore,
     list: &List,
     live: Scan,
-) -> Result<(VecDeque<Found>, Option<Place>), Error> {
+) -> Result<(VecDeque<Found>, Option<PageStart>), Error> {
     let is_live: BTreeSet<JobId> = live.jobs.iter().map(|job| job.id).collect();
     let mut alive = live.jobs.into_iter().peekable();
     let is_plain = list.filter.is_plain();
@@ -238,7 +241,7 @@ pub(crate) fn read(
             .min_by(|a, b| list.order.compare(a, b))
             .filter(|next| live.stopped.is_none_or(|end| list.order.compare(next, &end).is_le()));
         let Some(place) = next else {
-            let rest = live.stopped.map(|end| Place { after: Some(end), ..from });
+            let rest = live.stopped.map(|end| PageStart { after: Some(end), ..from });
             return Ok((page, rest));
         };
         if page.len() >= list.limit || look.is_enough() {

@@ -19,7 +19,7 @@ use crate::limits::{GAPS_PER_READ_MAX, LEADER_PAUSE, LINES_BYTES_MAX, LIST_LIVE_
 use crate::peers::Lane;
 use crate::peers::troubles::unanswered;
 use crate::replica::Replica;
-use crate::requests::page::{JobPage, List, Place};
+use crate::requests::page::{JobPage, List, PageStart};
 
 /// What the status says of a damaged disk is about this.
 const DAMAGE: &str = "damage";
@@ -238,7 +238,10 @@ impl Replica {
     }
 
     /// The same at once, for pages that are small, with where the list goes on.
-    pub async fn list_jobs(&self, list: &List) -> Result<(Vec<Arc<Job>>, Option<Place>), Error> {
+    pub async fn list_jobs(
+        &self,
+        list: &List,
+    ) -> Result<(Vec<Arc<Job>>, Option<PageStart>), Error> {
         let mut page = self.page_jobs(list).await?;
         let mut all = Vec::new();
         while !page.is_at_end() {

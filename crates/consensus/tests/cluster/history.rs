@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt as _;
-use stint_consensus::{AuditFilter, Keep, List, Origin, Place, Replica};
+use stint_consensus::{AuditFilter, Keep, List, Origin, PageStart, Replica};
 use stint_core::{Command, Exit, ExitCause, Finished, JobId, Order, Status};
 
 use crate::harness::{Cluster, timing};
@@ -48,7 +48,7 @@ async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
 
 /// All jobs that a replica lists, page by page.
 async fn listed(replica: &Replica) -> Vec<JobId> {
-    let (mut all, mut from) = (Vec::new(), Some(Place::default()));
+    let (mut all, mut from) = (Vec::new(), Some(PageStart::default()));
     while let Some(place) = from {
         let list = List { from: place, limit: 70, ..List::default() };
         let (jobs, rest) = replica.list_jobs(&list).await.expect("a page");
@@ -63,7 +63,7 @@ pub(crate) async fn are_counted(replica: &Replica, what: &str) {
     let mut walks = Vec::new();
     for order in [Order::NewestFirst, Order::OldestFirst] {
         let (mut counts, mut all) = (BTreeMap::<Status, u64>::new(), Vec::new());
-        let mut from = Some(Place::default());
+        let mut from = Some(PageStart::default());
         while let Some(place) = from {
             let list = List { from: place, order, limit: 90, ..List::default() };
             let (jobs, rest) = replica.list_jobs(&list).await.expect("a page");

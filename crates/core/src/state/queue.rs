@@ -20,25 +20,25 @@ pub(crate) type Order = (Timestamp, u64);
 
 /// The jobs of one shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Line {
+struct WaitingLine {
     /// Each with the number of its concurrency key, so that a claim need not read its parameters.
     open: BTreeMap<Order, (JobId, u64)>,
     /// How many more wait for their keys.
     parked: usize,
 }
 
-impl Line {
+impl WaitingLine {
     fn len(&self) -> usize {
         self.open.len() + self.parked
     }
 }
 
 /// The lines of one action.
-type Lines = BTreeMap<Shape, Line>;
+type WaitingLines = BTreeMap<Shape, WaitingLine>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
-    shapes: BTreeMap<String, Lines>,
+    shapes: BTreeMap<String, WaitingLines>,
     /// By action.
     keyed: BTreeMap<String, Keyed>,
     /// How many jobs each action has in all its lines.
@@ -89,7 +89,10 @@ impl Queue {
     /// The run of a job is over, which makes room for the next of its key.
     pub(crate) fn end_run(&mut self, job: &Job) {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
-            keyed.end(self.shapes.get_mut(&job.spec.action).unwrap_or(&mut Lines::new()), job);
+            keyed.end(
+                self.shapes.get_mut(&job.spec.action).unwrap_or(&mut WaitingLines::new()),
+                job,
+            );
         }
     }
 

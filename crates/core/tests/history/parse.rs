@@ -64,7 +64,7 @@ use runs::{exit, run};
 
 /// What a line of a story asks for.
 #[expect(clippy::large_enum_variant, reason = "there is one line at a time")]
-pub(crate) enum Line {
+pub(crate) enum Step {
     Entry(Command),
     After(u64),
     Back(u64),
@@ -212,51 +212,51 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
 }
 
 /// What a line says. The state is asked for what the line leaves out.
-pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Line, String> {
+pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step, String> {
     let mut words = Words::new(line);
     let verb = words.word("a command")?;
     let said = match verb {
-        "after" => Line::After(span_ms(words.word("a time")?)?),
-        "back" => Line::Back(span_ms(words.word("a time")?)?),
-        "show" => Line::Show,
-        "why" => Line::Why(words.job(names)?),
-        "parameters" => Line::Parameters(words.job(names)?),
-        "spec" => Line::Spec(words.job(names)?),
-        "deadline" => Line::Deadline,
-        "cron" => Line::Entry(cron(&mut words, state)?),
-        "no-cron" => Line::Entry(no_cron(&mut words, state)?),
-        "pause-cron" => Line::Entry(Command::PauseCron { cron: crons::key(&mut words)? }),
-        "resume-cron" => Line::Entry(Command::ResumeCron { cron: crons::key(&mut words)? }),
+        "after" => Step::After(span_ms(words.word("a time")?)?),
+        "back" => Step::Back(span_ms(words.word("a time")?)?),
+        "show" => Step::Show,
+        "why" => Step::Why(words.job(names)?),
+        "parameters" => Step::Parameters(words.job(names)?),
+        "spec" => Step::Spec(words.job(names)?),
+        "deadline" => Step::Deadline,
+        "cron" => Step::Entry(cron(&mut words, state)?),
+        "no-cron" => Step::Entry(no_cron(&mut words, state)?),
+        "pause-cron" => Step::Entry(Command::PauseCron { cron: crons::key(&mut words)? }),
+        "resume-cron" => Step::Entry(Command::ResumeCron { cron: crons::key(&mut words)? }),
         "run" => {
             let (cron, job) = (crons::key(&mut words)?, words.job(names)?);
-            Line::Entry(Command::RunCron { cron, job, drawn: state.sequence() })
+            Step::Entry(Command::RunCron { cron, job, drawn: state.sequence() })
         }
-        "fire" => Line::Entry(fire(&mut words, state)?),
-        "config" => Line::Entry(config(&mut words)?),
-        "no-config" => Line::Entry(Command::DeleteActionConfig { action: words.action()? }),
-        "settings" => Line::Entry(settings(&mut words, state)?),
-        "close" => Line::Entry(Command::Close { hash: hash(&mut words)? }),
-        "reset" => Line::Entry(Command::ResetAdmin { hash: hash(&mut words)? }),
-        "refound" => Line::Entry(Command::Refound),
-        "token" => Line::Entry(token(&mut words, state)?),
-        "revoke" => Line::Entry(Command::RevokeToken { id: TokenId::of(hash(&mut words)?) }),
+        "fire" => Step::Entry(fire(&mut words, state)?),
+        "config" => Step::Entry(config(&mut words)?),
+        "no-config" => Step::Entry(Command::DeleteActionConfig { action: words.action()? }),
+        "settings" => Step::Entry(settings(&mut words, state)?),
+        "close" => Step::Entry(Command::Close { hash: hash(&mut words)? }),
+        "reset" => Step::Entry(Command::ResetAdmin { hash: hash(&mut words)? }),
+        "refound" => Step::Entry(Command::Refound),
+        "token" => Step::Entry(token(&mut words, state)?),
+        "revoke" => Step::Entry(Command::RevokeToken { id: TokenId::of(hash(&mut words)?) }),
         "invite" | "join" | "remove" | "lead" => {
-            Line::Entry(members::change(verb, &mut words, state)?)
+            Step::Entry(members::change(verb, &mut words, state)?)
         }
-        "tick" => Line::Entry(Command::Tick),
+        "tick" => Step::Entry(Command::Tick),
         "level" => {
-            Line::Entry(Command::RaiseLevel { to: Level::new(small(words.word("which")?)?) })
+            Step::Entry(Command::RaiseLevel { to: Level::new(small(words.word("which")?)?) })
         }
-        "pause" => Line::Entry(pause(&mut words)?),
-        "unpause" => Line::Entry(Command::ResumeQueue { action: words.action()? }),
-        "retry" => Line::Entry(retry(&mut words, state, names)?),
-        "cancel-all" => Line::Entry(Command::Bulk(Box::new(Bulk::Cancel(words.jobs(names))))),
-        "delete-all" => Line::Entry(Command::Bulk(Box::new(Bulk::Delete(words.jobs(names))))),
-        "submit" => Line::Entry(submit(&mut words, state, names)?),
-        "cancel" => Line::Entry(Command::Cancel { job: words.job(names)? }),
-        "delete" => Line::Entry(Command::Delete { job: words.job(names)? }),
-        "register" => Line::Entry(register(&mut words)?),
-        _ => Line::Entry(of_worker(verb, &mut words, state, names)?),
+        "pause" => Step::Entry(pause(&mut words)?),
+        "unpause" => Step::Entry(Command::ResumeQueue { action: words.action()? }),
+        "retry" => Step::Entry(retry(&mut words, state, names)?),
+        "cancel-all" => Step::Entry(Command::Bulk(Box::new(Bulk::Cancel(words.jobs(names))))),
+        "delete-all" => Step::Entry(Command::Bulk(Box::new(Bulk::Delete(words.jobs(names))))),
+        "submit" => Step::Entry(submit(&mut words, state, names)?),
+        "cancel" => Step::Entry(Command::Cancel { job: words.job(names)? }),
+        "delete" => Step::Entry(Command::Delete { job: words.job(names)? }),
+        "register" => Step::Entry(register(&mut words)?),
+        _ => Step::Entry(of_worker(verb, &mut words, state, names)?),
     };
     words.end()?;
     Ok(said)

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use stint_core::{State, Timestamp, invariant};
 
-use super::parse::{self, Line};
+use super::parse::{self, Step};
 use super::print::{Names, parameters, spec};
 
 /// The story as it goes now; an error names the line that is no command.
@@ -39,30 +39,30 @@ struct Teller {
 impl Teller {
     fn tell(&mut self, line: &str) -> Result<(), String> {
         match parse::line(line, &self.state, &mut self.names)? {
-            Line::After(ms) => self.now_ms += ms,
-            Line::Back(ms) => self.now_ms -= ms,
-            Line::Show => self.answers.push_str(&self.names.state(&self.state)),
-            Line::Entry(command) => {
+            Step::After(ms) => self.now_ms += ms,
+            Step::Back(ms) => self.now_ms -= ms,
+            Step::Show => self.answers.push_str(&self.names.state(&self.state)),
+            Step::Entry(command) => {
                 let outcome = self.state.apply(Timestamp::from_ms(self.now_ms), command);
                 invariant::check(&self.state).map_err(|violation| violation.to_string())?;
                 self.answers.push_str(&self.names.outcome(&outcome));
             }
-            Line::Why(job) => {
+            Step::Why(job) => {
                 let job = self.state.job(job).ok_or("no such job is live")?;
                 let reason = self.state.why_waiting(job);
                 let reason = reason.map_or("it does not".to_owned(), |reason| reason.to_string());
                 writeln!(self.answers, "{reason}").map_err(|error| error.to_string())?;
             }
-            Line::Spec(job) => {
+            Step::Spec(job) => {
                 let job = self.state.job(job).ok_or("no such job is live")?;
                 writeln!(self.answers, "{}", spec(job)).map_err(|error| error.to_string())?;
             }
-            Line::Parameters(job) => {
+            Step::Parameters(job) => {
                 let job = self.state.job(job).ok_or("no such job is live")?;
                 let parameters = parameters(job.spec.parameters.as_ref());
                 writeln!(self.answers, "{parameters}").map_err(|error| error.to_string())?;
             }
-            Line::Deadline => {
+            Step::Deadline => {
                 let at = self.state.next_deadline().map_or("none".to_owned(), Names::time);
                 writeln!(self.answers, "{at}").map_err(|error| error.to_string())?;
             }

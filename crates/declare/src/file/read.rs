@@ -43,7 +43,7 @@ pub fn read(sources: &[Source]) -> Result<File, Vec<Problem>> {
 }
 
 /// A place in one of the texts, by its number.
-type Place = (usize, Range<usize>);
+type Location = (usize, Range<usize>);
 
 /// What was read so far.
 #[derive(Default)]
@@ -55,11 +55,11 @@ struct Reading {
     /// Some text has a key.
     has_something: bool,
     set: Option<String>,
-    actions: BTreeMap<String, (Action, Place)>,
-    schedules: BTreeMap<(String, Option<String>), (Schedule, Place)>,
+    actions: BTreeMap<String, (Action, Location)>,
+    schedules: BTreeMap<(String, Option<String>), (Schedule, Location)>,
     known: schedule::Known,
-    action_configs: BTreeMap<String, (Parameters, Place)>,
-    calendars: BTreeMap<String, (super::Calendar, Place)>,
+    action_configs: BTreeMap<String, (Parameters, Location)>,
+    calendars: BTreeMap<String, (super::Calendar, Location)>,
     /// Who is told by default. It becomes a rule when the set is known.
     notify: Option<Notify>,
     rules: BTreeMap<RuleKey, Rule>,
@@ -363,7 +363,7 @@ impl Reading {
     }
 }
 
-fn without_places<T>(all: BTreeMap<String, (T, Place)>) -> BTreeMap<String, T> {
+fn without_places<T>(all: BTreeMap<String, (T, Location)>) -> BTreeMap<String, T> {
     all.into_iter().map(|(name, (value, _))| (name, value)).collect()
 }
 

@@ -25,7 +25,7 @@ pub(super) struct SeatId {
 type Ticket = u64;
 
 #[derive(Default)]
-pub(super) struct Line {
+pub(super) struct Lineup {
     waiting: BTreeMap<Ticket, (SeatId, Want)>,
     tickets: BTreeMap<SeatId, Ticket>,
     last_ticket: Ticket,
@@ -55,7 +55,7 @@ struct Round<'a> {
     chosen: BTreeMap<SeatId, Vec<JobId>>,
 }
 
-impl Line {
+impl Lineup {
     /// Its last offer is dealt with.
     pub(super) fn join(&mut self, seat: SeatId, want: Want) {
         self.remove(seat);

@@ -13,7 +13,7 @@ use stint_work::{Error, News, Standing, Want};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use super::line::{Line, SeatId};
+use super::line::{Lineup, SeatId};
 use super::races::Races;
 use crate::limits::SEATS_PER_WORKER_MAX;
 
@@ -23,7 +23,7 @@ pub(super) struct Seats {
     last_number: u64,
     /// Those that have missed something. They hear nothing until they can be told all anew.
     behind: BTreeSet<SeatId>,
-    line: Line,
+    line: Lineup,
     is_closed: bool,
 }
 

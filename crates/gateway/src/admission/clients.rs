@@ -60,7 +60,7 @@ pub(crate) struct Clients {
 
 /// The place of one request that is under way. Dropping it makes room for the next.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Permit {
     clients: Arc<Clients>,
     client: Arc<Client>,
 }
@@ -76,7 +76,11 @@ impl Clients {
     }
 
     /// A place for one more request of a client, if it has not too many under way.
-    pub(crate) fn admit(self: &Arc<Self>, client: Client, now: Instant) -> Result<Place, ApiError> {
+    pub(crate) fn admit(
+        self: &Arc<Self>,
+        client: Client,
+        now: Instant,
+    ) -> Result<Permit, ApiError> {
         let mut table = self.table.lock();
         let Some(client) = table.know(client, now) else {
             let message = "this replica has requests of too many clients under way; try again, or \
@@ -94,7 +98,7 @@ impl Clients {
         if !has_room {
             return Err(self.too_many_at_once(&client));
         }
-        Ok(Place { clients: Arc::clone(self), client })
+        Ok(Permit { clients: Arc::clone(self), client })
     }
 
     /// Takes what it costs to begin to follow or to watch, of a client that has a place.
@@ -133,7 +137,7 @@ impl Clients {
     }
 }
 
-impl Place {
+impl Permit {
     /// Takes what a request costs. One that is refused keeps its place until it has its answer.
     pub(crate) fn pay(&self, now: Instant) -> Result<(), ApiError> {
         self.clients.charge(&self.client, 1, now)
@@ -145,7 +149,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for Permit {
     fn drop(&mut self) {
         let mut table = self.clients.table.lock();
         let record = table.wake(&self.client);

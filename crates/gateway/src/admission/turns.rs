@@ -14,7 +14,7 @@ use super::Client;
 pub(crate) struct Turns {
     /// How many one client may have at a time.
     each: usize,
-    line: Mutex<Line>,
+    line: Mutex<Backlog>,
 }
 
 /// A place. Dropping it gives it to the client that has waited longest for one.
@@ -25,7 +25,7 @@ pub(crate) struct Turn {
 }
 
 #[derive(Debug)]
-struct Line {
+struct Backlog {
     free: usize,
     /// How many places each client has that has any.
     held: HashMap<Arc<Client>, usize>,
@@ -65,7 +65,7 @@ impl Turns {
 
     fn with(places: usize, each: usize) -> Self {
         let (held, waiting, order) = (HashMap::new(), HashMap::new(), BTreeMap::new());
-        Self { each, line: Mutex::new(Line { free: places, held, last: 0, waiting, order }) }
+        Self { each, line: Mutex::new(Backlog { free: places, held, last: 0, waiting, order }) }
     }
 
     /// A place for a request of this client, once it is its turn. Can be dropped while it waits.
@@ -88,7 +88,7 @@ impl Turns {
     }
 }
 
-impl Line {
+impl Backlog {
     fn held_by(&self, client: &Client) -> usize {
         self.held.get(client).copied().unwrap_or(0)
     }

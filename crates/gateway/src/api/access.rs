@@ -49,7 +49,7 @@ pub(crate) struct Caller {
     proof: Proof,
 }
 
-/// As whom the cluster takes a caller.
+/// The authenticated caller.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct WhoCalls {
     /// Empty in an open cluster.
@@ -137,7 +137,7 @@ impl Caller {
         if let Proof::User(token) = &self.proof { Some(token.role) } else { None }
     }
 
-    /// As whom the cluster takes this caller.
+    /// Who this caller is authenticated as.
     pub(crate) fn who(&self) -> WhoCalls {
         match &self.proof {
             Proof::User(token) => WhoCalls {

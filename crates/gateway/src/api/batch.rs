@@ -26,7 +26,7 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Reads jobs as a door has them. An error names the job.
+    /// Reads jobs as they came by HTTP or gRPC. An error names the job.
     pub(crate) fn read<T>(
         jobs: Vec<T>,
         read: impl Fn(T) -> Result<Submission, ApiError>,

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use stint_consensus::{List, Place};
+use stint_consensus::{List, PageStart};
 use stint_core::{
     Bulk, Command, Filter, Job, JobId, JobSpec, Level, NewJob, Policy, Reply, Status,
     limits::BULK_MAX,
@@ -93,7 +93,7 @@ struct Cursor {
     id: Uuid,
     /// The last job that there was when it began.
     up_to: u64,
-    from: Place,
+    from: PageStart,
 }
 
 impl Cursor {
@@ -187,7 +187,7 @@ impl Api {
             Uuid::from_bytes(key.job_of(caller.user().unwrap_or_default()).to_bytes())
         };
         let id = key.map_or_else(Uuid::now_v7, of_key);
-        Ok(Cursor { id, up_to, from: Place::default() })
+        Ok(Cursor { id, up_to, from: PageStart::default() })
     }
 
     /// Proposes one page, in as many entries as its bytes need.

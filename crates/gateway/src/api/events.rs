@@ -19,14 +19,14 @@ pub(crate) struct WatchQuery {
     /// From the entry of this index on; `None` is from now on.
     pub(crate) from: Option<u64>,
     /// The last message that was seen, where only a part of its entry was.
-    pub(crate) seen: Option<Place>,
+    pub(crate) seen: Option<Position>,
     /// Of these.
     pub(crate) topics: Topics,
 }
 
 /// The place of an event: that of its entry in the log, and its own in the entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct Position {
     pub(crate) index: u64,
     pub(crate) number: u32,
 }
@@ -83,7 +83,7 @@ impl Topics {
 /// One thing that those who watch are told.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
-    pub(crate) place: Place,
+    pub(crate) place: Position,
     /// The index from which to go on after this message.
     pub(crate) next: u64,
     /// The time of its entry.
@@ -118,7 +118,7 @@ pub(crate) struct WatchReader {
     caller: Caller,
     events: Events,
     topics: Topics,
-    seen: Option<Place>,
+    seen: Option<Position>,
     ready: VecDeque<Vec<Message>>,
     bookmark_at: Instant,
     stopping: watch::Receiver<bool>,
@@ -195,7 +195,7 @@ impl WatchReader {
         for happening in batch {
             let told = happening.events.iter().filter(|event| Topics::ALL.have(event));
             for (event, number) in told.zip(0..) {
-                let place = Place { index: happening.index, number };
+                let place = Position { index: happening.index, number };
                 if self.topics.have(event) && self.seen < Some(place) {
                     messages.extend(message(&self.api, place, happening.at, event));
                 }
@@ -214,7 +214,7 @@ impl WatchReader {
     fn bookmark(&self) -> Message {
         let next = self.events.next_index();
         Message {
-            place: Place { index: next.saturating_sub(1), number: 0 },
+            place: Position { index: next.saturating_sub(1), number: 0 },
             next,
             at: self.events.time(),
             kind: BOOKMARK,
@@ -239,7 +239,7 @@ impl Topics {
 }
 
 /// What is said of an event, as if more of its entry came after it.
-fn message(api: &Api, place: Place, at: Timestamp, event: &Event) -> Option<Message> {
+fn message(api: &Api, place: Position, at: Timestamp, event: &Event) -> Option<Message> {
     let (kind, topic) = event.describe();
     let cron_name = if let Topic::Cron(cron) = topic {
         cron.name.clone()

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stint_consensus::{JobPage, List, Place};
+use stint_consensus::{JobPage, List, PageStart};
 use stint_core::{
     Attempt, CapacityMap, Command, Job, JobId, JobSpec, NewJob, Order, Parameters, Policy, Refusal,
     Reply, Status, Timestamp, WaitReason, Waits,
@@ -126,13 +126,13 @@ impl Api {
             let expected = format!("an integer of at most {}", limits::START_MAX);
             return Err(ApiError::field("start", expected, query.start.to_string()));
         }
-        let Place { after, skip } = place_of("after", &query.after)?;
+        let PageStart { after, skip } = place_of("after", &query.after)?;
         let (api, caller) = (Arc::clone(self), caller.clone());
         let Some(filter) = query.selection.read()? else {
             return Ok(JobsReader { api, caller, page: None });
         };
         let skip = skip.saturating_add(usize::try_from(query.start).unwrap_or(usize::MAX));
-        let from = Place { after, skip };
+        let from = PageStart { after, skip };
         let list = List { filter, order: query.order, from, limit: page_limit(query.limit) };
         let _turn = self.turn_to_page(&caller).await?;
         let page = self.replica.page_jobs(&list).await;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_consensus::{List, Place};
+use stint_consensus::{List, PageStart};
 use stint_core::limits::WAIT_NAMES_MAX;
 use stint_core::{
     Command, Filter, Health, Job, JobId, ListKey, Notification, Notifier, Order, QueueStatus, Rule,
@@ -75,7 +75,7 @@ impl Api {
                 let filter = Filter { action, text, since: Some(since), ..Filter::default() };
                 let limit = NOTIFICATIONS_SHOWN.saturating_sub(found.len());
                 let list =
-                    List { filter, order: Order::OldestFirst, from: Place::default(), limit };
+                    List { filter, order: Order::OldestFirst, from: PageStart::default(), limit };
                 let _turn = self.turn_to_page(caller).await?;
                 let mut page = self.replica.page_jobs(&list).await.map_err(ApiError::of_read)?;
                 while !page.is_at_end() {

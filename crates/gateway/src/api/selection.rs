@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use stint_consensus::Place;
+use stint_consensus::PageStart;
 use stint_core::{CronId, Filter, Job, JobId, ListKey, Status, Timestamp};
 
 use super::ApiError;
@@ -94,7 +94,7 @@ fn text(text: String) -> Result<Option<String>, ApiError> {
 }
 
 /// A place in a list, as clients hand it back.
-pub(crate) fn place(place: Place) -> String {
+pub(crate) fn place(place: PageStart) -> String {
     let Some(key) = place.after else { return String::new() };
     let skip = if place.skip == 0 { String::new() } else { format!(".{}", place.skip) };
     format!("{}.{}{skip}", key.scheduled_at.as_ms(), key.id)
@@ -102,13 +102,13 @@ pub(crate) fn place(place: Place) -> String {
 
 /// The place behind a job.
 pub(crate) fn place_behind(job: &Job) -> String {
-    place(Place { after: Some(ListKey::of(job)), skip: 0 })
+    place(PageStart { after: Some(ListKey::of(job)), skip: 0 })
 }
 
 /// The place that a client hands back; empty is the beginning.
-pub(crate) fn place_of(field: &str, text: &str) -> Result<Place, ApiError> {
+pub(crate) fn place_of(field: &str, text: &str) -> Result<PageStart, ApiError> {
     if text.is_empty() {
-        return Ok(Place::default());
+        return Ok(PageStart::default());
     }
     let read = || {
         let (ms, rest) = text.split_once('.')?;
@@ -116,7 +116,7 @@ pub(crate) fn place_of(field: &str, text: &str) -> Result<Place, ApiError> {
         let (ms, id, skip): (u64, JobId, usize) =
             (ms.parse().ok()?, id.parse().ok()?, skip.parse().ok()?);
         let key = ListKey { scheduled_at: Timestamp::from_ms(ms), id };
-        Some(Place { after: Some(key), skip })
+        Some(PageStart { after: Some(key), skip })
     };
     let wrong = || ApiError::field(field, "the `next` of an earlier answer", quoted(text));
     read().ok_or_else(wrong)
@@ -133,10 +133,10 @@ mod tests {
             id: JobId::from_bytes([7; 16]),
         };
         for skip in [0, 7] {
-            let there = Place { after: Some(key), skip };
+            let there = PageStart { after: Some(key), skip };
             assert_eq!(place_of("after", &place(there)), Ok(there));
         }
-        assert_eq!(place_of("after", ""), Ok(Place::default()));
+        assert_eq!(place_of("after", ""), Ok(PageStart::default()));
         let id = "07070707-0707-0707-0707-070707070707";
         let wrong =
             [format!("-1.{id}"), format!("1.{id}."), format!("1.{id}.x"), format!("{id}.1")];

@@ -11,7 +11,7 @@ use http::HeaderMap;
 use super::accept::Kind;
 use super::query::Query;
 use super::{answer, sse, status};
-use crate::api::{Api, ApiError, Caller, Message, Place, Topics, WatchQuery, WatchReader};
+use crate::api::{Api, ApiError, Caller, Message, Position, Topics, WatchQuery, WatchReader};
 use crate::limits::HEARTBEAT_INTERVAL;
 use crate::parse::{first_index, quoted};
 use crate::shape;
@@ -50,7 +50,7 @@ fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
             .parse()
             .ok()
             .zip(number.parse().ok())
-            .map(|(index, number)| (index, Some(Place { index, number }))),
+            .map(|(index, number)| (index, Some(Position { index, number }))),
     };
     let (from, seen) = parsed.ok_or_else(wrong)?;
     Ok(WatchQuery { from: Some(from), seen, topics })
@@ -84,7 +84,7 @@ fn put(bytes: &mut Vec<u8>, message: &Message, kind: Kind) {
     match kind {
         Kind::Json => put_line(bytes, &shape),
         Kind::Events => {
-            let Place { index, number } = message.place;
+            let Position { index, number } = message.place;
             // Of an entry that is not complete yet the number says what has been seen of it.
             let is_complete = message.next > index;
             let id = if is_complete { index.to_string() } else { format!("{index}.{number}") };
@@ -112,9 +112,11 @@ mod tests {
 
     #[test]
     fn an_id_says_where_to_go_on() {
-        for (id, from, seen) in
-            [("0", 1, None), ("41", 42, None), ("41.3", 41, Some(Place { index: 41, number: 3 }))]
-        {
+        for (id, from, seen) in [
+            ("0", 1, None),
+            ("41", 42, None),
+            ("41.3", 41, Some(Position { index: 41, number: 3 })),
+        ] {
             let query = after(id, Topics::default()).unwrap();
             assert_eq!((query.from, query.seen), (Some(from), seen), "{id}");
         }

@@ -1,4 +1,4 @@
-//! What a request says of its sender: the header `authorization`, the same at both doors.
+//! What a request says of its sender: the header `authorization`, the same by both protocols.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

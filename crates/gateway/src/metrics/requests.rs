@@ -26,7 +26,7 @@ pub(crate) enum Code {
     Grpc(tonic::Code),
 }
 
-/// The statuses that the doors answer with; all others are counted together.
+/// The statuses that the gateway answers with; all others are counted together.
 const STATUSES: [u16; 20] = [
     200, 201, 202, 204, 400, 401, 403, 404, 405, 406, 408, 409, 410, 413, 415, 429, 500, 503, 507,
     0,
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_counted_by_route_and_code_of_either_door() {
+    fn a_request_is_counted_by_route_and_code_of_either_protocol() {
         let requests = Requests::default();
         let submit = Route::Operation(Operation::SubmitJob);
         for (route, code) in [

@@ -11,11 +11,11 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use parking_lot::Mutex;
-use stint_tls::{Line, Stream};
+use stint_tls::{Socket, Stream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
-use crate::admission::{Client, Connected, Connections, Place};
+use crate::admission::{Client, Connected, Connections, Permit};
 use crate::api::ApiError;
 use crate::config::Config;
 use crate::limits;
@@ -52,7 +52,7 @@ pub(crate) struct InFlight {
     activity: Arc<Activity>,
     _request: Option<OwnedSemaphorePermit>,
     large_body: OnceLock<LargeBody>,
-    place: OnceLock<Place>,
+    place: OnceLock<Permit>,
     is_worker: bool,
 }
 
@@ -68,11 +68,11 @@ enum Verdict {
 }
 
 impl Activity {
-    fn new(stream: &Line, peer: SocketAddr, places: Arc<Connections>, place: Connected) -> Self {
+    fn new(stream: &Socket, peer: SocketAddr, places: Arc<Connections>, place: Connected) -> Self {
         Self {
             peer,
             opened: Instant::now(),
-            is_certified: matches!(stream, Line::Left(Stream::Right(tls)) if tls.is_certified()),
+            is_certified: matches!(stream, Socket::Left(Stream::Right(tls)) if tls.is_certified()),
             places,
             place: Mutex::new(place),
             followers: Arc::new(Semaphore::new(limits::FOLLOWERS_PER_CONNECTION_MAX)),
@@ -212,7 +212,7 @@ impl InFlight {
     }
 
     /// Holds a place among the requests of the client until the request is over, and pays for it.
-    pub(crate) fn occupy(&self, place: Place) -> Result<(), ApiError> {
+    pub(crate) fn occupy(&self, place: Permit) -> Result<(), ApiError> {
         // A request is admitted once, so there is none yet.
         self.place.get_or_init(|| place).pay(Instant::now())
     }
@@ -235,7 +235,7 @@ impl Drop for InFlight {
 
 /// Serves a connection until it ends, is cut off, or the gateway stops and its requests are done.
 pub(crate) async fn serve(
-    stream: Line,
+    stream: Socket,
     peer: SocketAddr,
     place: Connected,
     frontend: Arc<Frontend>,

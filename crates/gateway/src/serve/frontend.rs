@@ -1,4 +1,4 @@
-//! What every request passes, whichever door it takes: an id, a span, a place, and a net below.
+//! What every request passes, whichever protocol it takes: an id, a span, a permit, and a guard against panics.
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
@@ -36,9 +36,9 @@ use crate::metrics::{Code, Route};
 use crate::operation::Operation;
 use crate::serve::connection::{Activity, InFlight};
 use crate::serve::cors::Cors;
-use crate::serve::door::Door;
 use crate::serve::inbound::Inbound;
 use crate::serve::marks::Marks;
+use crate::serve::protocol::Protocol;
 use crate::serve::workers::{self, Workers};
 use crate::{grpc, limits};
 
@@ -49,7 +49,7 @@ const TRACE_PARENT: &str = "traceparent";
 /// has one only where requests are logged, or once it has failed by this replica's fault.
 const SUBMIT_PATH: &str = "/stint.v0.Jobs/SubmitJob";
 
-/// Both doors, and what is shared by all requests.
+/// Both protocols, and what is shared by all requests.
 pub(crate) struct Frontend {
     api: Arc<Api>,
     http: Router,
@@ -111,7 +111,8 @@ impl Frontend {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let path = uri.path();
         let id = self.marks.id(request.headers());
-        let door = if grpc::is_grpc(request.headers()) { Door::Grpc } else { Door::Http };
+        let protocol =
+            if grpc::is_grpc(request.headers()) { Protocol::Grpc } else { Protocol::Http };
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok();
         let has_place = permit.is_some() || path == ALIVE_PATH;
         let mut in_flight = activity.begin(permit);
@@ -122,23 +123,24 @@ impl Frontend {
         let span = if has_span { new_span() } else { Span::none() };
         let parent = request.headers().get(TRACE_PARENT).and_then(|header| header.to_str().ok());
         let parent = parent.filter(|_| self.config.traces.is_on()).and_then(TraceParent::parse);
-        let readable = self.cors.readable_by(request.headers()).filter(|_| door == Door::Http);
+        let readable =
+            self.cors.readable_by(request.headers()).filter(|_| protocol == Protocol::Http);
         let mut response = if has_place {
             let request_id = id.to_str().unwrap_or_default().to_owned();
             let subject = Arc::clone(&subject);
             let followers = activity.followers();
             let whence = Whence { remote: activity.peer(), request_id, subject, followers };
-            let carried_out = pin!(self.carry_out(door, whence, request, &in_flight));
+            let carried_out = pin!(self.carry_out(protocol, whence, request, &in_flight));
             let answer = carried_out.instrument(span.clone()).await;
             match failpoint!("gateway::frontend::answer") {
                 Ok(()) => answer,
-                Err(why) => door.refusal(&ApiError::internal(&why.to_string())),
+                Err(why) => protocol.refusal(&ApiError::internal(&why.to_string())),
             }
         } else {
             let message = "too many requests are under way; try again, or ask another replica";
-            door.refusal(&ApiError::TooManyRequests(message.to_owned()))
+            protocol.refusal(&ApiError::TooManyRequests(message.to_owned()))
         };
-        let (route, code) = door.sort(path, &response);
+        let (route, code) = protocol.sort(path, &response);
         let time = began.elapsed();
         self.api.metrics.requests.note(route, code, time);
         span.in_scope(|| tracing::debug!(code = code.text(), ?time, "answered"));
@@ -163,7 +165,10 @@ impl Frontend {
             // his places full of that.
             tokio::time::sleep(self.refusals.delay(body_bytes)).await;
         }
-        if door == Door::Grpc && path == workers::STREAM_PATH && workers::is_let_in(&response) {
+        if protocol == Protocol::Grpc
+            && path == workers::STREAM_PATH
+            && workers::is_let_in(&response)
+        {
             in_flight = activity.begin_to_work();
         }
         self.marks.put(id, response.headers_mut());
@@ -173,16 +178,17 @@ impl Frontend {
         Ok(response.map(|body| Outbound { body, _in_flight: in_flight }))
     }
 
-    /// Passes the request through its door. A panic behind it is this request's alone.
+    /// Hands the request to its protocol. A panic there is this request's alone.
     async fn carry_out(
         &self,
-        door: Door,
+        protocol: Protocol,
         whence: Whence,
         request: Request<Incoming>,
         in_flight: &Arc<InFlight>,
     ) -> Response<Body> {
-        let deadline = Deadline::from_headers(request.headers()).filter(|_| door == Door::Grpc);
-        let is_endless = door == Door::Grpc && request.uri().path() == workers::STREAM_PATH;
+        let deadline =
+            Deadline::from_headers(request.headers()).filter(|_| protocol == Protocol::Grpc);
+        let is_endless = protocol == Protocol::Grpc && request.uri().path() == workers::STREAM_PATH;
         let mut request = request.map(|incoming| {
             if is_endless {
                 return Body::new(incoming);
@@ -195,10 +201,10 @@ impl Frontend {
             request.extensions_mut().insert(deadline);
         }
         // Pinned here, it is not copied into each future that wraps it.
-        let answer = pin!(self.pass(door, whence, request, in_flight));
+        let answer = pin!(self.pass(protocol, whence, request, in_flight));
         let answer = AssertUnwindSafe(answer).catch_unwind();
         if let Err(why) = failpoint!("gateway::frontend::request") {
-            return door.refusal(&ApiError::internal(&why.to_string()));
+            return protocol.refusal(&ApiError::internal(&why.to_string()));
         }
         let outcome = match deadline {
             None => answer.await,
@@ -209,7 +215,7 @@ impl Frontend {
         };
         match outcome {
             Ok(response) => response,
-            Err(_panic) => door
+            Err(_panic) => protocol
                 .refusal(&ApiError::internal("internal error; the log of this replica says more")),
         }
     }
@@ -217,26 +223,27 @@ impl Frontend {
 
 impl Frontend {
     /// Answers browsers that ask for the page or for permission themselves, and lets the others through
-    /// their door, if they may.
+    /// their protocol, if they may.
     async fn pass(
         &self,
-        door: Door,
+        protocol: Protocol,
         whence: Whence,
         mut request: Request<Body>,
         in_flight: &InFlight,
     ) -> Response<Body> {
-        let (preflight, visit) = match door {
-            Door::Http => (self.cors.preflight(&request), Visit::of(&request)),
-            Door::Grpc => (None, None),
+        let (preflight, visit) = match protocol {
+            Protocol::Http => (self.cors.preflight(&request), Visit::of(&request)),
+            Protocol::Grpc => (None, None),
         };
-        let is_worker = door == Door::Grpc && request.uri().path().starts_with(workers::PATH);
-        let credentials = self.credentials(door, &request);
-        let is_ping = door == Door::Http && request.uri().path().starts_with(PING_PATH);
+        let is_worker =
+            protocol == Protocol::Grpc && request.uri().path().starts_with(workers::PATH);
+        let credentials = self.credentials(protocol, &request);
+        let is_ping = protocol == Protocol::Http && request.uri().path().starts_with(PING_PATH);
         if is_worker || is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
             let stranger = Client::new(None, whence.remote.ip());
             let admitted = self.clients.admit(stranger, Instant::now());
             if let Err(error) = admitted.and_then(|place| in_flight.occupy(place)) {
-                return door.refusal(&error);
+                return protocol.refusal(&error);
             }
         }
         if let Some(preflight) = preflight {
@@ -245,7 +252,7 @@ impl Frontend {
         // What is rare is boxed, or each request would carry the room for it.
         if is_worker {
             let answer = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
-            return answer.unwrap_or_else(|error| door.refusal(&error));
+            return answer.unwrap_or_else(|error| protocol.refusal(&error));
         }
         if is_ping {
             return Box::pin(ping::receive(&self.api, whence, request)).await;
@@ -255,31 +262,31 @@ impl Frontend {
         }
         let admitted = match credentials {
             Ok(credentials) => {
-                self.admit(door, request.uri().path(), whence, credentials, in_flight).await
+                self.admit(protocol, request.uri().path(), whence, credentials, in_flight).await
             }
             Err(error) => Err(error),
         };
         match admitted {
             Ok(caller) => {
-                let mut router = match door {
-                    Door::Http => self.http.clone(),
-                    Door::Grpc => self.grpc.clone(),
+                let mut router = match protocol {
+                    Protocol::Http => self.http.clone(),
+                    Protocol::Grpc => self.grpc.clone(),
                 };
                 // Reflection is asked by one message after the other, and is no such operation.
                 let of_one_message = Operation::of_grpc(request.uri().path());
-                match (caller, of_one_message.filter(|_| door == Door::Grpc)) {
+                match (caller, of_one_message.filter(|_| protocol == Protocol::Grpc)) {
                     (Some(caller), Some(operation)) => {
                         request.extensions_mut().insert(caller.clone());
                         let asked = (&caller, operation);
                         let answer = grpc::pass_on(&self.api, asked, request, router).await;
-                        return answer.unwrap_or_else(|error| door.refusal(&error));
+                        return answer.unwrap_or_else(|error| protocol.refusal(&error));
                     }
                     (Some(caller), None) => drop(request.extensions_mut().insert(caller)),
                     (None, _) => {}
                 }
                 router.call(request).await.unwrap_or_else(|never| match never {})
             }
-            Err(error) => door.refusal(&error),
+            Err(error) => protocol.refusal(&error),
         }
     }
 
@@ -288,11 +295,11 @@ impl Frontend {
     /// name and a password that the browser remembers.
     fn credentials(
         &self,
-        door: Door,
+        protocol: Protocol,
         request: &Request<Body>,
     ) -> Result<Option<Credentials>, ApiError> {
         let sent = Credentials::of(request.headers());
-        if door == Door::Grpc || Credentials::are_of_program(request.headers()) {
+        if protocol == Protocol::Grpc || Credentials::are_of_program(request.headers()) {
             return Ok(sent);
         }
         let is_foreign = !session::is_safe(request.method())
@@ -316,13 +323,13 @@ impl Frontend {
     /// is known for HTTP.
     async fn admit(
         &self,
-        door: Door,
+        protocol: Protocol,
         path: &str,
         whence: Whence,
         credentials: Option<Credentials>,
         in_flight: &InFlight,
     ) -> Result<Option<Caller>, ApiError> {
-        if door.is_probe(path) {
+        if protocol.is_probe(path) {
             return Ok(None);
         }
         // Who is not known yet is counted by his address before the cluster is asked about him: to
@@ -330,14 +337,14 @@ impl Frontend {
         let known = self.api.recognize(&whence, credentials.as_ref());
         let client = Client::new(known.as_ref().and_then(Caller::user), whence.remote.ip());
         in_flight.occupy(self.clients.admit(client, Instant::now())?)?;
-        if door.is_public(path) {
+        if protocol.is_public(path) {
             return Ok(None);
         }
         let caller = match known {
             Some(caller) => caller,
             None => Box::pin(self.api.authenticate(whence, credentials)).await?,
         };
-        if let (Door::Grpc, Some(operation)) = (door, Operation::of_grpc(path)) {
+        if let (Protocol::Grpc, Some(operation)) = (protocol, Operation::of_grpc(path)) {
             caller.may(operation)?;
         }
         Ok(Some(caller))

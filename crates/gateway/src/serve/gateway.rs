@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
 use stint_consensus::Replica;
-use stint_tls::{Carrier, Door, Line, Listener, Server, Stream};
+use stint_tls::{BoundListener, Carrier, Listener, Server, Socket, Stream};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -21,7 +21,7 @@ use crate::serve::frontend::Frontend;
 use crate::stopping::stopped;
 use crate::{grpc, http, limits};
 
-/// The doors of one replica. Dropping it closes them at once; [`Self::shutdown`] lets requests end.
+/// The listener for clients. Dropping it closes it at once; [`Self::shutdown`] lets requests end.
 pub struct Gateway {
     local_addr: SocketAddr,
     stop: watch::Sender<bool>,
@@ -36,15 +36,15 @@ impl std::fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Serves HTTP and gRPC on `door`, encrypted by `tls`, or in plain text without it. To be
+    /// Serves HTTP and gRPC on `listener`, encrypted by `tls`, or in plain text without it. To be
     /// called within a Tokio runtime.
     pub fn start(
-        door: impl Into<Door>,
+        listener: impl Into<BoundListener>,
         replica: Replica,
         config: Config,
         tls: Option<Server>,
     ) -> Result<Self, Error> {
-        let listener = door.into().listen()?;
+        let listener = listener.into().listen()?;
         let local_addr = listener.local_addr()?;
         let (stop, stopping) = watch::channel(false);
         let api = Arc::new(Api::new(replica.clone(), &config, stopping.clone()));
@@ -140,7 +140,7 @@ async fn accept(
 
 /// Serves a connection once it is open.
 async fn serve(
-    opened: impl Future<Output = Option<Line>>,
+    opened: impl Future<Output = Option<Socket>>,
     peer: SocketAddr,
     place: Connected,
     frontend: Arc<Frontend>,
@@ -161,19 +161,19 @@ async fn open(
     peer: SocketAddr,
     tls: Option<Server>,
     timeout: Duration,
-) -> Option<Line> {
+) -> Option<Socket> {
     let stream = match stream {
         Either::Left(stream) => stream,
-        Either::Right(carrier) => return Some(Line::Right(carrier)),
+        Either::Right(carrier) => return Some(Socket::Right(carrier)),
     };
     tune(&stream);
-    let Some(tls) = tls else { return Some(Line::Left(Stream::Left(stream))) };
+    let Some(tls) = tls else { return Some(Socket::Left(Stream::Left(stream))) };
     let accepted = tls.accept(stream, timeout).await;
     // Anyone can cause it as often as he likes, so it is not for the usual log.
     accepted
         .inspect_err(|why| tracing::debug!(%peer, %why, "a connection was refused"))
         .ok()
-        .map(Line::Left)
+        .map(Socket::Left)
 }
 
 /// Small answers leave at once, and a peer that has vanished is noticed.

@@ -35,7 +35,7 @@ pub(crate) struct Inbound {
 /// The right to hold a large body, for as long as its request is under way.
 pub(crate) type LargeBody = Share;
 
-/// Why a body did not come in whole. The gRPC door finds its status as the source.
+/// Why a body did not come in whole. gRPC finds its status as the source.
 #[derive(Debug, Error)]
 #[error("{message}")]
 pub(crate) struct InboundError {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use stint_tls::Line;
+use stint_tls::Socket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
@@ -15,7 +15,7 @@ use crate::serve::connection::Activity;
 
 /// A connection whose client must take what is there for it.
 pub(crate) struct Wire {
-    stream: Line,
+    stream: Socket,
     activity: Arc<Activity>,
     write_timeout: Duration,
     /// Runs while the client takes nothing.
@@ -26,7 +26,7 @@ pub(crate) struct Wire {
 
 impl Wire {
     /// Wraps an accepted connection.
-    pub(crate) fn new(stream: Line, activity: Arc<Activity>, write_timeout: Duration) -> Self {
+    pub(crate) fn new(stream: Socket, activity: Arc<Activity>, write_timeout: Duration) -> Self {
         Self { stream, activity, write_timeout, stalled: None, has_yielded: false }
     }
 

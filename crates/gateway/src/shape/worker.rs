@@ -28,7 +28,7 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
     }
 }
 
-/// A list without its workers, which each door adds as far as it has room.
+/// A list without its workers, which each protocol adds as far as it has room.
 pub(crate) fn beside_workers(page: &WorkersPage) -> v0::ListWorkersResponse {
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let (total, live) = page.counts.unzip();

@@ -6,7 +6,7 @@ use crate::shell;
 
 /// What a line is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Line<'a> {
+pub(super) enum Parsed<'a> {
     Blank,
     Comment(&'a str),
     Variable(String, String),
@@ -23,16 +23,16 @@ pub(super) struct Entry<'a> {
     pub(super) rest: &'a str,
 }
 
-pub(super) fn read(line: &str) -> Line<'_> {
+pub(super) fn read(line: &str) -> Parsed<'_> {
     let line = line.trim();
     if line.is_empty() {
-        return Line::Blank;
+        return Parsed::Blank;
     }
     if line.starts_with('#') {
-        return Line::Comment(line);
+        return Parsed::Comment(line);
     }
     if let Some((name, value)) = variable(line) {
-        return Line::Variable(name, value);
+        return Parsed::Variable(name, value);
     }
     // cronie keeps an entry that begins with a hyphen out of its log.
     let line = line.strip_prefix('-').unwrap_or(line);
@@ -42,19 +42,19 @@ pub(super) fn read(line: &str) -> Line<'_> {
         Some(_) | None => 5,
     };
     let Some((schedule, rest)) = split(line, count) else {
-        return Line::Wrong(format!(
+        return Parsed::Wrong(format!(
             "`{}` is no entry: write five fields, or a name such as @daily, and a command; or # before it",
             shown(line)
         ));
     };
     let is_field = |word: &str| word.chars().all(|c| c.is_ascii_digit() || "*/,-?".contains(c));
     if count == 5 && rest.split_whitespace().next().is_some_and(is_field) {
-        return Line::Wrong(format!(
+        return Parsed::Wrong(format!(
             "`{}` has more than five fields: some programs read seconds first, some a year last; write five",
             shown(line)
         ));
     }
-    Line::Entry(Entry { schedule, rest })
+    Parsed::Entry(Entry { schedule, rest })
 }
 
 /// The beginning of a line, for messages.
@@ -159,16 +159,17 @@ mod tests {
 
     #[test]
     fn a_line_is_what_cron_takes_it_for() {
-        let variable = |name: &str, value: &str| Line::Variable(name.to_owned(), value.to_owned());
+        let variable =
+            |name: &str, value: &str| Parsed::Variable(name.to_owned(), value.to_owned());
         assert_eq!(read(" MAILTO = \"a b\" "), variable("MAILTO", "a b"));
         assert_eq!(read("PATH=/bin:$HOME"), variable("PATH", "/bin:$HOME"));
         let entry =
-            |schedule: &str, rest| Line::Entry(Entry { schedule: schedule.to_owned(), rest });
+            |schedule: &str, rest| Parsed::Entry(Entry { schedule: schedule.to_owned(), rest });
         assert_eq!(read("0\t3 * * 1  A=b c  d"), entry("0 3 * * 1", "A=b c  d"));
         assert_eq!(read("@every 5m a"), entry("@every 5m", "a"));
         assert_eq!(read("-*/5 * * * * a"), entry("*/5 * * * *", "a"));
         for line in ["0 3 * * *", "hello", "@daily", "0 0 3 * * * a"] {
-            assert!(matches!(read(line), Line::Wrong(_)), "{line}");
+            assert!(matches!(read(line), Parsed::Wrong(_)), "{line}");
         }
     }
 

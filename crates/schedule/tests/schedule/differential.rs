@@ -40,7 +40,7 @@ enum Difference {
 const CASES: u64 = 2_000;
 
 struct Case {
-    line: line::Line,
+    line: line::Spellings,
     zone: Zone,
     after: Timestamp,
 }
@@ -94,7 +94,7 @@ fn each_named_difference_is_met() {
         ),
         ("0,30 2 * * *", "Europe/Berlin", "2026-10-25T00:30:00Z", Difference::ShownAgainIsOver),
     ] {
-        let spellings = line::Line { ours: line.to_owned(), croners: format!("0 {line}") };
+        let spellings = line::Spellings { ours: line.to_owned(), croners: format!("0 {line}") };
         let case = Case { line: spellings, zone: times::zone(zone), after: times::at(after) };
         let found = check(&case).unwrap_or_else(|Never| panic!("{line} never fires"));
         assert_eq!(found, Some(expected), "{line} in {zone}");

@@ -3,7 +3,7 @@
 use super::dice::Dice;
 
 /// One line in two spellings.
-pub(crate) struct Line {
+pub(crate) struct Spellings {
     pub(crate) ours: String,
     /// The same for croner, whose dialect differs in four points: day of month and day of week
     /// match either unless the latter starts with `+` (we: unless one starts with `*`); a step
@@ -26,10 +26,10 @@ const MONTHS: &[&str] =
     &["JAN", "feb", "Mar", "APR", "may", "Jun", "JUL", "aug", "Sep", "OCT", "nov", "Dec"];
 const DAYS: &[&str] = &["SUN", "mon", "Tue", "WED", "thu", "Fri", "SAT"];
 
-pub(crate) fn random(dice: &mut Dice) -> Line {
+pub(crate) fn random(dice: &mut Dice) -> Spellings {
     if dice.happens(1, 50) {
         let (ours, croners) = *dice.one_of(NAMES);
-        return Line { ours: ours.to_owned(), croners: croners.to_owned() };
+        return Spellings { ours: ours.to_owned(), croners: croners.to_owned() };
     }
     let second = time_field(dice, 59, 1);
     let minute = time_field(dice, 59, 3);
@@ -63,7 +63,7 @@ pub(crate) fn random(dice: &mut Dice) -> Line {
     // The seconds go round as well.
     let (seconds, others) = theirs.split_once(' ').expect("six fields");
     let croners = format!("{} {others}", unrolled(seconds, 0, 59, &[]));
-    Line { ours: ours.replace(' ', blanks), croners }
+    Spellings { ours: ours.replace(' ', blanks), croners }
 }
 
 /// Writes ranges that go round value by value: croner does not know them.

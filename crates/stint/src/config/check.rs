@@ -32,7 +32,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let tls = tls::tls(source, &replica, tls)?;
     let is_open = is_open(source, &replica, &cluster)?;
     let allowed_origins = allowed_origins(source, replica.allowed_origins.as_ref())?;
-    let doors = stint_gateway::Config { is_open, allowed_origins, ..doors(source, &limits)? };
+    let gateway = stint_gateway::Config { is_open, allowed_origins, ..gateway(source, &limits)? };
     let data_dir = beside(source.file, replica.data_dir.get_ref());
     let mut worker = actions::worker(source, &data_dir, worker, webhook, actions)?;
     if let Some(worker) = &mut worker {
@@ -46,7 +46,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
         data_dir,
         client_address: replica.client_address.get_ref().0,
         memory_bytes: memory(source, &replica)?,
-        doors,
+        gateway,
         admin_token_hash: cluster.admin_token_hash.map(|hash| hash.0),
         peer_address: replica.peer_address.get_ref().0,
         tls,
@@ -197,7 +197,7 @@ fn allowed_origins(
 }
 
 /// How clients are served, with the bounds of each one.
-fn doors(source: Source<'_>, limits: &file::Limits) -> Result<stint_gateway::Config, Error> {
+fn gateway(source: Source<'_>, limits: &file::Limits) -> Result<stint_gateway::Config, Error> {
     let default = stint_gateway::Config::default();
     let or = |key: &str, given: Option<&Spanned<u32>>, default: NonZeroU32| {
         let Some(given) = given else { return Ok(default) };

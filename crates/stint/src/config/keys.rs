@@ -96,16 +96,16 @@ pub(super) const KEYS: &[Key] = &[
 /// The keys that have a value where nobody gives one.
 pub(super) fn defaults() -> Vec<(&'static str, Value)> {
     let timing = Timing::default();
-    let doors = stint_gateway::Config::default();
+    let gateway = stint_gateway::Config::default();
     let worker = stint_worker::Config::new(std::path::PathBuf::new());
     let runs_max = i64::try_from(worker.runs_max).unwrap_or(i64::MAX);
     vec![
         ("replica.insecure_plain_text", Value::from(false)),
         ("replica.insecure_open", Value::from(false)),
         ("replica.allowed_origins", Value::Array(Vec::new())),
-        ("limits.requests_per_second", i64::from(doors.requests_per_second.get()).into()),
-        ("limits.requests_at_once", i64::from(doors.requests_at_once.get()).into()),
-        ("limits.connections_per_address", i64::from(doors.connections_per_address.get()).into()),
+        ("limits.requests_per_second", i64::from(gateway.requests_per_second.get()).into()),
+        ("limits.requests_at_once", i64::from(gateway.requests_at_once.get()).into()),
+        ("limits.connections_per_address", i64::from(gateway.connections_per_address.get()).into()),
         ("raft.heartbeat", length(timing.heartbeat)),
         ("raft.election_min", length(timing.election_min)),
         ("raft.election_max", length(timing.election_max)),

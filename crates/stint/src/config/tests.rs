@@ -63,7 +63,7 @@ fn a_good_configuration_means_what_it_says() {
     assert_eq!(config.id.to_string(), "000000000001");
     assert_eq!(config.data_dir, Path::new("/etc/stint/data"), "relative to the file");
     assert_eq!(config.founders.len(), 2);
-    assert!(!config.doors.is_open, "callers need a token unless somebody says otherwise");
+    assert!(!config.gateway.is_open, "callers need a token unless somebody says otherwise");
     assert_eq!(config.admin_token_hash, None);
     assert_eq!(config.timing.heartbeat, Duration::from_millis(50));
     assert_eq!(config.timing.election_min, Timing::default().election_min);
@@ -89,12 +89,12 @@ fn how_fast_snapshots_go_is_the_operators_to_say() {
 #[test]
 fn a_cluster_is_open_or_has_a_first_token_and_never_both() {
     let open = GOOD.replacen("[cluster]", "insecure_open = true\n\n[cluster]", 1);
-    assert!(parse(&open).unwrap().doors.is_open);
+    assert!(parse(&open).unwrap().gateway.is_open);
     let hash = format!("admin_token_hash = \"{}\"\n\n[[cluster", "0a".repeat(32));
     let closed = GOOD.replacen("[[cluster", &hash, 1);
     let config = parse(&closed).unwrap();
     assert_eq!(config.admin_token_hash, Some(TokenHash([0x0a; 32])));
-    assert!(!config.doors.is_open);
+    assert!(!config.gateway.is_open);
     let both = open.replacen("[[cluster", &hash, 1);
     let error = parse(&both).unwrap_err().to_string();
     assert!(error.contains("leave out one of them"), "{error}");
@@ -102,13 +102,13 @@ fn a_cluster_is_open_or_has_a_first_token_and_never_both() {
 
 #[test]
 fn pages_are_let_in_by_their_exact_origins() {
-    assert!(parse(GOOD).unwrap().doors.allowed_origins.is_empty(), "none by default");
+    assert!(parse(GOOD).unwrap().gateway.allowed_origins.is_empty(), "none by default");
     let with = |origins: &str| {
         let key = format!("allowed_origins = {origins}\n\n[cluster]");
         GOOD.replacen("[cluster]", &key, 1)
     };
     let two = parse(&with(r#"["https://a.example", "http://localhost:3000"]"#)).unwrap();
-    assert_eq!(two.doors.allowed_origins.len(), 2);
+    assert_eq!(two.gateway.allowed_origins.len(), 2);
     let many = format!("[{}]", r#""https://a.example","#.repeat(65));
     for (origins, expected) in [
         (r#"["*"]"#, "list each origin"),
@@ -125,15 +125,15 @@ fn pages_are_let_in_by_their_exact_origins() {
 #[test]
 fn the_bounds_of_a_client_are_what_is_written_or_the_defaults() {
     let default = stint_gateway::Config::default();
-    let unsaid = parse(GOOD).unwrap().doors;
+    let unsaid = parse(GOOD).unwrap().gateway;
     assert_eq!(unsaid.requests_per_second, default.requests_per_second);
     assert_eq!(unsaid.requests_at_once, default.requests_at_once);
     assert_eq!(unsaid.connections_per_address, default.connections_per_address);
     let limits = "[limits]\nrequests_per_second = 7\nconnections_per_address = 8\n\n[raft]";
-    let doors = parse(&GOOD.replacen("[raft]", limits, 1)).unwrap().doors;
-    assert_eq!(doors.requests_per_second.get(), 7);
-    assert_eq!(doors.connections_per_address.get(), 8);
-    assert_eq!(doors.requests_at_once, default.requests_at_once);
+    let gateway = parse(&GOOD.replacen("[raft]", limits, 1)).unwrap().gateway;
+    assert_eq!(gateway.requests_per_second.get(), 7);
+    assert_eq!(gateway.connections_per_address.get(), 8);
+    assert_eq!(gateway.requests_at_once, default.requests_at_once);
     for (key, value, expected) in [
         ("requests_per_second", "0", "at least 1"),
         ("requests_at_once", "0", "at least 1"),

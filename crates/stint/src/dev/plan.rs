@@ -42,7 +42,7 @@ backoff = "1s"
 pub(super) struct Plan {
     dir: PathBuf,
     temporary: Option<TempDir>,
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<Layout>,
     /// The file of actions that was given.
     pub(super) actions_file: Option<PathBuf>,
     secrets_dir: Option<PathBuf>,
@@ -55,7 +55,7 @@ pub(super) struct Plan {
 
 /// Where one replica is.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct Layout {
     pub(super) id: String,
     pub(super) client_port: u16,
     pub(super) peer_port: u16,
@@ -84,7 +84,7 @@ impl Plan {
         };
         let place = |(n, (client_port, peer_port)): (u16, (u16, u16))| {
             let id = format!("{n:012x}");
-            Place {
+            Layout {
                 config: dir.join(format!("{id}.toml")),
                 data_dir: dir.join(&id),
                 log: dir.join(format!("{id}.log")),
@@ -121,11 +121,11 @@ impl Plan {
 
     /// Where clients reach the replicas.
     pub(super) fn addresses(&self) -> Vec<String> {
-        self.places.iter().map(Place::client_address).collect()
+        self.places.iter().map(Layout::client_address).collect()
     }
 
     /// Where a replica listens to clients.
-    pub(super) fn listen_address(&self, place: &Place) -> String {
+    pub(super) fn listen_address(&self, place: &Layout) -> String {
         let host = if self.is_exposed { "0.0.0.0" } else { "127.0.0.1" };
         format!("{host}:{}", place.client_port)
     }
@@ -162,7 +162,7 @@ impl Plan {
     }
 
     /// The configuration of one of the replicas.
-    pub(super) fn config(&self, place: &Place, cluster: [u8; 16]) -> String {
+    pub(super) fn config(&self, place: &Layout, cluster: [u8; 16]) -> String {
         let mut text = format!(
             "# Written by `stint dev`, anew at each start.\n\n\
              [replica]\nid = \"{}\"\ndata_dir = {}\nclient_address = \"{}\"\n\
@@ -208,7 +208,7 @@ impl Plan {
     }
 }
 
-impl Place {
+impl Layout {
     /// Whether a replica runs there, whoever has started it.
     pub(super) fn is_in_use(&self) -> bool {
         stint_storage::is_in_use(&self.data_dir)

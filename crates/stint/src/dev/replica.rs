@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::plan::Place;
+use super::plan::Layout;
 
 /// Lines of a log that are shown when its replica has ended.
 const TAIL_LINES: usize = 10;
@@ -33,7 +33,7 @@ pub(super) struct End {
 
 impl Replica {
     /// Starts it. Its log is appended to its file.
-    pub(super) fn spawn(place: &Place) -> anyhow::Result<Self> {
+    pub(super) fn spawn(place: &Layout) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("this program's own path is not known")?;
         let log = File::options()
             .create(true)

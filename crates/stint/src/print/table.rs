@@ -15,7 +15,7 @@ pub(super) use action::{action, actions};
 pub(super) use cluster::{cluster, statistics};
 pub(super) use configuration::{action_config, action_configs, settings};
 pub(super) use cron::{cron, crons, preview, ticks};
-pub(super) use jobs::{Place, jobs};
+pub(super) use jobs::{Medium, jobs};
 
 use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
 use crate::local;

@@ -14,17 +14,17 @@ use std::{
 use crate::{
     Durable, Error, Log,
     directory::names,
-    testing::{Dice, Place},
+    testing::{Dice, Scratch},
 };
 
-fn fresh() -> (Place, Log) {
-    let place = Place::new();
+fn fresh() -> (Scratch, Log) {
+    let place = Scratch::new();
     Log::create(&place.file("log")).unwrap();
     let log = open(&place);
     (place, log)
 }
 
-fn open(place: &Place) -> Log {
+fn open(place: &Scratch) -> Log {
     Log::open(&place.file("log"), Arc::clone(&place.lock), None).unwrap()
 }
 
@@ -36,8 +36,8 @@ fn files(dir: &Path) -> Files {
     names(dir).unwrap().into_iter().filter_map(read).collect()
 }
 
-fn place_with(files: &Files) -> Place {
-    let place = Place::new();
+fn place_with(files: &Files) -> Scratch {
+    let place = Scratch::new();
     fs::create_dir(place.file("log")).unwrap();
     for (name, bytes) in files {
         fs::write(place.file("log").join(name), bytes).unwrap();

@@ -29,7 +29,7 @@ type Keeps<'a> = dyn Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error> + 'a;
 
 /// Whose the place of a period has become.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Owner {
     Successors,
     Nobodys,
 }
@@ -115,11 +115,11 @@ impl Output {
         // It closes its files before they are removed, unless somebody still reads.
         drop(period);
         match replaced {
-            Ok(Some(Place::Successors)) => {
+            Ok(Some(Owner::Successors)) => {
                 ledger.remove_generation(former)?;
                 Ok(Swept::Anew(kept))
             }
-            Ok(Some(Place::Nobodys)) => {
+            Ok(Some(Owner::Nobodys)) => {
                 ledger.discard_next(former)?;
                 ledger.remove(former.0)?;
                 Ok(Swept::Gone)
@@ -143,7 +143,7 @@ impl Output {
         period: &Arc<Period>,
         successor: &Arc<Period>,
         may_end: bool,
-    ) -> Result<Option<Place>, Error> {
+    ) -> Result<Option<Owner>, Error> {
         // Most of it, before anybody waits.
         if successor.sync().is_err() {
             return Ok(None);
@@ -156,16 +156,16 @@ impl Output {
         let replaced = period.replace(|is_empty| {
             if is_empty && may_end {
                 ledger.retire(period.number())?;
-                return Ok(Place::Nobodys);
+                return Ok(Owner::Nobodys);
             }
             ledger.put_in_force(successor)?;
-            Ok(Place::Successors)
+            Ok(Owner::Successors)
         });
         match replaced {
             Ok(Some(place)) => {
                 let place = place?;
                 open.periods.remove(at);
-                if place == Place::Successors {
+                if place == Owner::Successors {
                     open.periods.push(Arc::clone(successor));
                 }
                 Ok(Some(place))

@@ -8,21 +8,21 @@ use std::{sync::Arc, thread};
 use crate::{
     Batch, Error, Output,
     limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
-    testing::{Dice, Place},
+    testing::{Dice, Scratch},
 };
 
 const JOB: [u8; 16] = [7; 16];
 const OTHER: [u8; 16] = [8; 16];
 const DAY: u32 = 20_000;
 
-fn fresh() -> (Place, Output) {
-    let place = Place::new();
+fn fresh() -> (Scratch, Output) {
+    let place = Scratch::new();
     Output::create(place.dir.path()).unwrap();
     let output = open(&place);
     (place, output)
 }
 
-fn open(place: &Place) -> Output {
+fn open(place: &Scratch) -> Output {
     Output::open(place.dir.path(), Arc::clone(&place.lock)).unwrap()
 }
 

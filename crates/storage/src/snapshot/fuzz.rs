@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::Place};
+use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::Scratch};
 
 /// Where snapshots are received: one for all, because to make one takes a sync.
-static RECEIVER: LazyLock<(Place, StateStore)> = LazyLock::new(|| {
-    let place = Place::new();
+static RECEIVER: LazyLock<(Scratch, StateStore)> = LazyLock::new(|| {
+    let place = Scratch::new();
     StateStore::create(&place.file("state.redb")).unwrap();
     let state = StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None);
     (place, state.unwrap())

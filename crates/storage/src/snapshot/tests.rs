@@ -4,17 +4,17 @@ use std::{fs, sync::Arc};
 
 use crate::{
     Audited, Counts, Error, FRAME_BYTES_MAX, Filter, Received, Record, SnapshotWriter, StateStore,
-    testing::{Dice, Place},
+    testing::{Dice, Scratch},
 };
 
-fn fresh() -> (Place, StateStore) {
-    let place = Place::new();
+fn fresh() -> (Scratch, StateStore) {
+    let place = Scratch::new();
     StateStore::create(&place.file("state.redb")).unwrap();
     let state = open(&place);
     (place, state)
 }
 
-fn open(place: &Place) -> StateStore {
+fn open(place: &Scratch) -> StateStore {
     let state = StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None).unwrap();
     state.count_by(|body| body.first().map_or(0, |first| first % 5)).unwrap();
     state
@@ -72,13 +72,13 @@ fn chunks(state: &StateStore) -> Vec<Vec<u8>> {
     chunks
 }
 
-fn names(place: &Place) -> Vec<String> {
+fn names(place: &Scratch) -> Vec<String> {
     let names = crate::directory::names(place.dir.path()).unwrap();
     names.into_iter().filter(|name| name != "LOCK").collect()
 }
 
 /// A store with a small snapshot of several frames, and the frames.
-fn small() -> (Place, StateStore, Vec<Vec<u8>>) {
+fn small() -> (Scratch, StateStore, Vec<Vec<u8>>) {
     let (place, state) = fresh();
     state.put_records(&[record(1, vec![1; 300_000]), record(2, vec![2; 300_000])]).unwrap();
     state.write_checkpoint(9, b"header", [vec![3; 100_000], vec![]].into_iter()).unwrap();

@@ -8,24 +8,24 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     Counts, Ended, Filter, Key, Oldest, Record, StateStore,
-    testing::{Dice, Place},
+    testing::{Dice, Scratch},
 };
 
-pub(super) fn fresh() -> (Place, StateStore) {
-    let place = Place::new();
+pub(super) fn fresh() -> (Scratch, StateStore) {
+    let place = Scratch::new();
     StateStore::create(&place.file("state.redb")).unwrap();
     let state = open(&place);
     (place, state)
 }
 
-pub(super) fn open(place: &Place) -> StateStore {
+pub(super) fn open(place: &Scratch) -> StateStore {
     let state = opened(place);
     state.count_by(kind).unwrap();
     state
 }
 
 /// The same where nobody counts, as a version that knew nothing of counts.
-pub(super) fn opened(place: &Place) -> StateStore {
+pub(super) fn opened(place: &Scratch) -> StateStore {
     StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None).unwrap()
 }
 

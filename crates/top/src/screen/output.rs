@@ -1,7 +1,7 @@
 //! The output of one job.
 
 use crate::cells::Tone;
-use crate::output::{Line, Output, Source};
+use crate::output::{Output, Printable, Source};
 use crate::text;
 
 /// What is above it.
@@ -21,7 +21,7 @@ pub(crate) fn head(output: &Output, height: usize) -> String {
 /// The lines that there is room for.
 pub(crate) fn lines(output: &Output, height: usize) -> Vec<(String, Tone)> {
     let words = output.words.to_lowercase();
-    let line = |line: &Line| {
+    let line = |line: &Printable| {
         let (mark, tone) = match line.source {
             Source::Stdout => (' ', Tone::Plain),
             Source::Stderr => ('E', Tone::Warn),

@@ -9,7 +9,7 @@ use stint_declare::Webhook;
 use super::form::Body;
 use super::message::Message;
 use super::outbox::Permit;
-use crate::webhook::{Answer, Delivery, Place, exchange};
+use crate::webhook::{Answer, Delivery, Url, exchange};
 
 /// Whether its secrets are fit for the places where they stand.
 pub(super) fn check(webhook: &Webhook, permit: &Permit) -> Result<(), String> {
@@ -54,9 +54,9 @@ fn origin_and_path(url: &str) -> (&str, &str) {
     url.split_at(url.match_indices(['/', '?', '#']).nth(slashes).map_or(url.len(), |(at, _)| at))
 }
 
-fn place(webhook: &Webhook, permit: &Permit) -> Result<Place, String> {
+fn place(webhook: &Webhook, permit: &Permit) -> Result<Url, String> {
     let (shown, _) = origin_and_path(&webhook.url);
-    Place::of(permit.fill(&webhook.url)?.trim()).map_err(|why| format!("the URL {shown} {why}"))
+    Url::of(permit.fill(&webhook.url)?.trim()).map_err(|why| format!("the URL {shown} {why}"))
 }
 
 fn headers(webhook: &Webhook, permit: &Permit) -> Result<HeaderMap, String> {

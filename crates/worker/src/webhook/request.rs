@@ -36,7 +36,7 @@ impl Delivery {
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
         let given = |name: &str| parameters.get(name).filter(|v| !v.is_empty());
         let url = given("url").ok_or("the parameter \"url\" is missing")?;
-        let place = Place::of(url).map_err(|why| format!("the parameter \"url\" {why}"))?;
+        let place = Url::of(url).map_err(|why| format!("the parameter \"url\" {why}"))?;
         let payload = given("payload").unwrap_or_default().to_owned();
         let mut headers = custom_headers(given("headers").unwrap_or_default())?;
         if let Some(content_type) = given("contentType") {
@@ -57,7 +57,7 @@ impl Delivery {
 
     /// A request of this run, with the headers that the worker adds to each.
     pub(crate) fn new(
-        Place { uri, host, port, is_encrypted }: Place,
+        Url { uri, host, port, is_encrypted }: Url,
         (mut headers, payload): (HeaderMap, String),
         secret: Option<&[u8]>,
         (job, run): (&Job, &Attempt),
@@ -89,14 +89,14 @@ impl Delivery {
 }
 
 /// The parts of a URL that a webhook can go to.
-pub(crate) struct Place {
+pub(crate) struct Url {
     uri: Uri,
     host: String,
     port: u16,
     is_encrypted: bool,
 }
 
-impl Place {
+impl Url {
     /// Reads a URL, or says what is wrong with it without repeating it.
     pub(crate) fn of(url: &str) -> Result<Self, String> {
         if url.len() > WEBHOOK_URL_BYTES_MAX {

@@ -79,7 +79,7 @@ fn either_order_has_what_is_within_the_times_and_no_more() {
 /// All that a list has but the first that matches, which is left out by whichever page has it; and in
 /// how many pages.
 fn walked(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128>, usize) {
-    let mut list = List { filter, order, from: Place { after: None, skip: 1 }, limit: 100 };
+    let mut list = List { filter, order, from: PageStart { after: None, skip: 1 }, limit: 100 };
     let (mut found, mut pages) = (Vec::new(), 0);
     loop {
         let (page, rest) = read(state, &list, Scan::default()).expect("a page");

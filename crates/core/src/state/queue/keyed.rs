@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Line, Lines, Order};
+use super::{Order, WaitingLine, WaitingLines};
 use crate::record::{Job, JobId, PerKey};
 use crate::state::Shape;
 
@@ -57,7 +57,7 @@ impl Keyed {
             .is_some_and(|lane| lane.parked.contains_key(&job.place()))
     }
 
-    pub(super) fn insert(&mut self, lines: &mut Lines, job: &Job) {
+    pub(super) fn insert(&mut self, lines: &mut WaitingLines, job: &Job) {
         let ((key, shape), place) = (self.kind_of(job), job.place());
         let line = lines.entry(shape.clone()).or_default();
         let of_key = self.lanes.entry((key, shape)).or_default();
@@ -72,7 +72,7 @@ impl Keyed {
     }
 
     /// A job of this key has left the line, and runs. That takes room only from other shapes.
-    pub(super) fn start(&mut self, lines: &mut Lines, job: &Job, key: u64) {
+    pub(super) fn start(&mut self, lines: &mut WaitingLines, job: &Job, key: u64) {
         *self.running.entry((key, Shape::of(job))).or_default() += 1;
         if lines.len() > 1 {
             self.balance(lines, key);
@@ -80,7 +80,7 @@ impl Keyed {
     }
 
     /// The run of a job is over.
-    pub(super) fn end(&mut self, lines: &mut Lines, job: &Job) {
+    pub(super) fn end(&mut self, lines: &mut WaitingLines, job: &Job) {
         let kind = self.kind_of(job);
         let running = self.running.get_mut(&kind).expect("a run that ends has begun");
         *running -= 1;
@@ -91,7 +91,7 @@ impl Keyed {
     }
 
     /// Forgets a job that neither runs nor stands in the line, and says whether it was known.
-    pub(super) fn remove(&mut self, lines: &mut Lines, job: &Job) -> bool {
+    pub(super) fn remove(&mut self, lines: &mut WaitingLines, job: &Job) -> bool {
         let (kind, place) = (self.kind_of(job), job.place());
         let Some(lane) = self.lanes.get_mut(&kind) else { return false };
         if let Ok(at) = lane.admitted.binary_search(&place) {
@@ -109,7 +109,7 @@ impl Keyed {
     }
 
     /// Has as many jobs of a key stand in each line as there is room for.
-    fn balance(&mut self, lines: &mut Lines, key: u64) {
+    fn balance(&mut self, lines: &mut WaitingLines, key: u64) {
         let room = self.room(key);
         let from = self.lanes.range_mut((key, Shape::default())..);
         for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
@@ -125,7 +125,7 @@ impl Lane {
         self.admitted.insert(self.admitted.partition_point(|other| *other < place), place);
     }
 
-    fn admit_up_to(&mut self, count: usize, key: u64, line: &mut Line) {
+    fn admit_up_to(&mut self, count: usize, key: u64, line: &mut WaitingLine) {
         while self.admitted.len() > count
             && let Some(at) = self.admitted.iter().rposition(|place| line.open.contains_key(place))
             && let Some(place) = self.admitted.remove(at)

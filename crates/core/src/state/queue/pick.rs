@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Line, Lines};
+use super::{WaitingLine, WaitingLines};
 use crate::record::{JobId, SENDER_PREFIX, Worker, WorkerId, limits};
 use crate::state::gates::Passed;
 use crate::state::{Shape, State};
@@ -99,7 +99,10 @@ impl State {
 }
 
 /// The lines that are for any worker with its labels, and those that are pinned to it.
-fn lines_for<'a>(lines: &'a Lines, worker: &Worker) -> impl Iterator<Item = (&'a Shape, &'a Line)> {
+fn lines_for<'a>(
+    lines: &'a WaitingLines,
+    worker: &Worker,
+) -> impl Iterator<Item = (&'a Shape, &'a WaitingLine)> {
     let pinned_to = |worker| {
         let from = lines.range(Shape { worker, ..Shape::default() }..);
         from.take_while(move |(shape, _)| shape.worker == worker)

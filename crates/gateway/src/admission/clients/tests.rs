@@ -27,7 +27,7 @@ fn sizes(clients: &Clients) -> (usize, usize) {
 }
 
 /// One request, with its place.
-fn ask(clients: &Arc<Clients>, client: Client, now: Instant) -> Result<Place, ApiError> {
+fn ask(clients: &Arc<Clients>, client: Client, now: Instant) -> Result<Permit, ApiError> {
     let place = clients.admit(client, now)?;
     place.pay(now).map(|()| place)
 }

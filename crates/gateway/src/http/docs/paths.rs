@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::schema::{Definitions, Place, describe, said};
+use super::schema::{Definitions, Usage, describe, said};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::operation::Operation;
 
@@ -201,14 +201,14 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
             }));
         } else if http_method == http::Method::GET || is_of_id(path, field.name()) {
             elsewhere.push(field.name());
-            let mut query = definitions.field(message, field, Place::Query);
+            let mut query = definitions.field(message, field, Usage::Query);
             query["name"] = field.json_name().into();
             query["in"] = "query".into();
             query["allowEmptyValue"] = true.into();
             if query["type"] == "array" {
                 query["collectionFormat"] = "csv".into();
             }
-            describe(&mut query, &said(message, field, comment, Place::Query));
+            describe(&mut query, &said(message, field, comment, Usage::Query));
             all.push(query);
         }
     }
@@ -221,7 +221,7 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
                 | Operation::DrainWorker
                 | Operation::ReportCheck
         );
-        let schema = definitions.reference(name, Place::Body, &elsewhere);
+        let schema = definitions.reference(name, Usage::Body, &elsewhere);
         all.push(json!({"name": "body", "in": "body", "required": !may_lack, "schema": schema}));
     }
     all

@@ -39,7 +39,7 @@ const NAMES: &[(&str, &str)] = &[
 
 /// Where a value stands, which says what is as good as none there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Usage {
     /// Nothing is.
     Answer,
     /// Null is, and the empty text.
@@ -65,12 +65,12 @@ impl<'a> Definitions<'a> {
             return Some(json!({"type": "file"}));
         }
         let is_empty = self.package.message(message).descriptor.field.is_empty();
-        (!is_empty).then(|| self.reference(message, Place::Answer, &[]))
+        (!is_empty).then(|| self.reference(message, Usage::Answer, &[]))
     }
 
     /// What refers to the definition of a message, which is made if there is none. A body has none of the
     /// fields that are elsewhere in the request.
-    pub(super) fn reference(&mut self, message: &str, place: Place, elsewhere: &[&str]) -> Value {
+    pub(super) fn reference(&mut self, message: &str, place: Usage, elsewhere: &[&str]) -> Value {
         let name = NAMES.iter().find(|(of, _)| *of == message).map_or_else(
             || {
                 let name = message.trim_start_matches("List").trim_start_matches("Get");
@@ -90,13 +90,13 @@ impl<'a> Definitions<'a> {
         json!({"$ref": format!("#/definitions/{name}")})
     }
 
-    fn object(&mut self, message: &'a Message, place: Place, elsewhere: &[&str]) -> Value {
+    fn object(&mut self, message: &'a Message, place: Usage, elsewhere: &[&str]) -> Value {
         let (mut required, mut properties) = (Vec::new(), Map::new());
         for (field, comment) in self.package.fields(message) {
             if elsewhere.contains(&field.name()) {
                 continue;
             }
-            let (is_there, may_be_null) = if place == Place::Answer {
+            let (is_there, may_be_null) = if place == Usage::Answer {
                 let presence = Presence::of(&message.descriptor, field);
                 (presence != Presence::IfAny, presence == Presence::OrNull)
             } else {
@@ -129,7 +129,7 @@ impl<'a> Definitions<'a> {
         &mut self,
         message: &'a Message,
         field: &'a FieldDescriptorProto,
-        place: Place,
+        place: Usage,
     ) -> Value {
         let name = message.descriptor.name();
         let entry = message.descriptor.nested_type.iter().find(|it| it.name() == type_of(field));
@@ -137,7 +137,7 @@ impl<'a> Definitions<'a> {
         let mut value = self.value(of_one, place);
         let (of_value, of_all) = rules::of(name, field.name());
         put(&mut value, of_value);
-        if entry.is_some() && place == Place::Body {
+        if entry.is_some() && place == Usage::Body {
             put(&mut value, json!({"x-nullable": true}));
         }
         let mut all = if entry.is_some() {
@@ -152,29 +152,29 @@ impl<'a> Definitions<'a> {
     }
 
     /// One value of the type of a field.
-    fn value(&mut self, field: &'a FieldDescriptorProto, place: Place) -> Value {
+    fn value(&mut self, field: &'a FieldDescriptorProto, place: Usage) -> Value {
         match (field.r#type(), type_of(field)) {
             (Type::String, _) => json!({"type": "string"}),
             (Type::Bool, _) => json!({"type": "boolean"}),
             // Queries may name any number; a format would say that some are too large.
-            (Type::Uint32 | Type::Uint64, _) if place == Place::Query => {
+            (Type::Uint32 | Type::Uint64, _) if place == Usage::Query => {
                 json!({"type": "integer", "minimum": 0})
             }
             (Type::Uint32 | Type::Uint64, _) => {
                 json!({"type": "integer", "format": "int64", "minimum": 0})
             }
             (Type::Message, "Timestamp") => match place {
-                Place::Answer => rules::time(),
+                Usage::Answer => rules::time(),
                 // The empty text is none, which no format allows.
-                Place::Body => json!({"type": "string"}),
-                Place::Query => json!({"type": "string", "format": "date-time"}),
+                Usage::Body => json!({"type": "string"}),
+                Usage::Query => json!({"type": "string", "format": "date-time"}),
             },
             (Type::Message, map) if MAPS.contains(&map) => {
                 let message = self.package.message(map);
                 let entries = message.descriptor.field.first().expect("a map has its entries");
                 self.field(message, entries, place)
             }
-            (Type::Message, inner) if place == Place::Answer => self.reference(inner, place, &[]),
+            (Type::Message, inner) if place == Usage::Answer => self.reference(inner, place, &[]),
             (Type::Message, inner) => self.object(self.package.message(inner), place, &[]),
             _ => json!({"type": "integer", "format": "int64"}),
         }
@@ -201,11 +201,11 @@ pub(super) fn said(
     message: &Message,
     field: &FieldDescriptorProto,
     comment: &str,
-    place: Place,
+    place: Usage,
 ) -> String {
     let grammar = if rules::is_duration(message.descriptor.name(), field.name()) {
         "Go's grammar, with d and w for days and weeks (30s, 1h30m, 7d)."
-    } else if type_of(field) == "Timestamp" && place == Place::Body {
+    } else if type_of(field) == "Timestamp" && place == Usage::Body {
         "RFC 3339; empty is as good as absent."
     } else {
         ""

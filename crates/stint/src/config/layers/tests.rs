@@ -101,7 +101,7 @@ fn a_value_is_a_text_or_toml_as_its_key_wants_it() {
     .expect("a configuration");
     assert_eq!(config.id.to_string(), "123456789012");
     assert_eq!(config.cluster, [0x11; 16]);
-    assert!(config.doors.is_open);
+    assert!(config.gateway.is_open);
     assert_eq!(config.log.format, LogFormat::Json);
     assert_eq!(config.timing.election_min, Duration::from_millis(400), "empty is as if unset");
     let worker = config.worker.expect("a worker");

@@ -22,7 +22,7 @@ const COLUMNS: usize = 100;
 
 /// Where jobs are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::print) enum Place {
+pub(in crate::print) enum Medium {
     /// On a terminal with so many columns.
     Terminal {
         columns: usize,
@@ -33,10 +33,10 @@ pub(in crate::print) enum Place {
     Elsewhere,
 }
 
-pub(in crate::print) fn jobs(jobs: &[v0::Job], place: Place, now: SystemTime) -> String {
+pub(in crate::print) fn jobs(jobs: &[v0::Job], place: Medium, now: SystemTime) -> String {
     match place {
-        Place::Terminal { columns, is_coloured } => brief(jobs, columns, is_coloured, now),
-        Place::Elsewhere => whole(jobs, now),
+        Medium::Terminal { columns, is_coloured } => brief(jobs, columns, is_coloured, now),
+        Medium::Elsewhere => whole(jobs, now),
     }
 }
 
@@ -168,7 +168,7 @@ fn exit(job: &v0::Job) -> String {
 mod tests {
     use super::*;
 
-    const AT_TERMINAL: Place = Place::Terminal { columns: 100, is_coloured: false };
+    const AT_TERMINAL: Medium = Medium::Terminal { columns: 100, is_coloured: false };
 
     fn job(id: &str, status: &str) -> v0::Job {
         let attempt = v0::Attempt {
@@ -198,7 +198,7 @@ mod tests {
             wait_reason: "the capacity scan: 1 is in use".into(),
             ..job(IDS[0], "waiting")
         };
-        for place in [Place::Elsewhere, Place::Terminal { columns: 150, is_coloured: false }] {
+        for place in [Medium::Elsewhere, Medium::Terminal { columns: 150, is_coloured: false }] {
             let shown = jobs(std::slice::from_ref(&job), place, SystemTime::now());
             assert_eq!(shown.lines().count(), 2, "{shown}");
             assert!(!shown.contains('\u{1b}'), "{shown}");
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn what_scripts_read_stands_where_it_stood() {
-        let shown = jobs(&[job(IDS[0], "done")], Place::Elsewhere, SystemTime::now());
+        let shown = jobs(&[job(IDS[0], "done")], Medium::Elsewhere, SystemTime::now());
         let columns: Vec<_> = shown.lines().last().unwrap().split_whitespace().collect();
         assert_eq!(columns[..5], [IDS[0], "scan", "done", "00000000002a", "0"], "{shown}");
         assert_eq!(columns[7..], ["1m01s", "3"], "{shown}");
@@ -240,8 +240,9 @@ mod tests {
 
     #[test]
     fn only_a_terminal_that_wants_colours_gets_them() {
-        let coloured = Place::Terminal { columns: 100, is_coloured: true };
-        for (place, expected) in [(coloured, true), (AT_TERMINAL, false), (Place::Elsewhere, false)]
+        let coloured = Medium::Terminal { columns: 100, is_coloured: true };
+        for (place, expected) in
+            [(coloured, true), (AT_TERMINAL, false), (Medium::Elsewhere, false)]
         {
             let shown = jobs(&[job(IDS[0], "error")], place, SystemTime::now());
             assert_eq!(shown.contains('\u{1b}'), expected, "{place:?}: {shown}");

@@ -6,13 +6,13 @@ use crate::{
     Durable, Error, Log, Pace, Turn,
     directory::held,
     limits::GROUP_BYTES_MAX,
-    testing::{Place, Recorder},
+    testing::{Recorder, Scratch},
 };
 
 use super::{append, entry, files, indexes, open, place_with};
 
-fn on_recorder() -> (Place, Arc<Recorder<()>>, Log) {
-    let place = Place::new();
+fn on_recorder() -> (Scratch, Arc<Recorder<()>>, Log) {
+    let place = Scratch::new();
     let path = place.file("log");
     Log::create(&path).unwrap();
     let recorder = Recorder::new(&path.join("0000000001.seg"));
@@ -114,7 +114,7 @@ impl Pace for Turns {
 }
 
 /// What the log would be after a kill at this moment.
-fn after_a_kill(place: &Place) -> (Place, Log) {
+fn after_a_kill(place: &Scratch) -> (Scratch, Log) {
     let copy = place_with(&files(&place.file("log")));
     let log = open(&copy);
     (copy, log)
@@ -124,7 +124,7 @@ fn after_a_kill(place: &Place) -> (Place, Log) {
 /// is one that Raft does not start with.
 #[test]
 fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
-    let (place, turns) = (Place::new(), Arc::new(Turns::default()));
+    let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
     let path = place.file("log");
     Log::create(&path).unwrap();
     let held_up: Arc<dyn Pace> = Arc::<Turns>::clone(&turns);
@@ -147,7 +147,7 @@ fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
 
 #[test]
 fn a_value_put_for_later_is_not_written_when_what_was_queued_ahead_of_it_has_failed() {
-    let (place, turns) = (Place::new(), Arc::new(Turns::default()));
+    let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
     let path = place.file("log");
     Log::create(&path).unwrap();
     let recorder = Recorder::<()>::new(&path.join("0000000001.seg"));

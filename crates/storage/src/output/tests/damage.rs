@@ -6,7 +6,7 @@ use crate::{
     Error, Output,
     checked::seal,
     output::period::lose_piece,
-    testing::{Dice, Place},
+    testing::{Dice, Scratch},
 };
 
 use super::{DAY, JOB, append, batch, fresh, open};
@@ -14,7 +14,7 @@ use super::{DAY, JOB, append, batch, fresh, open};
 const BATCHES: u64 = 200;
 
 /// A store with synced batches, closed.
-fn closed() -> Place {
+fn closed() -> Scratch {
     let (place, output) = fresh();
     for first in (0..BATCHES * 10).step_by(10) {
         append(&output, &JOB, first, 10);
@@ -36,7 +36,7 @@ fn count(output: &Output) -> usize {
 }
 
 /// The store opens and works; the period is whole, or reported. Whether it was lost.
-fn opens_and_works(place: &Place, what: &str) -> bool {
+fn opens_and_works(place: &Scratch, what: &str) -> bool {
     let output = open(place);
     let count = count(&output);
     let losses = output.losses();
@@ -64,7 +64,7 @@ fn opens_and_works(place: &Place, what: &str) -> bool {
     is_lost
 }
 
-fn lost(place: &Place, what: &str) {
+fn lost(place: &Scratch, what: &str) {
     assert!(opens_and_works(place, what), "{what}: not reported");
 }
 
@@ -85,7 +85,7 @@ fn a_mark_of_a_later_version_is_refused_and_left_as_it_is() {
     assert!(!opens_and_works(&place, "a mark of this version"));
 }
 
-fn db(place: &Place) -> std::path::PathBuf {
+fn db(place: &Scratch) -> std::path::PathBuf {
     place.file("output").join(DAY.to_string()).join("db")
 }
 
@@ -173,7 +173,7 @@ fn an_older_copy_of_a_database_is_reported() {
 }
 
 /// What a kill leaves of a store whose batches are synced: nothing says that it was closed.
-fn killed() -> Place {
+fn killed() -> Scratch {
     fn copy(from: &Path, to: &Path) {
         fs::create_dir_all(to).unwrap();
         for name in crate::directory::names(from).unwrap() {
@@ -190,7 +190,7 @@ fn killed() -> Place {
         append(&output, &JOB, first, 10);
     }
     output.sync().unwrap();
-    let killed = Place::new();
+    let killed = Scratch::new();
     for dir in ["output", "periods"] {
         copy(&place.file(dir), &killed.file(dir));
     }

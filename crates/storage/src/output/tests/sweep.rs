@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use super::{DAY, Dice, Place, fresh, open};
+use super::{DAY, Dice, Scratch, fresh, open};
 use crate::{Error, Gone, Output, Swept};
 
 fn job(number: u64) -> [u8; 16] {
@@ -42,12 +42,12 @@ fn sweep(output: &Output, unswept: u64, may_end: bool, kept: &BTreeSet<u64>) -> 
 }
 
 /// Names of directories under the output's.
-fn dirs(place: &Place) -> Vec<String> {
+fn dirs(place: &Scratch) -> Vec<String> {
     crate::directory::names(&place.dir.path().join("output")).unwrap()
 }
 
 /// Whether any file of the output has these bytes.
-fn is_on_disk(place: &Place, bytes: &[u8]) -> bool {
+fn is_on_disk(place: &Scratch, bytes: &[u8]) -> bool {
     dirs(place).iter().any(|dir| {
         let dir = place.dir.path().join("output").join(dir);
         let files = crate::directory::names(&dir).unwrap();

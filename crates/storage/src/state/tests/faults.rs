@@ -7,13 +7,13 @@ use crate::{
     database::Database,
     limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES_MAX},
     state::{checkpoint, history},
-    testing::{Dice, Place, Recorder},
+    testing::{Dice, Recorder, Scratch},
 };
 
 use super::{any_record, fresh, id, open, read};
 
-fn on_recorder() -> (Place, Arc<Recorder<()>>, StateStore) {
-    let place = Place::new();
+fn on_recorder() -> (Scratch, Arc<Recorder<()>>, StateStore) {
+    let place = Scratch::new();
     let path = place.file("state.redb");
     StateStore::create(&path).unwrap();
     let recorder = Recorder::new(&path);

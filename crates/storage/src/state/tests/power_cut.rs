@@ -5,7 +5,7 @@ use std::{fs, sync::Arc};
 use crate::{
     Record, StateStore,
     state::history,
-    testing::{Dice, Place, Recorder},
+    testing::{Dice, Recorder, Scratch},
 };
 
 use super::{Checkpoint, IDS, Model, any_record, id, kind, opened, read};
@@ -23,7 +23,7 @@ enum Note {
 type Expected = (Model, Option<Checkpoint>);
 
 fn played(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected>) {
-    let place = Place::new();
+    let place = Scratch::new();
     let path = place.file("state.redb");
     StateStore::create(&path).unwrap();
     let recorder = Recorder::new(&path);
@@ -81,7 +81,7 @@ fn after_a_power_cut_the_state_is_whole_and_has_all_that_was_made_durable() {
                     Note::Durable(change) => durable = change,
                 }
             }
-            let place = Place::new();
+            let place = Scratch::new();
             fs::write(place.file("state.redb"), image).unwrap();
             let state = opened(&place);
             let counted = state.database().read(history::counted).unwrap();

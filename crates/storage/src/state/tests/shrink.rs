@@ -7,7 +7,7 @@ use crate::{
     Filter, Gone, Record, StateStore,
     database::{Commit, Database, TableDefinition},
     limits::STATE_CACHE_BYTES,
-    testing::Place,
+    testing::Scratch,
 };
 
 fn numbered(number: u64) -> Record {
@@ -33,7 +33,7 @@ fn remove(state: &StateStore, numbers: std::ops::Range<u64>) {
     ids.chunks(256).for_each(|ids| state.remove_records(ids).unwrap());
 }
 
-fn bytes_of(place: &Place) -> u64 {
+fn bytes_of(place: &Scratch) -> u64 {
     use std::os::unix::fs::MetadataExt as _;
     512 * place.file("state.redb").metadata().unwrap().blocks()
 }

@@ -1,4 +1,4 @@
-//! Action configs in literal requests and answers, by both doors.
+//! Action configs in literal requests and answers, by both protocols.
 
 use serde_json::json;
 use stint_proto::v0;
@@ -84,7 +84,7 @@ async fn each_wrong_action_config_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_action_config_that_came_by_one_door_reads_alike_by_both() {
+async fn an_action_config_that_came_by_one_protocol_reads_alike_by_both() {
     let house = House::start().await;
     let mut configs = ActionConfigsClient::new(channel(&house).await);
     let parameters = v0::StringMap { entries: [("A".to_owned(), "b".to_owned())].into() };

@@ -1,4 +1,4 @@
-//! What the two doors cost: how many submissions each takes, and how much memory those who only
+//! What the two protocols cost: how many submissions each takes, and how much memory those who only
 //! listen.
 
 use std::io::{Read as _, Write as _};
@@ -16,10 +16,10 @@ use crate::harness::http::Lasting;
 use crate::harness::memory::resident_kib;
 use crate::harness::{Cluster, Options, wait_for};
 
-/// Connections of each door to one replica.
+/// Connections of each protocol to one replica.
 const CLIENTS: usize = 32;
 
-/// The doors take turns, so that what else the machine does meets both.
+/// The protocols take turns, so that what else the machine does meets both.
 const TURNS: usize = 3;
 
 /// What a replica may take for a thousand followers, in KiB: what is promised of a release build. What
@@ -28,7 +28,7 @@ const FOLLOWERS_KIB_MAX: u64 = 1024 * if cfg!(debug_assertions) { 150 } else { 5
 
 #[test]
 #[ignore = "a measurement; small, it is part of .ci/proof"]
-fn how_many_submissions_each_door_takes() {
+fn how_many_submissions_each_protocol_takes() {
     let cluster = Cluster::start(&Options::default());
     let address = cluster.replicas[cluster.leader()].address.clone();
     let turn = Duration::from_secs(size("SECONDS", 3).try_into().expect("seconds")) / 3;

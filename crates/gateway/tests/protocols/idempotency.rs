@@ -45,7 +45,7 @@ async fn count(house: &House) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_key_is_one_job_by_both_doors_and_another_submission_is_a_conflict() {
+async fn one_key_is_one_job_by_both_protocols_and_another_submission_is_a_conflict() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let first = id(&submit(&house, "build-42", LATER).await);

@@ -1,4 +1,4 @@
-//! A replica whose disk has failed, while its doors are still open.
+//! A replica whose disk has failed, while its gateway still listens.
 
 use std::io;
 use std::path::Path;

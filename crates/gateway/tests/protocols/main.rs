@@ -1,4 +1,4 @@
-//! Both doors from outside: literal bytes on sockets, against a real replica that is a cluster of
+//! Both protocols from outside: literal bytes on sockets, against a real replica that is a cluster of
 //! its own.
 
 mod access;

@@ -1,4 +1,4 @@
-//! gRPC and JSON on one port are two doors to one house.
+//! gRPC and JSON on one port are two protocols of one API.
 
 use crate::harness::{Cluster, Options};
 

@@ -18,16 +18,16 @@ pub trait Carrier: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Carrier for T {}
 
 /// A connection that has been accepted or made, encrypted or not, of whatever network.
-pub type Line = Either<Stream, Box<dyn Carrier>>;
+pub type Socket = Either<Stream, Box<dyn Carrier>>;
 
 type Opening<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
 /// A network that is not the machine's. Nothing on it is encrypted.
 pub trait Network: Debug + Send + Sync {
-    /// Where this door is.
+    /// Where this listener is.
     fn local_addr(&self) -> SocketAddr;
 
-    /// The next connection to this door.
+    /// The next connection to this listener.
     fn accept(&self) -> Opening<'_, (Box<dyn Carrier>, SocketAddr)>;
 
     /// A new connection to `address`, as `host:port`.
@@ -36,20 +36,20 @@ pub trait Network: Debug + Send + Sync {
 
 /// Where connections come in: bound, and not listened to yet.
 #[derive(Debug)]
-pub enum Door {
+pub enum BoundListener {
     /// The machine's own network.
     Tcp(std::net::TcpListener),
     /// One that a test has made.
     Simulated(Arc<dyn Network>),
 }
 
-impl From<std::net::TcpListener> for Door {
+impl From<std::net::TcpListener> for BoundListener {
     fn from(listener: std::net::TcpListener) -> Self {
         Self::Tcp(listener)
     }
 }
 
-/// A door that is listened to.
+/// Where connections come in, once it listens.
 #[derive(Debug)]
 pub enum Listener {
     /// The machine's own network.
@@ -58,7 +58,7 @@ pub enum Listener {
     Simulated(Arc<dyn Network>),
 }
 
-impl Door {
+impl BoundListener {
     /// Begins to listen. Needs a runtime around it.
     pub fn listen(self) -> io::Result<Listener> {
         Ok(match self {

@@ -1,4 +1,4 @@
-//! The settings of the cluster in literal requests and answers, by both doors.
+//! The settings of the cluster in literal requests and answers, by both protocols.
 
 use stint_proto::v0;
 use stint_proto::v0::settings_client::SettingsClient;
@@ -91,7 +91,7 @@ async fn wrong_settings_are_refused_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settings_that_came_by_one_door_read_alike_by_both() {
+async fn settings_that_came_by_one_protocol_read_alike_by_both() {
     let house = House::start().await;
     let mut settings = SettingsClient::new(channel(&house).await);
     let change = |to_keep, max_age: Option<&str>| v0::ChangeSettingsRequest {

@@ -1,4 +1,4 @@
-//! A text of declarations at the doors: it becomes true as a whole and once, or all that is wrong is said.
+//! A text of declarations at the gateway: it becomes true as a whole and once, or all that is wrong is said.
 
 use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -166,7 +166,7 @@ async fn one_action_of_a_set_is_read_and_changed_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lists_of_actions_and_crons_are_asked_for_a_part_by_either_door() {
+async fn lists_of_actions_and_crons_are_asked_for_a_part_by_either_protocol() {
     let house = House::start().await;
     risen(&house).await;
     declare(&house, &[BACKUP, WEEKLY].concat(), &json!({})).await;
@@ -248,7 +248,7 @@ async fn all_that_is_wrong_in_a_text_is_said_at_once_and_nothing_is_done() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_may_be_longer_than_other_requests_by_either_door() {
+async fn a_text_may_be_longer_than_other_requests_by_either_protocol() {
     let house = House::start().await;
     risen(&house).await;
     let text = format!("{BACKUP}{}", "# a remark\n".repeat(500_000));

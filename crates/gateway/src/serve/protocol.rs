@@ -11,12 +11,12 @@ use crate::{grpc, http as rest};
 
 /// The two ways in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Door {
+pub(super) enum Protocol {
     Http,
     Grpc,
 }
 
-impl Door {
+impl Protocol {
     /// Whether a path asks how this replica is.
     pub(super) fn is_probe(self, path: &str) -> bool {
         match self {

@@ -1,4 +1,4 @@
-//! Crons in literal requests and answers, by both doors.
+//! Crons in literal requests and answers, by both protocols.
 
 use std::time::{Duration, SystemTime};
 
@@ -172,7 +172,7 @@ async fn what_real_clients_write_means_what_they_mean() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_doors() {
+async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_protocols() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     for (schedule, time_zone, field, problem) in [
@@ -253,7 +253,7 @@ async fn each_wrong_cron_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cron_that_came_by_one_door_reads_alike_by_both() {
+async fn a_cron_that_came_by_one_protocol_reads_alike_by_both() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     let put = crons

@@ -1,4 +1,4 @@
-//! The doors close: nobody new comes in, who is inside is let go.
+//! The gateway closes: nobody new comes in, who is inside is let go.
 
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,7 @@ async fn a_request_under_way_is_answered_idle_connections_close_and_followers_ar
 
     let address = house.address;
     let start = Instant::now();
-    let (closed, ()) = tokio::join!(house.shut_doors(), async {
+    let (closed, ()) = tokio::join!(house.shut_down(), async {
         soon("the follower to be cut", async {
             while read_some(&mut follower, &mut seen).await {}
         })

@@ -211,7 +211,7 @@ async fn those_who_watch_are_few_and_are_let_go_at_the_end() {
     })
     .await;
     let mut rest = Vec::new();
-    tokio::join!(house.shut_doors(), async {
+    tokio::join!(house.shut_down(), async {
         soon("the end", async { while read_some(&mut stream, &mut rest).await {} }).await;
     });
     assert!(rest.ends_with(b"0\r\n\r\n"), "{}", String::from_utf8_lossy(&rest));
@@ -258,7 +258,7 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_doors_tell_the_same() {
+async fn both_protocols_tell_the_same() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;

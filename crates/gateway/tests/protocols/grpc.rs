@@ -1,4 +1,4 @@
-//! The same house by the other door.
+//! The same API by gRPC.
 
 use std::time::{Duration, Instant};
 
@@ -27,7 +27,7 @@ pub(crate) fn reason(status: &Status) -> (Code, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_job_that_came_by_one_door_reads_alike_by_both() {
+async fn a_job_that_came_by_one_protocol_reads_alike_by_both() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[("scan", 1)]).await;
     let mut jobs = JobsClient::new(channel(&house).await);
@@ -87,7 +87,7 @@ async fn a_job_that_came_by_one_door_reads_alike_by_both() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_doors_refuse_alike() {
+async fn both_protocols_refuse_alike() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let mut submit = async |request: v0::SubmitJobRequest| {
@@ -217,7 +217,7 @@ async fn messages_may_be_compressed_and_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn health_follows_the_leader_and_ends_with_the_doors() {
+async fn health_follows_the_leader_and_ends_with_the_gateway() {
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
     let mut house = House::start().await;
     let mut health = HealthClient::new(channel(&house).await);
@@ -239,11 +239,11 @@ async fn health_follows_the_leader_and_ends_with_the_doors() {
     assert!(next.is_err(), "the watch has ended: {next:?}");
     house.leave();
     let news = soon("the news", watch.message()).await.expect("a status").expect("a status");
-    assert_eq!(news.status, 2, "not serving, before the doors close");
+    assert_eq!(news.status, 2, "not serving, before the gateway closes");
     let start = Instant::now();
-    let ((), last) = tokio::join!(house.shut_doors(), soon("the end", watch.message()));
+    let ((), last) = tokio::join!(house.shut_down(), soon("the end", watch.message()));
     assert!(matches!(last, Ok(None) | Err(_)), "{last:?}");
-    assert!(start.elapsed() < Duration::from_secs(5), "a watch holds the doors open");
+    assert!(start.elapsed() < Duration::from_secs(5), "a watch holds the gateway open");
     house.replica.shutdown().await.expect("a clean end");
 }
 

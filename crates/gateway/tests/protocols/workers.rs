@@ -1,4 +1,4 @@
-//! What the doors do for the workers' service, which here is an echo.
+//! What the gateway does for the workers' service, which here is an echo.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -77,7 +77,7 @@ async fn streams_of_workers_are_beyond_the_limits_of_clients_and_are_cut_at_the_
     for worker in &mut workers {
         worker.hears_itself().await;
     }
-    soon("the doors to close", house.shut_doors()).await;
+    soon("the gateway to close", house.shut_down()).await;
     for worker in &mut workers {
         soon("the end", worker.down.message()).await.expect_err("it is cut");
     }

@@ -26,7 +26,7 @@ async fn watch(channel: &Channel) -> Result<Streaming<v0::WatchResponse>, Status
 async fn a_watch_ends_as_unavailable_when_its_replica_stops() {
     let mut house = House::start().await;
     let mut watch = watch(&channel(&house).await).await.expect("a watch");
-    house.shut_doors().await;
+    house.shut_down().await;
     let end = loop {
         match soon("the end", watch.message()).await {
             Ok(Some(_)) => {}

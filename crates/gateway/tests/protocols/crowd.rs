@@ -44,7 +44,7 @@ fn assert_refused(answer: &Answer, key: &str) {
     assert!(answer.body.contains("user ann") && answer.body.contains(key), "{answer:?}");
 }
 
-/// The same by the other door.
+/// The same by the other protocol.
 fn assert_exhausted(status: &Status, key: &str) {
     assert_eq!(status.code(), Code::ResourceExhausted, "{status:?}");
     assert!(status.message().contains("user ann") && status.message().contains(key), "{status:?}");
@@ -150,7 +150,7 @@ async fn strangers_are_counted_by_their_address_before_their_tokens_are_looked_u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_client_has_under_way_is_bounded_at_both_doors_together() {
+async fn what_one_client_has_under_way_is_bounded_by_both_protocols_together() {
     let (house, ann, bob) = with_bounds(1_000, 2).await;
     let channel = channel(&house).await;
     let watching = watch_by_grpc(&channel, &ann).await.expect("a watch");

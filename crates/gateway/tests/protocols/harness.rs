@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 /// The longest that anything in these tests may take.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// One replica that is a cluster of its own, and its doors.
+/// One replica that is a cluster of its own, and its gateway.
 pub(crate) struct House {
     pub(crate) replica: Replica,
     pub(crate) address: SocketAddr,
@@ -125,7 +125,7 @@ impl House {
     }
 
     /// Stops the gateway alone.
-    pub(crate) async fn shut_doors(&mut self) {
+    pub(crate) async fn shut_down(&mut self) {
         self.gateway.take().expect("it stops once").shutdown().await;
     }
 
@@ -133,7 +133,7 @@ impl House {
         self.ask(&format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
     }
 
-    /// Asks other doors than its own.
+    /// Asks another gateway than its own.
     pub(crate) async fn get_at(address: SocketAddr, path: &str) -> Answer {
         let mut stream = TcpStream::connect(address).await.expect("a connection");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");

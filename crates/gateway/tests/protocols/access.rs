@@ -1,4 +1,4 @@
-//! Who may come in by which door, and what for.
+//! Who may come in by which protocol, and what for.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -123,7 +123,7 @@ async fn who_asks_for_a_token_by_a_user_and_a_token_gets_that() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_role_may_do_what_the_table_says_at_both_doors() {
+async fn each_role_may_do_what_the_table_says_by_both_protocols() {
     let (house, bearers) = with_roles().await;
     for operation in Operation::ALL {
         let stranger = (http(&house, operation, "").await.0, grpc(&house, operation, "").await);
@@ -223,7 +223,7 @@ async fn a_token_is_good_for_its_user_as_long_as_it_lasts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tokens_are_given_listed_and_taken_back_alike_by_both_doors() {
+async fn tokens_are_given_listed_and_taken_back_alike_by_both_protocols() {
     let (house, admin) = House::closed().await;
     let admin = bearer(&admin);
     let body = r#"{"user":"ann","role":"operator","expiresIn":"1h","description":"deploys"}"#;
@@ -295,7 +295,7 @@ async fn no_replica_opens_a_closed_cluster_by_its_configuration() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_audit_log_says_who_changed_what_by_which_door_and_how_it_ended() {
+async fn the_audit_log_says_who_changed_what_by_which_protocol_and_how_it_ended() {
     let (house, bearers) = with_roles().await;
     let [_, (_, operator), (_, admin)] = &bearers;
     let submitted = house.ask_as("POST", "/api/v0/jobs", operator, r#"{"action":"noop"}"#).await;
