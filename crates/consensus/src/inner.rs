@@ -28,7 +28,7 @@ use crate::members::others::Others;
 use crate::members::returned::Past;
 use crate::peers::Peers;
 use crate::raft::log_store::LogStore;
-use crate::raft::silence::{self, Word};
+use crate::raft::silence::{self, LeaderContact};
 use crate::requests::memory::{Gauge, Memory};
 use crate::requests::propose::Forward;
 use crate::requests::read::Waiting;
@@ -52,7 +52,7 @@ pub(crate) struct Inner {
     /// What others may have forgotten, and what this replica has.
     pub(crate) past: Past,
     /// When there was a leader, for sure.
-    pub(crate) word: Word,
+    pub(crate) leader_contact: LeaderContact,
     pub(crate) queues: Queues,
     pub(crate) health: Health,
     pub(crate) failure: Failure,

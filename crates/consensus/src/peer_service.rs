@@ -228,7 +228,7 @@ impl PeerService {
             let append = message.and_then(|message| {
                 is_for_us(&asked, sender, &message.cluster, message.target)
                     .and_then(|()| is_of_sender(sender, message.vote.as_ref()))
-                    .inspect(|()| asked.note_word(message.vote.as_ref()))
+                    .inspect(|()| asked.note_contact(message.vote.as_ref()))
                     .and_then(|()| asked.has_reserve_for(&message.entries))
                     .and_then(|()| failpoint!("consensus::peer::append").map_err(failed))
                     .and_then(|()| append_of(message))

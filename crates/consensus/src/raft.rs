@@ -92,13 +92,13 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
         };
         if std::mem::replace(&mut has_led, is_leading) && !is_leading {
             // While it led, nobody else did: the next leader has as long as after any other one.
-            inner.word.note();
+            inner.leader_contact.note();
         }
         if leads.is_some() && leads != leader {
             leader = leads;
             if leader == Some(inner.id.get()) {
                 // Most of the others have just voted for it.
-                inner.word.note();
+                inner.leader_contact.note();
             }
             inner.health.counts.leader_changes.add_one();
         }

@@ -118,7 +118,7 @@ impl Replica {
             peers,
             others: Others::new(founders, disks::Disks::read(&store_log)?),
             past: Past::read(&store_log)?,
-            word: raft::silence::Word::default(),
+            leader_contact: raft::silence::LeaderContact::default(),
             queues: Queues { forwards, barriers },
             health: Health::new(config.memory),
             failure,

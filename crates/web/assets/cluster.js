@@ -68,7 +68,7 @@ function row(cluster, member, health) {
   return h("tr",
     h("td", h("code", member.id), member.id === cluster.replicaID && h("span.faint", " (answers you)")),
     h("td", member.isLeader ? h("b", "leader") : member.isVoter ? "follower" : "does not vote yet"),
-    h("td", health === "OK" ? h("span.pill.good", "well") : isUnknown ? h("span.faint", "not heard yet") : h("span.pill.bad", health)),
+    h("td", health === "OK" ? h("span.pill.good", "healthy") : isUnknown ? h("span.faint", "not heard yet") : h("span.pill.bad", health)),
     h("td.num", member.lag === undefined ? h("span.faint", "–") : counted(member.lag, "entry", "entries")),
     h("td.num", room(member)),
     h("td.num", member.version ?? h("span.faint", "–")),

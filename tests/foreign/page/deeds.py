@@ -109,7 +109,7 @@ def any_replica_tells_how_all_of_them_are(cluster, browser):
     follower = (cluster.leader() + 1) % 3
     browser.sign_in(cluster.url(follower), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(follower)}/cluster")
-    until("three that are well", lambda: browser.text("main tbody").count("well") == 3)
+    until("three that are healthy", lambda: browser.text("main tbody").count("healthy") == 3)
     until("three disks and lags", lambda: browser.text("main tbody").count(" free (") == 3 and browser.text("main tbody").count("entries") == 3)
     browser.shot("cluster-of-a-follower")
 

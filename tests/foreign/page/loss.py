@@ -26,7 +26,7 @@ def a_replica_that_is_gone_is_told_in_words(cluster, browser):
     gone = (leader + 1) % 3
     browser.sign_in(cluster.url(leader), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(leader)}/cluster")
-    until("three that are well", lambda: browser.text("main tbody").count("well") == 3)
+    until("three that are healthy", lambda: browser.text("main tbody").count("healthy") == 3)
     cluster.kill(gone)
     browser.until_text("it has not been heard of lately", "main tbody")
     browser.until_text(IDS[gone], "#banners")
@@ -37,7 +37,7 @@ def a_replica_that_is_gone_is_told_in_words(cluster, browser):
     browser.go(f"{cluster.url(leader)}/cluster")
     browser.until_text(IDS[gone], "#banners")
     cluster.start(gone)
-    until("three that are well again", lambda: browser.text("main tbody").count("well") == 3)
+    until("three that are healthy again", lambda: browser.text("main tbody").count("healthy") == 3)
     until("nothing to be warned of", lambda: IDS[gone] not in browser.text("#banners"))
 
 

@@ -55,7 +55,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         }
         inner.past.confirmed.keep(&inner.metrics().clone());
         // Whom a leader speaks to is the one that the members know.
-        if inner.word.heard().is_none_or(|ago| ago > inner.timing.election_max) {
+        if inner.leader_contact.heard().is_none_or(|ago| ago > inner.timing.election_max) {
             returned::look_for_another(&inner).await;
         }
         let heard: Vec<_> = answers.iter().map(|answer| (answer.peer, answer.offset)).collect();

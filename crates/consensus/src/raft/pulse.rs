@@ -47,6 +47,6 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 /// How long a follower need not think of an election, if a leader has spoken lately: the shortest time
 /// after which it may begin one, whatever it has heard last.
 fn quiet(inner: &Inner) -> Option<Duration> {
-    let left = inner.timing.election_min.checked_sub(inner.word.heard()?)?;
+    let left = inner.timing.election_min.checked_sub(inner.leader_contact.heard()?)?;
     (!left.is_zero()).then_some(left)
 }

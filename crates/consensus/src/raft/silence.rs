@@ -19,20 +19,20 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::SILENCE_ELECTIONS;
 
-/// When this replica last had word of a leader: one spoke to it, or it began to lead.
-pub(crate) struct Word {
+/// When this replica last had contact with a leader: one spoke to it, or it began to lead.
+pub(crate) struct LeaderContact {
     began: Instant,
-    /// Milliseconds from `began` on. A start counts as a word, so that there is time for an election.
+    /// Milliseconds from `began` on. A start counts as contact, so that there is time for an election.
     last_ms: AtomicU64,
 }
 
-impl Default for Word {
+impl Default for LeaderContact {
     fn default() -> Self {
         Self { began: Instant::now(), last_ms: AtomicU64::new(0) }
     }
 }
 
-impl Word {
+impl LeaderContact {
     /// There is a leader at this moment.
     pub(crate) fn note(&self) {
         let now_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -87,7 +87,7 @@ fn limit(timing: &Timing) -> Duration {
 pub(crate) fn of(inner: &Inner, metrics: &RaftMetrics<Types>) -> Option<Silence> {
     let us = inner.id.get();
     let is_own = metrics.state.is_leader();
-    let mut lasts = inner.word.age();
+    let mut lasts = inner.leader_contact.age();
     if is_own {
         if metrics.membership_config.membership().voter_ids().all(|voter| voter == us) {
             return None;
@@ -107,11 +107,11 @@ impl Inner {
     }
 
     /// A leader has spoken. It counts whatever becomes of what it says: the disk may be full, or hang.
-    pub(crate) fn note_word(&self, vote: Option<&pb::Vote>) {
+    pub(crate) fn note_contact(&self, vote: Option<&pb::Vote>) {
         let term = self.metrics().current_term;
         let is_of_now = |vote: Vote| vote.committed && vote.leader_id.term >= term;
         if vote.map(vote_of).is_some_and(is_of_now) {
-            self.word.note();
+            self.leader_contact.note();
         }
     }
 
