@@ -104,3 +104,20 @@ fn the_workers_of_kubernetes_can_start() {
         assert!(String::from_utf8_lossy(&run.stdout).contains("a worker can start"), "{run:?}");
     }
 }
+
+/// Kubernetes gives the processes of a pod that may take more than it has asked for nearly the `oom_score_adj` of
+/// jobs. `tests/foreign/pods` sees what comes of it.
+#[test]
+fn in_kubernetes_no_job_is_beside_a_replica_and_workers_have_all_that_they_may_take() {
+    let map = read("deploy/kubernetes/base/configuration.yaml");
+    let (_, text) = map.split_once("stint.toml: |\n").expect("the configuration");
+    let config: toml::Table = text.parse().expect("TOML");
+    assert_eq!(config["worker"]["enabled"].as_bool(), Some(false));
+    for kind in ["workers", "nodes"] {
+        let manifest = read(&format!("deploy/kubernetes/{kind}/workers.yaml"));
+        let of = |key| manifest.lines().find_map(|line| line.trim().strip_prefix(key)).expect(key);
+        let limits = of("limits: ");
+        assert_eq!(of("requests: "), limits, "{kind}");
+        assert!(limits.contains("cpu") && limits.contains("memory"), "{kind}: {limits}");
+    }
+}

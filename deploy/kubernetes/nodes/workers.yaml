@@ -34,10 +34,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: STINT_WORKER__LABELS
               value: '{ pool = "nodes", node = "$(NODE)" }'
+          # For the worker and all its jobs together. Keep the two alike: only of such a pod (Guaranteed) the kernel
+          # ends the jobs before the worker.
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
-            # For the worker and all its jobs together.
-            limits: { memory: 2Gi }
+            requests: { cpu: "1", memory: 2Gi }
+            limits: { cpu: "1", memory: 2Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
