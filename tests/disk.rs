@@ -47,17 +47,11 @@ impl House {
         Self { cluster, disks }
     }
 
-    /// Stops the others until the replica on the first disk leads.
-    fn make_first_lead(&mut self) {
-        wait_for("the first replica to lead", || {
-            let leader = self.cluster.leader();
-            if leader == 0 {
-                return Ok(());
-            }
-            self.cluster.stop(leader);
-            self.cluster.spawn(leader);
-            self.cluster.wait_until_whole();
-            Err(leader)
+    fn make_leader(&self, i: usize) {
+        let lead = format!("/api/v0/meta/members/{}/lead", self.cluster.replicas[i].id);
+        wait_for(&format!("replica {i} to lead"), || {
+            let answer = self.cluster.post(i, &lead, "")?;
+            if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
         });
     }
 

@@ -14,7 +14,7 @@ use crate::harness::{Options, wait_for};
 #[ignore = "needs root and loop devices"]
 fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
     let mut house = House::start(1);
-    house.make_first_lead();
+    house.make_leader(0);
     house.works(0);
     house.disks[0].fail();
     let said = house.ends(0);
@@ -36,7 +36,7 @@ const JOBS: usize = 100_000;
 #[ignore = "needs root and loop devices"]
 fn what_a_failing_replica_may_have_carried_out_is_answered_as_unknown() {
     let mut house = House::start(1);
-    house.make_first_lead();
+    house.make_leader(0);
     let cluster = &house.cluster;
     let submit = |mark: String| {
         let later = r#""scheduledAt":"2099-01-01T00:00:00Z""#;
@@ -111,7 +111,7 @@ fn a_disk_that_becomes_read_only_stops_its_replica_and_no_other() {
 #[ignore = "needs root and loop devices"]
 fn a_disk_that_turns_read_only_under_a_leader_stops_it_and_it_catches_up_once_it_is_sound() {
     let mut house = House::start(1);
-    house.make_first_lead();
+    house.make_leader(0);
     house.works(0);
     house.disks[0].turn_read_only();
     // Its worker renews a lease every second at the latest, and that is written.

@@ -9,8 +9,8 @@ const FEW: u64 = 48 << 20;
 #[test]
 #[ignore = "needs root and loop devices"]
 fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
-    let mut house = House::start(1);
-    house.make_first_lead();
+    let house = House::start(1);
+    house.make_leader(0);
     // Not even enough to carry on.
     house.disks[0].fill(20 << 20);
     wait_for("another leader", || match house.cluster.leader() {

@@ -7,12 +7,7 @@ use crate::harness::{http, wait_for};
 #[ignore = "needs root and loop devices"]
 fn a_follower_whose_disk_hangs_is_not_ready_as_it_does_not_catch_up_until_it_goes_on() {
     let mut house = House::start(1);
-    let second = house.cluster.replicas[1].id.clone();
-    wait_for("the second replica to lead", || {
-        let lead = format!("/api/v0/meta/members/{second}/lead");
-        let answer = house.cluster.post(1, &lead, "")?;
-        if answer.status == 204 { Ok(()) } else { Err(format!("{answer:?}")) }
-    });
+    house.make_leader(1);
     let address = house.cluster.replicas[0].address.clone();
     let says = |expected: (u16, &str)| {
         wait_for(&format!("the first replica to say {expected:?}"), || {
@@ -33,7 +28,7 @@ fn a_follower_whose_disk_hangs_is_not_ready_as_it_does_not_catch_up_until_it_goe
 #[ignore = "needs root and loop devices"]
 fn a_leader_whose_disk_hangs_gives_way_and_catches_up_when_it_is_back() {
     let mut house = House::start(1);
-    house.make_first_lead();
+    house.make_leader(0);
     house.works(1);
     house.disks[0].freeze();
     wait_for("another leader", || {
