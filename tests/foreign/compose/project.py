@@ -47,16 +47,16 @@ def inspect(service: str) -> Any:
 
 
 def wait_for(what: str, look: Callable[[], T]) -> T:
-    end = time.monotonic() + PATIENCE
+    began = time.monotonic()
     seen: object = None
-    while time.monotonic() < end:
+    while (waited := time.monotonic() - began) < PATIENCE:
         try:
             if found := look():
                 return found
             seen = found
         except (OSError, http.client.HTTPException, Refused) as error:
             seen = error
-        time.sleep(0.1)
+        time.sleep(min(0.1 + waited / 2, 1))  # most looks start a program of the engine
     raise AssertionError(f"waited in vain for {what}: {seen}")
 
 

@@ -75,8 +75,10 @@ class Browser:
     def look(self, width=1280, height=860, dark=False):
         metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False}
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
-        scheme = [{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}]
-        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": scheme})
+        features = [{"name": "prefers-color-scheme", "value": "dark" if dark else "light"}]
+        # Without a graphics card the mark of a running job would be drawn by a processor, 60 times a second.
+        features.append({"name": "prefers-reduced-motion", "value": "reduce"})
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
 
     def quit(self):
         self.driver.switch_to.window(self.chromium.home)

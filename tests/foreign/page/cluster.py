@@ -178,9 +178,9 @@ members = [{members}]
 
 def until(what, condition, patience=PATIENCE):
     """Waits for a condition, and gives what it is; on failure says what was seen last."""
-    end = time.monotonic() + patience
+    began = time.monotonic()
     seen = None
-    while time.monotonic() < end:
+    while (waited := time.monotonic() - began) < patience:
         try:
             seen = condition()
         except AssertionError:
@@ -190,5 +190,5 @@ def until(what, condition, patience=PATIENCE):
         else:
             if seen:
                 return seen
-        time.sleep(0.1)
+        time.sleep(min(0.05 + waited / 8, 0.4))
     raise AssertionError(f"waited in vain for {what}; seen last: {seen!r}")
