@@ -20,6 +20,13 @@ struct House {
     disks: Vec<Disk>,
 }
 
+impl Drop for House {
+    /// A replica that waits for its disk cannot be killed.
+    fn drop(&mut self) {
+        self.disks.iter_mut().for_each(Disk::thaw);
+    }
+}
+
 impl House {
     /// The first `count` replicas get a disk each.
     fn start(count: usize) -> Self {
@@ -44,6 +51,9 @@ impl House {
             cluster.spawn(i);
         }
         cluster.wait_until_whole();
+        // The rise of the level in its first seconds writes another file than these tests are about.
+        crate::actions::wait_for_newest_level(&cluster);
+        cluster.wait_for_status(0, &cluster.submit(0, r#"{"action":"noop"}"#), "done");
         Self { cluster, disks }
     }
 

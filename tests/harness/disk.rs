@@ -104,8 +104,9 @@ impl Disk {
     }
 
     pub(crate) fn thaw(&mut self) {
-        run(Command::new("fsfreeze").arg("-u").arg(&self.mount));
-        self.is_frozen = false;
+        if std::mem::take(&mut self.is_frozen) {
+            run(Command::new("fsfreeze").arg("-u").arg(&self.mount));
+        }
     }
 
     /// Fills it until no more than `left` bytes are free.
@@ -184,9 +185,7 @@ pub(crate) fn flip_in_each(path: &Path, mark: &str) -> usize {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        if self.is_frozen {
-            self.thaw();
-        }
+        self.thaw();
         // After a failed assertion something may still hold it; it may be unmounted already.
         for mount in [&self.dir.path().join("mount"), self.dir.path()] {
             let _best_effort = Command::new("umount").arg("--lazy").arg(mount).output();
