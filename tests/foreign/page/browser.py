@@ -1,8 +1,6 @@
 """One Chromium, and what tests do with it."""
 
 import json
-import shutil
-import sys
 import urllib.request
 
 import websocket
@@ -21,7 +19,8 @@ class Chromium:
         self.shots = shots
         options = webdriver.ChromeOptions()
         # Without the browser's own windows and menus, which take more time than the pages.
-        options.binary_location = shutil.which("chromium-headless-shell") or sys.exit("install chromium-headless-shell")
+        # Not by the script in /usr/bin, which leaves it running when it is ended.
+        options.binary_location = "/usr/lib/chromium/chromium-headless-shell"
         # The certificates are of an authority that is made for the test. Root runs it in CI.
         for argument in ["--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors"]:
             options.add_argument(argument)
