@@ -19,6 +19,7 @@ fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
     house.disks[0].fail();
     let said = house.ends(0);
     assert!(said.contains("restart the replica when the disk is sound"), "{said}");
+    assert!(!said.contains("has failed: this replica has failed"), "{said}");
     house.works(1);
 
     // The disk is sound again, with what had reached it.

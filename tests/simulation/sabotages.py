@@ -65,9 +65,9 @@ SABOTAGES = [
     ]),
     ("a vote is not kept", [
         ("consensus/src/raft/log_store.rs",
-         "        let put = blocking(move || log.put(VOTE, &bytes, Durable::Now));\n",
+         "        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;\n",
          "        if SABOTAGED {\n            return Ok(());\n        }\n"
-         "        let put = blocking(move || log.put(VOTE, &bytes, Durable::Now));\n"),
+         "        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;\n"),
     ]),
     ("a restart takes the checkpoint for one entry less", [
         ("consensus/src/apply/state_machine.rs",

@@ -67,7 +67,11 @@ impl Failure {
 
     /// Takes note of an error of storage, and gives it on to openraft.
     pub(crate) fn report(&self, what: &str, error: &stint_storage::Error) -> io::Error {
-        let words = crate::damage::in_words(error, self.0.replica);
+        let words = if let stint_storage::Error::Io { source, .. } = error {
+            format!("{error}: {source}; restart the replica when the disk is sound")
+        } else {
+            crate::damage::in_words(error, self.0.replica)
+        };
         self.note(Error::Failed(format!("{what}: {words}")));
         io::Error::other(error.clone())
     }

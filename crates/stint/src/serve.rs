@@ -182,7 +182,8 @@ async fn until_stopped(parts: Parts, mut reasons: Reasons) -> anyhow::Result<Exi
         Ok(why) => why,
         Err(error) => {
             break_off(parts).await;
-            return Err(error.context("this replica has failed"));
+            let says_so = matches!(error.downcast_ref(), Some(stint_consensus::Error::Failed(_)));
+            return Err(if says_so { error } else { error.context("this replica has failed") });
         }
     };
     supervisor::stopping();

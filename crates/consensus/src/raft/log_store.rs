@@ -37,12 +37,20 @@ pub(crate) const COMMITTED: &str = "committed";
 pub(crate) struct LogStore {
     log: Log,
     cache: Arc<Mutex<Cache>>,
-    /// Since when each append waits for the disk, in their order.
-    waiting: Arc<Mutex<VecDeque<Instant>>>,
+    waiting: Arc<Mutex<Waiting>>,
     /// When it was last noted how far entries are committed.
     marked: Arc<Mutex<Option<Instant>>>,
     level: LevelMark,
     failure: Failure,
+}
+
+/// Since when the disk is waited for.
+#[derive(Default)]
+struct Waiting {
+    /// By each append, in their order.
+    appends: VecDeque<Instant>,
+    /// By a vote, a cut of the log or a rise of the level.
+    write: Option<Instant>,
 }
 
 /// The last entries, decoded: what replication and apply read next.
@@ -124,9 +132,23 @@ impl LogStore {
         if needed == Level::FIRST || needed.get() <= self.level.get() {
             return Ok(());
         }
+        self.raise_level(needed).await
+    }
+
+    async fn raise_level(&self, to: Level) -> Result<(), io::Error> {
         let level = self.level.clone();
-        let raise = blocking(move || level.raise(needed.get()));
-        raise.await.map_err(io::Error::other)?.map_err(|error| self.fail(&error))
+        self.write(move || level.raise(to.get())).await
+    }
+
+    /// Does what Raft has to wait for before it goes on, which is one thing at a time.
+    async fn write(
+        &self,
+        write: impl FnOnce() -> Result<(), stint_storage::Error> + Send + 'static,
+    ) -> Result<(), io::Error> {
+        self.waiting.lock().write = Some(Instant::now());
+        let written = blocking(write).await;
+        self.waiting.lock().write = None;
+        written.map_err(io::Error::other)?.map_err(|error| self.fail(&error))
     }
 
     /// How long commits took.
@@ -137,7 +159,8 @@ impl LogStore {
     /// How long the disk has not taken what was written first of what it has not taken yet.
     pub(crate) fn waits_for(&self) -> Duration {
         let waiting = self.waiting.lock();
-        waiting.front().map_or(Duration::ZERO, Instant::elapsed)
+        let first = waiting.appends.front().into_iter().chain(&waiting.write).min();
+        first.map_or(Duration::ZERO, Instant::elapsed)
     }
 
     /// Whether this is the only clone.
@@ -253,8 +276,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         failpoint!("consensus::vote::save")?;
         let (log, bytes) = (self.log.clone(), vote_to_wire(vote).encode_to_vec());
-        let put = blocking(move || log.put(VOTE, &bytes, Durable::Now));
-        put.await.map_err(io::Error::other)?.map_err(|error| self.fail(&error))?;
+        self.write(move || log.put(VOTE, &bytes, Durable::Now)).await?;
         Ok(failpoint!("consensus::vote::saved")?)
     }
 
@@ -306,10 +328,10 @@ impl RaftLogStorage<Types> for LogStore {
             }
         }
         let (failure, waiting) = (self.failure.clone(), Arc::clone(&self.waiting));
-        waiting.lock().push_back(Instant::now());
+        waiting.lock().appends.push_back(Instant::now());
         self.log.append(encoded, move |outcome| {
             // They are answered in the order in which they were queued.
-            waiting.lock().pop_front();
+            waiting.lock().appends.pop_front();
             callback.io_completed(outcome.map_err(|error| failure.report("the log", &error)));
         });
         Ok(())
@@ -319,8 +341,7 @@ impl RaftLogStorage<Types> for LogStore {
         let from = last.map_or(0, |id| id.index + 1);
         self.cache.lock().truncate_from(from);
         let log = self.log.clone();
-        let truncate = blocking(move || log.truncate_from(from));
-        truncate.await.map_err(io::Error::other)?.map_err(|error| self.fail(&error))
+        self.write(move || log.truncate_from(from)).await
     }
 
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
@@ -333,8 +354,7 @@ impl RaftLogStorage<Types> for LogStore {
             }
         }
         let (log, marker) = (self.log.clone(), log_id_to_wire(&upto).encode_to_vec());
-        let purge = blocking(move || log.purge_to(upto.index, &marker));
-        purge.await.map_err(io::Error::other)?.map_err(|error| self.fail(&error))
+        self.write(move || log.purge_to(upto.index, &marker)).await
     }
 }
 
@@ -368,6 +388,28 @@ mod tests {
         std::fs::copy(live.join(segment), crashed.join(segment)).unwrap();
         let found = Store::open(crashed, IDENTITY).unwrap();
         assert_eq!(log_store(&found).read_vote().await.unwrap(), Some(vote));
+    }
+
+    /// A named pipe is a file that is not opened before somebody reads it, and that cannot be synced.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_disk_that_hangs_and_fails_while_the_level_rises_is_noticed_and_explained() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::open(dir.path(), IDENTITY).unwrap();
+        let pipe = dir.path().join("format.toml.new");
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        let log = log_store(&store);
+        let mut raise = Box::pin(log.raise_level(Level::NEWEST));
+        assert!(tokio::time::timeout(Duration::from_millis(1), &mut raise).await.is_err());
+        let waited = log.waits_for();
+        std::fs::read(&pipe).unwrap();
+        assert!(raise.await.is_err());
+        assert!(waited > Duration::ZERO && log.waits_for() == Duration::ZERO, "{waited:?}");
+        let said = log.failure.seen().unwrap().to_string();
+        let advice = "(os error 22); restart the replica when the disk is sound";
+        assert!(
+            said.contains("format.toml.new: cannot write: ") && said.contains(advice),
+            "{said}"
+        );
     }
 
     #[tokio::test]
