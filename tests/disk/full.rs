@@ -11,12 +11,20 @@ const FEW: u64 = 48 << 20;
 fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
     let house = House::start(1);
     house.make_leader(0);
-    // Not even enough to carry on.
+    // It carries on with its reserve.
     house.disks[0].fill(20 << 20);
     wait_for("another leader", || match house.cluster.leader() {
         0 => Err("the first leads"),
         _ => Ok(()),
     });
+    // The worker beside the full disk is the only one left: its output must not wait for room there.
+    for replica in &house.cluster.replicas[1..] {
+        let drain = format!("/api/v0/workers/{}/drain", replica.id);
+        wait_for("a worker to be drained", || {
+            let answer = house.cluster.post(1, &drain, "")?;
+            if answer.status == 202 { Ok(()) } else { Err(format!("{answer:?}")) }
+        });
+    }
     house.works(1);
     house.warns(0, "the disk is full");
     house.warns(0, "free some space");

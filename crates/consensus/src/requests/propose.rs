@@ -123,8 +123,7 @@ impl Inner {
         command: Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
-        let need = Need::of(&command, &self.applied.read().state);
-        self.room_for(need)?;
+        self.room_to_propose(&command)?;
         self.is_level_for(&command).await?;
         if let Some(refusal) = self.id_of_a_member(&command) {
             return Ok(Err(refusal));

@@ -112,6 +112,16 @@ impl Inner {
         }
     }
 
+    /// Whether a caller here may ask for this. Output is for the leader to refuse: this disk takes that of all
+    /// other workers anyway, and a run here would hang for as long as it is full.
+    pub(crate) fn room_to_propose(&self, command: &Command) -> Result<(), Error> {
+        if matches!(command, Command::AppendLines { .. }) && !self.raft.is_leader() {
+            return self.room_for(Need::Upkeep);
+        }
+        let need = Need::of(command, &self.applied.read().state);
+        self.room_for(need)
+    }
+
     /// Refuses what is new while the disk is full.
     pub(crate) fn room(&self) -> Result<(), Error> {
         self.room_for(Need::Work)
