@@ -128,7 +128,12 @@ impl Cgroups {
     pub(crate) fn runs(&self) -> io::Result<Vec<LeaseId>> {
         let mut leases = Vec::new();
         for tree in self.all.iter().chain(&self.memory).chain(&self.pids) {
-            for entry in fs::read_dir(&tree.dir)? {
+            let entries = match fs::read_dir(&tree.dir) {
+                // Somebody has tidied up. No cgroup can be removed that holds a process.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                entries => entries?,
+            };
+            for entry in entries {
                 let name = entry?.file_name();
                 leases.extend(name.to_str().and_then(|name| name.parse().ok()).map(LeaseId));
             }
@@ -212,4 +217,19 @@ pub(crate) fn key(dir: &Path) -> io::Result<String> {
     use std::os::unix::fs::MetadataExt;
     let found = fs::metadata(dir)?;
     Ok(format!("{}{:x}-{:x}", mounts::PREFIX, found.dev(), found.ino()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_are_found_though_somebody_has_removed_an_empty_cgroup_of_the_worker() {
+        let root = tempfile::tempdir().unwrap();
+        let tree = |name| Tree { dir: root.path().join(name), is_unified: false };
+        fs::create_dir_all(tree("pids").run(LeaseId(7)).dir).unwrap();
+        let cgroups =
+            Cgroups { all: Vec::new(), memory: Some(tree("removed")), pids: Some(tree("pids")) };
+        assert_eq!(cgroups.runs().unwrap(), [LeaseId(7)]);
+    }
 }
