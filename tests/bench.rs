@@ -9,8 +9,9 @@ use serde_json::Value;
 use crate::harness::program::{Run, stint};
 use crate::harness::{Cluster, Options, wait_for};
 
+/// A job of `lines` takes longer than it is measured.
 const ACTIONS: &str = "[actions.process]\ncommand = [\"true\"]\n\
-    [actions.lines]\ncommand = [\"seq\", \"200\"]\n";
+    [actions.lines]\nshell = \"sleep 1; seq 200\"\n";
 
 fn cluster() -> Cluster {
     Cluster::start(&Options { actions: ACTIONS, ..Options::default() })
@@ -39,7 +40,7 @@ fn number(figures: &Value, name: &str) -> f64 {
 #[test]
 fn each_load_says_what_was_done_and_what_it_cost() {
     let cluster = cluster();
-    let small = ["--clients", "4", "--connections", "3", "--seconds", "2"];
+    let small = ["--clients", "4", "--connections", "3", "--seconds", "1"];
     for (load, own, counts) in [
         ("submit", &[][..], ["submitPerSecond", "submitP99Ms"]),
         ("life", &[], ["doneInAllPerSecond", "lifeP99Ms"]),
@@ -117,7 +118,8 @@ fn batches_and_workers_are_measured_and_leave_nothing_behind() {
     assert_eq!((&batch["batches"], &batch["accepted"]), (&3.0.into(), &250.0.into()), "{batch}");
 
     let kill = cluster.pid(2).to_string();
-    let small = ["workers", "--count", "30", "--clients", "2", "--seconds", "1", "--kill", &kill];
+    // Each picks its replica by its random id: that none of 36 picks this one happens once in two million runs.
+    let small = ["workers", "--count", "36", "--clients", "2", "--seconds", "1", "--kill", &kill];
     let workers = figures(&cluster, &small);
     for name in ["memoryBytes", "runningP50Ms", "doneInAllPerSecond", "moved", "moveMs"] {
         assert!(number(&workers, name) > 0.0, "{name} in {workers}");

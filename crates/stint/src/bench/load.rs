@@ -55,7 +55,7 @@ struct Share<T> {
 }
 
 /// Submits jobs like `job` for as long as `args` says. What is answered after the end does not
-/// count, but exists.
+/// count, but exists; a client's first answer counts whenever it comes.
 pub(super) async fn submit(
     target: &Target,
     args: Load,
@@ -97,9 +97,9 @@ where
     for (text, count) in &failures {
         crate::print::note(&format!("{count} failed: {text}"));
     }
-    all.window = began.elapsed().min(Duration::from_secs(args.seconds));
+    all.window = began.elapsed().min(Duration::from_secs(args.seconds).max(all.times.longest()));
     if all.times.count() == 0 {
-        bail!("nothing was answered in time");
+        bail!("nothing was answered");
     }
     Ok(all)
 }
@@ -115,7 +115,7 @@ where
         let began = Instant::now();
         match ask(client.clone()).await {
             Ok(answer) => {
-                if Instant::now() <= end {
+                if Instant::now() <= end || share.answers.is_empty() {
                     share.times.add(began.elapsed());
                 }
                 share.answers.push(answer);

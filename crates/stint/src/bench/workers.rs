@@ -18,7 +18,7 @@ use crate::args::bench::Workers;
 use crate::print::{self, Row, Unit};
 use fleet::Fleet;
 
-/// Jobs whose way to a worker is timed, one after the other.
+/// Jobs whose way to a worker is timed, one after the other: fewer if they take longer than `--seconds`.
 const TIMED_JOBS: usize = 200;
 
 /// How long anything is waited for that should come at once.
@@ -49,7 +49,7 @@ async fn measure(
     // By then their renewals have fallen into step, as they stay.
     pause(target, args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
     rows.extend(idle(target, args.load.seconds, alone).await?);
-    rows.extend(latency(target, fleet, jobs).await?);
+    rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
     if !target.is_stopped() {
         rows.extend(life::of(target, args.load, &fleet.job(ACTION)).await?);
     }
@@ -84,11 +84,13 @@ async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<
 /// Client and workers are one process, with one clock.
 async fn latency(
     target: &Target,
+    seconds: u64,
     fleet: &mut Fleet,
     jobs: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Row>> {
     let (client, mut times) = (target.client()?, Times::default());
-    for _ in (0..TIMED_JOBS).take_while(|_| !target.is_stopped()) {
+    let end = Instant::now() + Duration::from_secs(seconds);
+    for _ in (0..TIMED_JOBS).take_while(|_| !target.is_stopped() && Instant::now() < end) {
         let began = Instant::now();
         let v0::Job { id, .. } = client.submit_job(fleet.job(fleet::BRIEF)).await?;
         jobs.push(id.clone());
