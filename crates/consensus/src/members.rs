@@ -49,8 +49,7 @@ pub(crate) enum Changed {
 }
 
 impl Replica {
-    /// Removes a replica from the cluster, for a client. It need not be alive. Its id is nobody's from
-    /// then on.
+    /// Removes a replica from the cluster, for a client. It need not be alive. Its id is never reused.
     pub async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         let inner = self.inner();
         inner.change(&WireChange::MayRemove(replica.get()), replica).await?;

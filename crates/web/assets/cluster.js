@@ -31,7 +31,7 @@ fill(lately, plots);
 
 fill(main, title, h("div.stack", warnings,
   h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Members" }, h("table", h("caption.aside", "Members"),
-    h("thead", h("tr", ["Replica", "Role", "How it is", "Behind", "Disk", "Version", "For clients", "For peers"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "What to do")))), members)),
+    h("thead", h("tr", ["Replica", "Role", "Status", "Behind", "Disk", "Version", "For clients", "For peers"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "What to do")))), members)),
   h("section", { "aria-labelledby": "lately-title" }, h("h2.apart", { id: "lately-title" }, "The last hours"), lately),
   h("div.cards", facts, disk)));
 
@@ -77,7 +77,7 @@ function row(cluster, member, health) {
     h("td.acts",
       may("TransferLeader") && !member.isLeader && member.isVoter && act("Make leader", { kind: "small", "aria-label": `Make ${member.id} leader` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} leads.`); }),
       may("RemoveReplica") && cluster.members.length > 1 && act("Remove", { kind: "small", "aria-label": `Remove ${member.id}` }, async () => {
-        if (await confirm(`Remove replica ${member.id}?`, "It is gone for ever: its id is nobody's again, and its worker gets no more jobs.", "Remove it")) await remove(`/meta/members/${member.id}`);
+        if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its id is never reused, and its worker gets no more jobs.", "Remove it")) await remove(`/meta/members/${member.id}`);
       })));
 }
 

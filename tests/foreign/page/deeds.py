@@ -128,7 +128,7 @@ def an_administrator_invites_lets_another_lead_and_removes_one(cluster, browser)
     until("it to lead", lambda: cluster.leader() == here)
     browser.until_text(f"led by {IDS[here]}", ".title")
     browser.click("button", f"Remove {IDS[gone]}")
-    browser.until_text("It is gone for ever", "dialog")
+    browser.until_text("its id is never reused", "dialog")
     browser.click("dialog button", "Keep as it is")
     until("the dialog to go", lambda: not browser.has("dialog"))
     assert len(cluster.call("GET", "/meta/cluster_status", at=here)["members"]) == 3

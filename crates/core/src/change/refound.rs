@@ -12,7 +12,7 @@ use crate::state::{Members, State};
 pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
     lease::end_all(state, events);
     machines::refound(state);
-    // Whose ids were nobody's any more, and who was invited, was so in the former life.
+    // Removed ids and invitations were those of the former cluster.
     state.members = Members::default();
     state.last_lease = LeaseId(passed_over(state.last_lease.0));
     state.last_generation = Generation(passed_over(state.last_generation.0));

@@ -103,7 +103,7 @@ pub enum MembersRefusal {
         /// [`limits::INVITATIONS_MAX`].
         limit: usize,
     },
-    /// The replica is none any more, and its id is nobody's.
+    /// The replica was removed, and its id is never reused.
     #[error(
         "replica {0} was removed from the cluster; a new replica needs a new id and a new data directory"
     )]

@@ -11,7 +11,7 @@ use super::{answer, body};
 use crate::api::{Api, ApiError, Caller};
 use crate::shape;
 
-/// The settings, and the names of those that a client wanted to change and that there are not.
+/// The settings, and the names of unknown ones that a client wanted to change.
 #[derive(Serialize)]
 struct Changed {
     #[serde(flatten)]

@@ -48,7 +48,7 @@ pub(crate) struct Crontab {
     /// It has a user before each command, as /etc/crontab has; found out by itself as a rule.
     #[arg(long, conflicts_with = "user")]
     pub(crate) system: bool,
-    /// It belongs to this user, as whom its commands run, and has none before them.
+    /// It is this user's crontab: its commands run as that user, and its lines name none.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
 }

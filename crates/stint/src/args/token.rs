@@ -25,7 +25,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "TEXT", default_value = "")]
         description: String,
     },
-    /// As whom the cluster takes the token that is used, and what it allows.
+    /// The authenticated caller: whose token is in use, and what it allows.
     Show,
     /// All tokens, expired ones too, without what is secret of them.
     List,

@@ -109,7 +109,7 @@ async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
         seen.own
             .get(&member.id)
             .map(documents::cluster)
-            .ok_or_else(|| "it did not say how it is".to_owned()),
+            .ok_or_else(|| "it did not report its status".to_owned()),
     );
     let diagnosed = match direct(caller, member) {
         Ok(client) => within(client.diagnostics()).await,

@@ -127,7 +127,7 @@ impl Entry<'_> {
         parse(&what, &text).map(Some)
     }
 
-    /// As whom it takes this invitation.
+    /// The identity with which it uses this invitation.
     fn applicant(&self, former: Option<Saved>, invitation: &Invitation) -> anyhow::Result<Saved> {
         let invited_by = name_of(invitation);
         let same = former.filter(|saved| {

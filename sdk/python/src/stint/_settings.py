@@ -1,4 +1,4 @@
-"""Which cluster, and as whom: the arguments of a client, or else the variables of the command line."""
+"""Address and credentials: the arguments of a client, or else the variables of the command line."""
 
 import codecs
 import math

@@ -193,7 +193,7 @@ pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiEr
     })
 }
 
-/// What a client wants of the settings, and the names of those that there are not.
+/// What a client wants of the settings, and the names of unknown ones.
 pub(in crate::http) fn settings(body: Json<'_>) -> Result<(SettingsForm, Vec<String>), ApiError> {
     let mut fields = body.fields(&[
         "jobHistoryCompactionEnabled",
