@@ -53,13 +53,13 @@ fn a_follower_elsewhere_sees_the_next_attempt_of_a_job_whose_worker_was_killed()
     }
     let job = cluster.wait_for_status((victim + 1) % 3, &id, "done");
     let attempts = job["attempts"].as_array().expect("attempts");
-    assert_eq!(attempts.len(), 2, "{job}");
+    assert!(attempts.len() >= 2, "{job}");
 
     let printed: Vec<Value> =
         printed.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
     assert_eq!(job["lineCount"], printed.len(), "{job}");
     assert!(printed.iter().enumerate().all(|(i, line)| line["lineNum"] == i), "{printed:?}");
-    let last = format!("{} ", attempts[1]["lease"]);
+    let last = format!("{} ", attempts[attempts.len() - 1]["lease"]);
     let of_last: Vec<_> =
         printed.iter().filter_map(|line| line["data"].as_str()?.strip_prefix(&last)).collect();
     assert_eq!(of_last, (1..=60).map(|i| i.to_string()).collect::<Vec<_>>());

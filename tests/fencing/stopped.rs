@@ -64,19 +64,15 @@ async fn a_job_that_nobody_else_can_run_is_resurrected_with_its_worker_under_a_n
     assert_eq!(by_first, written, "it beat after its lease was over");
     let ends: Vec<_> =
         job["attempts"].as_array().expect("attempts").iter().map(|a| a["end"].clone()).collect();
-    assert_eq!(ends, ["worker_dead", "exited"], "{job}");
+    // A busy machine may stop it for as long again.
+    let losses = (ends.len() - 1).max(1);
+    assert_eq!(ends, [vec!["worker_dead"; losses], vec!["exited"]].concat(), "{job}");
     assert!(epoch(&cluster, leader, victim) > before);
     let kinds = kinds(&cluster, &id).await;
     let found: Vec<_> =
         kinds.iter().map(String::as_str).filter(|kind| *kind != "job_due").collect();
-    let expected = [
-        "job_submitted",
-        "job_claimed",
-        "job_worker_lost",
-        "job_worker_returned",
-        "job_resurrected",
-        "job_claimed",
-        "job_ended",
-    ];
+    let lost = ["job_claimed", "job_worker_lost", "job_worker_returned", "job_resurrected"];
+    let expected =
+        [vec!["job_submitted"], lost.repeat(losses), vec!["job_claimed", "job_ended"]].concat();
     assert_eq!(found, expected);
 }

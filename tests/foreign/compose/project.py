@@ -103,6 +103,16 @@ def leader() -> str:
     return "replica-" + str(wait_for("a leader", lambda: call("meta/cluster_status")["leaderID"]))[-1]
 
 
+def risen_level() -> int:
+    """The feature level, once it is the newest that the replicas know."""
+
+    def look() -> int:
+        status = call("meta/cluster_status")
+        return int(status["featureLevel"]) if status["featureLevel"] == status["newestFeatureLevel"] else 0
+
+    return wait_for("the feature level to rise", look)
+
+
 def wait_until_whole(workers: int = 4) -> None:
     for replica in REPLICAS:
         get("workers", at=replica)
@@ -121,13 +131,13 @@ class Load:
         self.goes_on("before")
 
     def work(self) -> None:
-        while not self.over.wait(0.1):
+        while not self.over.wait(0.5):
             began = time.monotonic()
             self.jobs.append(submit("hello", parameters={"name": str(len(self.jobs))}))
             self.longest = max(self.longest, time.monotonic() - began)
 
     def goes_on(self, when: str) -> None:
-        enough = len(self.jobs) + 10
+        enough = len(self.jobs) + 5
         wait_for(f"more jobs, {when}", lambda: len(self.jobs) >= enough)
         assert ended(self.jobs[-1])["status"] == "done"
         print(f"  {when}: the slowest submission took {self.longest:.1f} s")

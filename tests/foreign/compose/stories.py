@@ -22,6 +22,7 @@ from project import (
     inspect,
     leader,
     output,
+    risen_level,
     run,
     submit,
     wait_for,
@@ -129,22 +130,20 @@ def a_cluster_of_an_older_program_is_upgraded_under_load() -> None:
     CONFIG.write_text(SHIPPED.replace("declared_actions = true", ""))
     compose("up", "-d", "balancer", *REPLICAS)
     wait_until_whole(workers=3)
-    level = get("meta/cluster_status")["featureLevel"]
+    level = risen_level()
     assert {inspect(one)["Config"]["Image"] for one in REPLICAS} == {"stint-older"}
 
     load = Load()
     OVERRIDE.unlink()
     run("./roll")
     wait_until_whole()
-    status = get("meta/cluster_status")
-    load.goes_on(f"from feature level {level} to {status['featureLevel']}")
+    load.goes_on(f"from feature level {level} to {risen_level()}")
     load.end()
-    assert status["featureLevel"] == status["newestFeatureLevel"], status
     assert {inspect(one)["Config"]["Image"] for one in REPLICAS} == {"stint"}
 
 
 def the_image_alone_is_a_worker() -> None:
-    invitation = call("workers/invitations", {"labels": {"alone": ""}})["invitation"]
+    invitation = wait_for("an invitation", lambda: call("workers/invitations", {"labels": {"alone": ""}}))["invitation"]
     options = [
         "--read-only",
         "--network",

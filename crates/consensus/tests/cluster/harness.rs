@@ -1,9 +1,9 @@
 //! Replicas in temporary directories, started, stopped, cut off and looked at.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use prost::Message as _;
@@ -333,8 +333,11 @@ pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     outcome.unwrap_or_else(|_| panic!("waited in vain for {what}"))
 }
 
+/// At a loopback address of its own: no other test can be given the port while a replica is stopped.
 pub(crate) fn listen() -> TcpListener {
-    TcpListener::bind("127.0.0.1:0").expect("a port")
+    static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
+    let host = Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed));
+    TcpListener::bind((host, 0)).expect("a port")
 }
 
 /// The connections of a replica that has stopped do not keep its address from it.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use stint_consensus::{Config, Keep, Replica};
-use stint_core::WorkerId;
+use stint_core::{Level, State, WorkerId};
 use stint_proto::log::v1 as log;
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_client::PeerClient;
@@ -180,7 +180,10 @@ async fn a_bad_proposal_of_a_peer_is_refused_and_all_replicas_go_on() {
     Puppet::register(cluster.replica(0), LONG).await;
     let leader = cluster.leader().await;
     let mut client = client(&cluster, leader).await.max_encoding_message_size(32 << 20);
-    let before = cluster.replica(leader).status().last_log_index;
+    let replica = cluster.replica(leader);
+    // Its rise is a command, too.
+    until("the level", async || replica.with_state(State::level) == Level::NEWEST).await;
+    let before = replica.with_state(State::sequence);
     for (what, proposal) in bad_proposals() {
         let proposals = vec![proposal.into()];
         let request = pb::ProposeRequest { cluster: CLUSTER.to_vec(), proposals };
@@ -192,8 +195,8 @@ async fn a_bad_proposal_of_a_peer_is_refused_and_all_replicas_go_on() {
     let none = pb::ProposeRequest { cluster: CLUSTER.to_vec(), proposals: Vec::new() };
     let answer = client.propose(none).await.expect("an answer").into_inner();
     assert_eq!(answer.results, []);
-    let after = cluster.replica(leader).status().last_log_index;
-    assert_eq!(before, after, "something got into the log");
+    replica.barrier().await.expect("a leader");
+    assert_eq!(replica.with_state(State::sequence), before, "something got into the log");
     for number in 0..3 {
         let id = submit(cluster.replica(number)).await;
         read(cluster.replica((number + 1) % 3), id).await;

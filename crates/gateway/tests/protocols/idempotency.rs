@@ -1,14 +1,14 @@
 //! Submissions with a key: made twice, they are one job.
 
 use serde_json::{Value, json};
-use stint_core::{JobId, Role, State};
+use stint_core::{JobId, Level, Role, State};
 use stint_proto::v0;
 use stint_proto::v0::jobs_client::JobsClient;
 use tonic::Code;
 
 use crate::access::{bearer, give};
 use crate::grpc::{channel, reason};
-use crate::harness::{Answer, House, Puppet, soon};
+use crate::harness::{Answer, House, Puppet, soon, until};
 
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
@@ -89,6 +89,8 @@ async fn the_job_of_a_key_is_found_in_history_until_it_is_deleted() {
     let say = r#"{"action":"say","parameters":{"A":"b"}}"#;
     let first = id(&submit(&house, "k", say).await);
     worker.run(first, &["one"], 0).await;
+    // Its rise is a command, too.
+    until("the level", async || house.replica.with_state(State::level) == Level::NEWEST).await;
     let commands = house.replica.with_state(State::sequence);
     let again = submit(&house, "k", say).await;
     assert_eq!((id(&again), again.json()["status"].clone()), (first, json!("done")));

@@ -242,7 +242,7 @@ mod tests {
         drop(guardian);
         let heard = take(&worker, false).unwrap();
         assert_eq!(heard.as_deref().and_then(Report::decode), Some(Report::Gone));
-        assert_eq!(take(&worker, false).unwrap(), None);
+        assert_eq!(take(&worker, true).unwrap(), None);
     }
 
     #[test]
@@ -282,7 +282,8 @@ mod tests {
             assert_eq!(Report::decode(&packet), Some(report));
         }
         drop(one);
-        assert_eq!(take(&other, false).unwrap(), None);
+        // The child of another test holds a copy from its fork to its exec.
+        assert_eq!(take(&other, true).unwrap(), None);
     }
 
     #[test]

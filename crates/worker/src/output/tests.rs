@@ -71,7 +71,7 @@ async fn a_process_that_nobody_reads_is_slowed_by_its_pipe() {
 #[tokio::test]
 async fn what_is_in_the_pipes_at_the_end_is_read_though_somebody_holds_them_open() {
     // The sleeper has left the group and holds both pipes.
-    let script = "here=$(mktemp); setsid sh -c \"rm $here; echo \\$\\$ >&2; exec sleep 600\" & \
+    let script = "here=$(mktemp); setsid sh -c \"echo \\$\\$ >&2; rm $here; exec sleep 600\" & \
                   while [ -e $here ]; do :; done; \
                   i=0; while [ $i -lt 2000 ]; do echo line $i; i=$((i+1)); done";
     let (mut process, mut output) = start(script, OutputLimits::default());

@@ -106,6 +106,20 @@ fn heard(link: &mut Link) -> Vec<News> {
     std::iter::from_fn(|| link.news.try_recv().ok()).collect()
 }
 
+/// As a worker does: on a new stream it has lost its place in the line.
+async fn ask_until_offered(link: &mut Link) {
+    link.cluster.want(Want::Jobs);
+    loop {
+        let news = tokio::time::timeout(PATIENCE, link.news.recv()).await.expect("an offer");
+        match news {
+            Some(News::Offered { .. }) => return,
+            Some(News::Anew { .. }) => link.cluster.want(Want::Jobs),
+            Some(_) => {}
+            None => panic!("the link has ended"),
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_machine_neither_hears_of_nor_speaks_for_the_job_of_another() {
     let yard = Yard::new().await;
@@ -179,18 +193,19 @@ async fn jobs_are_offered_to_machines_in_turn_and_a_frozen_one_holds_up_none() {
     let yard = Yard::new().await;
     let replica = &yard.bench.replica;
     let mut frozen = yard.puppet(9).await;
-    frozen.cluster.want(Want::Jobs);
+    let passed_on = submit(replica, spec("noop"), 0).await;
+    ask_until_offered(&mut frozen).await;
     let mut workers = Vec::new();
     for number in 10..40 {
         workers.push(yard.worker(number, &[]).await);
     }
     let are_ready = |state: &State| state.workers().all(|worker| worker.is_ready()).then_some(());
     eventually("all are ready", || async { replica.with_state(are_ready) }).await;
+    assert_eq!(over(replica, passed_on).await.status, Status::Done);
     let (before, mut ran) = (yard.entries(), BTreeSet::new());
     for _ in 0..10 {
         ran.insert(over(replica, submit(replica, spec("noop"), 0).await).await.worker);
     }
-    assert!(heard(&mut frozen).iter().any(|news| matches!(news, News::Offered { .. })));
     assert!(ran.len() > 5, "{ran:?}");
     // 30 on a quiet machine, and 320 if all claimed.
     assert!(yard.entries() - before < 160, "{} entries", yard.entries() - before);
