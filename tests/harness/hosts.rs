@@ -147,10 +147,12 @@ impl Hosts {
 impl Drop for Hosts {
     fn drop(&mut self) {
         for i in 0..self.clocks.len() {
-            // With it goes its end of the cable, and with that the other one.
-            Command::new("ip").args(["netns", "delete", &self.space(i)]).status().ok();
+            // The cable would go with the namespace, but some time later.
+            try_ip(&["link", "delete", &self.cable(i)]).ok();
+            try_ip(&["netns", "delete", &self.space(i)]).ok();
         }
-        Command::new("ip").args(["link", "delete", &self.bridge]).status().ok();
+        // Last: with it go all these names to the next test.
+        try_ip(&["link", "delete", &self.bridge]).ok();
     }
 }
 
