@@ -83,7 +83,8 @@ fn stage(queue: &Mutex<impl Iterator<Item = (usize, Cell)>>, seed: u64, results:
             Ok(found) => say(&format!("{name} holds: {found}; seed {seed}, {took} s")),
             Err(why) => say(&format!(
                 "{name} FAILED after {took} s: {why}\n  once more: STINT_NEMESIS={name} \
-                 STINT_NEMESIS_SEED={seed}"
+                 STINT_NEMESIS_SEED={seed} STINT_NEMESIS_PAUSE_MS={}",
+                load::pause().as_millis()
             )),
         }
         results.lock().expect("nobody panics with it").push((cell, result));

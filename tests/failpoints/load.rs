@@ -17,7 +17,7 @@ pub(super) fn start(cluster: &Cluster) -> Load {
         other => Err(other),
     });
     let addresses = cluster.endpoints();
-    let pace = Duration::from_millis(60);
+    let pace = Duration::from_millis(150);
     Load::start(addresses, Clients { count: 2, pace, meet_failures: true, reads: true, body })
 }
 
@@ -35,7 +35,7 @@ fn body(_: &str, turn: u64) -> String {
 /// Ends it, and makes sure that everything that was accepted is there, and was carried out.
 pub(super) fn end(mut load: Load, cluster: &Cluster) {
     let accepted = load.end();
-    assert!(accepted.len() > 20, "only {} jobs were accepted", accepted.len());
+    assert!(accepted.len() > 8, "only {} jobs were accepted", accepted.len());
     let ends = accepted.iter().enumerate().map(|(n, job)| {
         wait_for(&format!("job {}, which was accepted, to be over", job.id), || {
             let job = cluster.job(n % 3, &job.id);

@@ -25,7 +25,7 @@ impl Default for Clients {
     fn default() -> Self {
         Self {
             count: 1,
-            pace: Duration::from_millis(20),
+            pace: Duration::from_millis(100),
             meet_failures: false,
             reads: false,
             body: |_, _| r#"{"action":"noop"}"#.to_owned(),

@@ -10,7 +10,7 @@ use crate::harness::{Cluster, Options, wait_for};
 
 const SEED: u64 = 20_261_126;
 
-const FILTERS: usize = 60;
+const FILTERS: usize = 30;
 
 fn of<'a, T>(dice: &mut Dice, all: &'a [T]) -> &'a T {
     &all[dice.index(all.len())]

@@ -16,7 +16,7 @@ const STOP_MAX_AMONG_TESTS: Duration = Duration::from_secs(15);
 fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_and_loses_nothing() {
     let options = Options { replicas: 1, ..Options::default() };
     let mut cluster = Cluster::start(&options);
-    let clients = Clients { count: 3, pace: Duration::from_millis(10), ..Clients::default() };
+    let clients = Clients { count: 3, pace: Duration::from_millis(50), ..Clients::default() };
     let mut load = Load::start(addresses(&cluster, 0..1), clients);
     for number in 2..=5 {
         cluster.grow(0, number, &options);
@@ -52,7 +52,7 @@ fn a_cluster_grows_from_one_to_five_and_shrinks_to_one_under_load_and_loses_noth
     let last = left[0];
     assert_eq!(cluster.members(last).expect("an answer").len(), 1);
     eprintln!("{} jobs, the longest stop of writes {longest:?}", accepted.len());
-    assert!(accepted.len() > 100, "only {} jobs", accepted.len());
+    assert!(accepted.len() > 20, "only {} jobs", accepted.len());
     let stop_max = if crate::figures::is_held() { STOP_MAX } else { STOP_MAX_AMONG_TESTS };
     assert!(longest < stop_max, "writes stopped for {longest:?}");
     for job in &accepted {

@@ -14,7 +14,7 @@ use crate::harness::dice::Dice;
 use crate::harness::http::Answer;
 use crate::harness::records::id_of;
 use crate::harness::watcher::now;
-use crate::harness::{PATIENCE, tls, wait_for};
+use crate::harness::{PATIENCE, number, tls, wait_for};
 
 use super::notes::{Notes, Outcome};
 use super::site::Site;
@@ -22,8 +22,11 @@ use super::site::Site;
 /// Clients that submit, read, cancel and delete; one more follows the output of jobs.
 const CLIENTS: u64 = 4;
 
-/// How long a client waits before its next request.
+/// How long a client waits before it asks again.
 const PACE: Duration = Duration::from_millis(30);
+
+/// And before it asks for something else, unless the environment says otherwise.
+const PAUSE_MS: u64 = 120;
 
 /// How long a client waits for an answer. Shorter than faults last.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -167,7 +170,7 @@ impl Person {
                 (9, Some(job)) => drop(self.one(Ask::Delete, Some(job), false)),
                 (_, Some(job)) => drop(self.one(Ask::Read, Some(job), false)),
             }
-            thread::sleep(PACE);
+            thread::sleep(pause());
         }
     }
 
@@ -231,9 +234,14 @@ impl Person {
                     self.notes.followed(id_of(&job), lines);
                 }
             }
-            thread::sleep(PACE);
+            thread::sleep(pause());
         }
     }
+}
+
+/// Sets the rate of the load, and waits for nothing: without it the clients would take the processor from the replicas.
+pub(super) fn pause() -> Duration {
+    Duration::from_millis(number("STINT_NEMESIS_PAUSE_MS", PAUSE_MS))
 }
 
 /// All lines of a job, as they came; nothing if it was deleted meanwhile.
