@@ -27,6 +27,9 @@ class Chromium:
         # Nothing here leads anywhere else, and to look for it takes time.
         for argument in ["--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-default-apps", "--disable-extensions"]:
             options.add_argument(argument)
+        # Fewer processes: starting them and passing messages between them costs as much as some pages.
+        for argument in ["--in-process-gpu", "--enable-features=NetworkServiceInProcess2", "--disable-site-isolation-trials", "--disable-features=SpareRendererForSitePerProcess,RenderDocument,BackForwardCache,ProactivelySwapBrowsingInstance"]:
+            options.add_argument(argument)
         # Other names of the same replicas: other origins to the browser.
         options.add_argument(f"--host-resolver-rules=MAP browser-*.test {host}")
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})

@@ -11,6 +11,8 @@ import time
 
 IDS = ["00000000000a", "00000000000b", "00000000000c"]
 PATIENCE = 60
+# Whether what only repeats is done too.
+IS_LONG = "STINT_PAGE_LONG" in os.environ
 
 CONFIG = """
 [worker]

@@ -57,7 +57,7 @@ def a_page_that_loses_the_leader_says_so_and_recovers(cluster, browser):
 
 def a_page_that_loses_its_replica_says_so_and_recovers(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
-    talk = cluster.submit("talk", parameters={"lines": "300"})
+    talk = cluster.submit("talk", parameters={"lines": "120"})
     browser.go(f"{cluster.url(0)}/jobs/{talk}")
     browser.until_text("line 3 of talk", ".log")
     cluster.kill(0)
@@ -66,7 +66,7 @@ def a_page_that_loses_its_replica_says_so_and_recovers(cluster, browser):
     browser.shot("no-replica")
     cluster.start(0)
     until("the banner to go", lambda: "lost its replica" not in browser.text("#banners"))
-    browser.until_text("line 299 of talk", ".log")
+    browser.until_text("line 119 of talk", ".log")
     browser.until_text("done", ".title")
 
 

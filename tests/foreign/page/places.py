@@ -4,7 +4,7 @@ import urllib.request
 
 from selenium.webdriver.common.keys import Keys
 
-from cluster import until
+from cluster import IS_LONG, until
 
 PAGES = {"jobs": "/jobs", "crons": "/crons", "actions": "/actions", "workers": "/workers", "cluster": "/cluster", "settings": "/settings"}
 
@@ -80,11 +80,10 @@ def drawn(browser, place):
 
 def fit(browser, name):
     """The page that is open is accessible and fits its window: light and dark, wide and narrow."""
-    for width, dark in [(1280, False), (1280, True), (390, True), (390, False)]:
+    for width, dark in [(1280, False), (390, True), *([(1280, True), (390, False)] if IS_LONG else [])]:
         browser.look(width, 860, dark)
         kind = f"{name}-{width}-{'dark' if dark else 'light'}"
-        # What is dark differs in nothing but its colours.
-        browser.axe(kind, ["color-contrast"] if dark else None)
+        browser.axe(kind)
         wide = browser.js("return document.documentElement.scrollWidth - innerWidth")
         assert wide <= 0, f"{kind} is {wide} pixels too wide"
         # As it is found, wherever axe has looked last.

@@ -5,12 +5,12 @@ import re
 import time
 import urllib.request
 
-from cluster import until
+from cluster import IS_LONG, until
 
 BYTES_MAX = 200 * 1024
 # Of one core, for ten pages that nothing happens on: what is promised.
 IDLE_SHARE_MAX = 0.02
-IDLE_SECONDS = float(os.environ.get("STINT_PAGE_IDLE_SECONDS", "6"))
+IDLE_SECONDS = 30 if IS_LONG else 6
 IDLE_PLACES = ["/", "/", "/jobs", "/jobs", "/crons", "/alarms", "/workers", "/workers", "/cluster", "/settings"]
 # The replica has other work, and its machine too: what pages cost is seen against what it costs without
 # them, each time anew, until once they differ by less than what is promised.
@@ -22,7 +22,7 @@ OWN = "other"
 def all_pages_together_are_small(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     paints = []
-    for place in ["/", "/crons", "/workers", "/cluster", "/settings"] * 3:
+    for place in ["/", "/crons", "/workers", "/cluster", "/settings"] * (3 if IS_LONG else 1):
         browser.go(cluster.url(0) + place)
         paint = until("a paint", lambda: browser.js("return performance.getEntriesByName('first-contentful-paint')[0]?.startTime"))
         paints.append(paint)
@@ -151,7 +151,7 @@ def pages_that_nobody_sees_ask_for_nothing_and_are_current_when_they_are_seen(cl
 
 TESTS = [
     all_pages_together_are_small,
-    ten_idle_pages_cost_a_replica_little,
+    *([ten_idle_pages_cost_a_replica_little] if IS_LONG else []),  # they share a watch, and cost less than the next
     ten_idle_browsers_cost_a_replica_little,
     pages_that_nobody_sees_ask_for_nothing_and_are_current_when_they_are_seen,
 ]
