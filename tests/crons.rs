@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Options};
 use crate::harness::load::{Clients, Load, longest_gap};
-use crate::harness::number;
+use crate::harness::{number, wait_for};
 
 /// How long the troubles go on, unless the environment says otherwise: each of them comes once.
 const SECONDS: u64 = 60;
@@ -41,7 +41,12 @@ fn check(time: Duration, with_all_troubles: bool) {
         ..Options::default()
     });
     let witness = witness::Witness::watch(&cluster.addresses());
-    let put: Vec<_> = crons.into_iter().map(|cron| cron.put(&cluster)).collect();
+    let mut put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
+    // As a client whose answer was lost: the same put again changes nothing, though the cron has ticked.
+    wait_for("a tick", || {
+        witness.told().iter().any(|told| told.action == put[0].action).then_some(()).ok_or(())
+    });
+    put[0] = crons[0].put(&cluster);
     // What a leader's death costs is measured beside the check.
     let addresses = cluster.endpoints();
     let (began, mut load) = (

@@ -42,7 +42,7 @@ fn every_tick_is_one_job_or_is_explained_when_most_clocks_jump_forward_and_back(
         ..Options::default()
     });
     let witness = Witness::watch(&cluster.addresses());
-    let put: Vec<_> = crons.into_iter().map(|cron| cron.put(&cluster)).collect();
+    let put: Vec<_> = crons.iter().map(|cron| cron.put(&cluster)).collect();
     trouble::rest(4);
 
     set_clocks(&cluster, [0, 1], AHEAD);

@@ -14,12 +14,29 @@ use crate::harness::{Cluster, wait_for};
 /// jobs of one tick are a failure at once.
 pub(crate) fn has_each_tick_once(cluster: &Cluster, first: &Value) {
     let action = first["action"].as_str().expect("a text");
+    let first_tick = first_tick(first);
     wait_for("each tick to be one job or a reason", || {
         let cron = cluster.get(0, &format!("/api/v0/crons/{action}"))?.json();
         let ticks = ticks_of(cluster, first)?;
-        count_of(&cron, time(&first["nextRun"]).expect("a time"), &ticks)
-            .map_err(|wrong| format!("{wrong}: {cron}"))
+        count_of(&cron, first_tick, &ticks).map_err(|wrong| format!("{wrong}: {cron}"))
     });
+}
+
+/// Of a cron of every second.
+fn first_tick(cron: &Value) -> Timestamp {
+    Timestamp::from_ms(time(&cron["nextRun"]).expect("a time").as_ms() - 1_000 * decided(cron))
+}
+
+/// How many ticks lie before a cron's next run. The answer to its put may come after the first ones.
+pub(super) fn decided(cron: &Value) -> u64 {
+    let (fired, skipped) = counts(cron);
+    fired + skipped
+}
+
+fn counts(cron: &Value) -> (u64, u64) {
+    let skips = cron["skipped"].as_object().into_iter().flatten();
+    let skipped = skips.filter_map(|(_, count)| count.as_u64()).sum();
+    (cron["fired"].as_u64().unwrap_or(0), skipped)
 }
 
 /// Whether a cron of every second has counted well, with these ticks of its jobs, from the first one on.
@@ -29,10 +46,7 @@ pub(super) fn count_of(
     jobs: &BTreeSet<Timestamp>,
 ) -> Result<(), String> {
     let last = time(&cron["lastTick"]).ok_or("it has not ticked")?;
-    let fired = cron["fired"].as_u64().ok_or("fired is no number")?;
-    let skips = cron["skipped"].as_object().into_iter().flatten();
-    let skipped = skips.filter_map(|(_, count)| count.as_u64()).sum();
-    check_count((first, last), (fired, skipped), jobs.iter().copied())
+    check_count((first, last), counts(cron), jobs.iter().copied())
 }
 
 /// The ticks of a cron's jobs; each has one.

@@ -11,6 +11,7 @@ use stint_core::Timestamp;
 use stint_promises::Course;
 use stint_schedule::Zone;
 
+use super::counted::decided;
 use crate::harness::cluster::Cluster;
 use crate::harness::records::ms_of;
 use crate::harness::wait_for;
@@ -90,7 +91,7 @@ pub(crate) fn actions(crons: &[Cron], out: &Path) -> String {
 
 impl Cron {
     /// Puts it, and finds out from the answer where its ticks begin.
-    pub(crate) fn put(self, cluster: &Cluster) -> Put {
+    pub(crate) fn put(&self, cluster: &Cluster) -> Put {
         let body = json!({
             "action": self.action, "schedule": self.schedule,
             "timeZone": self.zone, "missed": self.missed, "overlap": self.overlap,
@@ -103,17 +104,16 @@ impl Cron {
         });
         let next_run = answer["nextRun"].as_str().expect("it has a next run");
         let next_ms = ms_of(next_run);
-        let (ticks, first_ms) = self.ticks(next_ms);
-        let share_ms = next_ms - first_ms;
+        let (ticks, tick_ms) = self.ticks(next_ms);
+        let share_ms = next_ms - tick_ms;
+        let first_ms = (0..decided(&answer)).fold(tick_ms, |tick_ms, _| ticks.before(tick_ms));
         assert!(share_ms <= self.jitter_ms, "{}: {next_run} is put off too far", self.schedule);
         let id = answer["id"].as_str().expect("an id").to_owned();
-        let (action, window_ms) = (self.action, self.window_ms);
+        let (action, window_ms) = (self.action.clone(), self.window_ms);
         Put { action, id, window_ms, share_ms, first_ms, ticks }
     }
-}
 
-impl Cron {
-    /// Its ticks, and the one that comes first where the first job is due then.
+    /// Its ticks, and the one whose job is due then.
     fn ticks(&self, next_ms: u64) -> (Ticks, u64) {
         if let Some(every) = self.schedule.strip_prefix("@every ") {
             let seconds: u64 = every.trim_end_matches('s').parse().expect("seconds");
@@ -140,30 +140,45 @@ impl Put {
         Course {
             action: self.action.clone(),
             next: Timestamp::from_ms(self.first_ms),
-            after: Box::new(|tick| Timestamp::from_ms(self.after(tick.as_ms()))),
+            after: Box::new(|tick| Timestamp::from_ms(self.ticks.after(tick.as_ms()))),
             share_ms: self.share_ms,
         }
     }
 
     /// All ticks that were due by `end_ms`.
     pub(crate) fn due(&self, end_ms: u64) -> BTreeSet<u64> {
-        let after = |tick: &u64| Some(self.after(*tick));
+        let after = |tick: &u64| Some(self.ticks.after(*tick));
         let all = std::iter::successors(Some(self.first_ms), after);
         all.take_while(|tick| tick + self.share_ms <= end_ms).collect()
     }
+}
 
-    /// The tick after this one.
+impl Ticks {
     fn after(&self, tick_ms: u64) -> u64 {
-        match &self.ticks {
-            Ticks::Every(ms) => tick_ms + ms,
-            Ticks::Line(cron, zone) => next_of(cron, zone, tick_ms),
+        match self {
+            Self::Every(ms) => tick_ms + ms,
+            Self::Line(cron, zone) => next_of(cron, zone, tick_ms),
+        }
+    }
+
+    fn before(&self, tick_ms: u64) -> u64 {
+        match self {
+            Self::Every(ms) => tick_ms - ms,
+            Self::Line(cron, zone) => {
+                let before = cron.find_previous_occurrence(&at(zone, tick_ms), false);
+                u64::try_from(before.expect("it has ticked").timestamp_millis())
+                    .expect("after 1970")
+            }
         }
     }
 }
 
 fn next_of(cron: &croner::Cron, zone: &Zone, after_ms: u64) -> u64 {
-    let after = i64::try_from(after_ms).ok().and_then(DateTime::<Utc>::from_timestamp_millis);
-    let after = after.expect("a time").with_timezone(zone);
-    let next = cron.find_next_occurrence(&after, false).expect("it goes on for ever");
+    let next = cron.find_next_occurrence(&at(zone, after_ms), false).expect("it goes on for ever");
     u64::try_from(next.timestamp_millis()).expect("after 1970")
+}
+
+fn at(zone: &Zone, ms: u64) -> DateTime<Zone> {
+    let at = i64::try_from(ms).ok().and_then(DateTime::<Utc>::from_timestamp_millis);
+    at.expect("a time").with_timezone(zone)
 }
