@@ -13,6 +13,7 @@ pub(crate) mod hosts;
 pub(crate) mod http;
 pub(crate) mod joining;
 pub(crate) mod load;
+mod loopback;
 pub(crate) mod machine;
 pub(crate) mod memory;
 pub(crate) mod mishap;

@@ -1,7 +1,7 @@
 # A cluster of three for a program that is not ours. To be sourced; needs $stint, sets $work (a
 # directory that is removed in the end) and $base (the port of the first replica).
 work=$(mktemp -d)
-base=$((20000 + $$ % 1500 * 6)) # six ports, and those of the next process are others
+base=$((11000 + $$ % 1500 * 6)) # six ports: those of the next process are others, and those of `cargo test` are higher
 coproc cluster { exec "$stint" dev --data-dir "$work/data" --client-port "$base" --peer-port $((base + 3)) 2>&1; }
 pid=$cluster_PID
 trap 'kill -INT "$pid" 2>/dev/null; wait "$pid" 2>/dev/null || true; rm -rf "$work"' EXIT

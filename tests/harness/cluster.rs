@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,7 +12,7 @@ use super::certificates::{Authority, peer_name};
 use super::hosts::Hosts;
 use super::http::{self, Answer};
 use super::program::under_test;
-use super::{tls, wait_for};
+use super::{loopback, tls, wait_for};
 
 /// What a test wants of its cluster beyond the defaults.
 #[derive(Debug, Clone)]
@@ -96,9 +95,6 @@ pub(crate) struct Cluster {
 /// The id of a cluster that is restored.
 const RESTORED: &str = "f0e0d0c0b0a090807060504030201000";
 
-/// Counts the clusters of this test process, so that each has addresses of its own.
-static CLUSTERS: AtomicU8 = AtomicU8::new(1);
-
 impl Cluster {
     /// Starts a cluster and waits until it has a leader and all its workers.
     pub(crate) fn start(options: &Options) -> Self {
@@ -113,10 +109,7 @@ impl Cluster {
     /// Writes configurations and data directories, and starts nothing.
     pub(crate) fn prepare(options: &Options) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
-        // The whole of 127.0.0.0/8 is loopback: the test process and the cluster choose the net,
-        // so that no test waits for another's ports.
-        let net = 16 + std::process::id() % 200;
-        let number = CLUSTERS.fetch_add(1, Ordering::Relaxed);
+        let (net, number) = loopback::next_net();
         let hosts = options.has_hosts.then(|| {
             let net = (std::process::id() * 8 + u32::from(number)) % 512;
             Hosts::new(net, options.replicas + options.spare_hosts, dir.path())
