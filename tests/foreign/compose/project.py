@@ -90,7 +90,7 @@ def submit(action: str, **more: object) -> str:
 
 
 def ended(job: str) -> Any:
-    wait_for(f"the end of job {job}", lambda: call(f"jobs/{job}")["status"] not in ("waiting", "running"))
+    wait_for(f"the end of job {job}", lambda: call(f"jobs/{job}")["status"] in ("done", "error", "cancel"))
     return get(f"jobs/{job}")
 
 
