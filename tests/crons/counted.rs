@@ -3,12 +3,24 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use stint_core::Timestamp;
 use stint_promises::check_count;
 
 use crate::harness::records::time;
 use crate::harness::{Cluster, wait_for};
+
+/// Puts a cron that ticks every second, and gives the answer.
+pub(crate) fn put_every_second(cluster: &Cluster, action: &str, missed: &str) -> Value {
+    put(cluster, &json!({"action": action, "schedule": "@every 1s", "missed": missed}))
+}
+
+pub(super) fn put(cluster: &Cluster, cron: &Value) -> Value {
+    wait_for("a cron to be put", || {
+        let answer = cluster.post(0, "/api/v0/crons", &cron.to_string())?;
+        if answer.status == 202 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+    })
+}
 
 /// Waits until the count is right for a cron of every second, which was this when it was put. Two
 /// jobs of one tick are a failure at once.

@@ -11,10 +11,9 @@ use stint_core::Timestamp;
 use stint_promises::Course;
 use stint_schedule::Zone;
 
-use super::counted::decided;
+use super::counted::{decided, put};
 use crate::harness::cluster::Cluster;
 use crate::harness::records::ms_of;
-use crate::harness::wait_for;
 
 /// A cron before it is put.
 pub(crate) struct Cron {
@@ -98,10 +97,7 @@ impl Cron {
             "missedWindow": format!("{}ms", self.window_ms),
             "jitter": if self.jitter_ms > 0 { format!("{}ms", self.jitter_ms) } else { String::new() },
         });
-        let answer = wait_for("a cron to be put", || {
-            let answer = cluster.post(0, "/api/v0/crons", &body.to_string())?;
-            if answer.status == 202 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
-        });
+        let answer = put(cluster, &body);
         let next_run = answer["nextRun"].as_str().expect("it has a next run");
         let next_ms = ms_of(next_run);
         let (ticks, tick_ms) = self.ticks(next_ms);

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
+use super::wait_for;
+
 /// More than a replica wants to be free, and soon filled.
 const BYTES: u64 = 256 << 20;
 
@@ -49,15 +51,12 @@ impl Disk {
             .arg(&self.mount));
     }
 
+    /// As soon as it is free: guardians end a moment after their worker, and hold its notes until then.
     pub(crate) fn unmount(&self) {
-        run(Command::new("umount").arg(&self.mount));
-    }
-
-    /// Unmounts it, unless something still holds it.
-    pub(crate) fn try_unmount(&self) -> Result<(), String> {
-        let output = Command::new("umount").arg(&self.mount).output().expect("umount");
-        let said = || String::from_utf8_lossy(&output.stderr).into_owned();
-        if output.status.success() { Ok(()) } else { Err(said()) }
+        wait_for("the disk to be free", || {
+            let output = Command::new("umount").arg(&self.mount).output().expect("umount");
+            output.status.success().then_some(()).ok_or(output)
+        });
     }
 
     /// Nothing can be written to it any more.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use stint_promises::{Answer, Ask, Call};
 
-use crate::crons::counted::has_each_tick_once;
+use crate::crons::counted::{has_each_tick_once, put_every_second};
 use crate::fencing::beats::Beats;
 use crate::harness::dice::Dice;
 use crate::harness::program::STINT;
@@ -50,13 +50,7 @@ impl Stage {
         let beats = Beats::new(dir.path());
         let site = Site::found(&beats);
         let commits = Watcher::start(Caller::of(&site).client(), &[]);
-        let put = |(action, missed): (&str, &str)| {
-            let body = json!({"action": action, "schedule": "@every 1s", "missed": missed});
-            let answer = site.cluster.post(0, "/api/v0/crons", &body.to_string());
-            let answer = answer.expect("an answer");
-            assert_eq!(answer.status, 202, "{answer:?}");
-            answer.json()
-        };
+        let put = |(action, missed)| put_every_second(&site.cluster, action, missed);
         let crons = [("tick", "all"), ("tock", "one")].map(put).into();
         Self { site, beats, commits, crons, _dir: dir }
     }

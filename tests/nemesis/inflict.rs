@@ -217,7 +217,7 @@ impl Inflicted {
                 Fault::Eio => {
                     // It has stopped by itself, or nothing has been written since.
                     site.cluster.kill(i);
-                    wait_for("the disk to be free", || site.disks[i].try_unmount());
+                    site.disks[i].unmount();
                     site.disks[i].recover();
                     site.cluster.spawn(i);
                 }

@@ -8,7 +8,7 @@ use crate::harness::disk::{Disk, copy};
 use crate::harness::joining::Layout;
 use crate::harness::machine::Machine;
 use crate::harness::program::stint;
-use crate::harness::{Cluster, Options, wait_for};
+use crate::harness::{Cluster, Options};
 
 /// The cluster ends before its disks.
 pub(super) struct Site {
@@ -105,8 +105,7 @@ impl Site {
 
     /// Another disk at this place, with nothing on it.
     pub(super) fn empty(&self, i: usize) {
-        // Guardians end a moment after their worker, and hold its notes until then.
-        wait_for("the disk to be free", || self.disks[i].try_unmount());
+        self.disks[i].unmount();
         self.disks[i].replace();
         self.disks[i].mount();
     }

@@ -12,7 +12,7 @@ use crate::harness::disk::{Disk, cut_power, flip_in_each};
 use crate::harness::joining::Layout;
 use crate::harness::load::{Clients, Load};
 use crate::harness::program::stint;
-use crate::harness::{Cluster, Options, wait_for};
+use crate::harness::{Cluster, Options};
 
 use super::ledger::Ledger;
 
@@ -89,7 +89,7 @@ impl House {
         }
         for disk in &self.disks {
             // Guardians end a moment after their worker, and hold its notes until then.
-            wait_for("the disk to be free", || disk.try_unmount());
+            disk.unmount();
             disk.recover();
         }
         took
@@ -102,7 +102,7 @@ impl House {
             Trouble::None => {}
             Trouble::Wiped(i) => {
                 let disk = &self.disks[i];
-                wait_for("the disk to be free", || disk.try_unmount());
+                disk.unmount();
                 disk.replace();
                 disk.mount();
                 if self.is_prepared_anew(i) {

@@ -1,9 +1,9 @@
 //! What has to be true after a cut: what was accepted is there, and what was over is as it was.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use stint_promises::{Call, Final, History, KEPT, judge};
 
-use crate::crons::counted::has_each_tick_once;
+use crate::crons::counted::{has_each_tick_once, put_every_second};
 use crate::harness::dice::Dice;
 use crate::harness::load::{Accepted, Load};
 use crate::harness::records::{accepted, end};
@@ -46,14 +46,7 @@ impl Ledger {
         if !self.crons.is_empty() {
             return;
         }
-        let put = |(action, missed): (&str, &str)| {
-            let body = json!({"action": action, "schedule": "@every 1s", "missed": missed});
-            wait_for("a cron to be put", || {
-                let answer = cluster.post(0, "/api/v0/crons", &body.to_string())?;
-                if answer.status == 202 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
-            })
-        };
-        self.crons = CRONS.map(put).into();
+        self.crons = CRONS.map(|(action, missed)| put_every_second(cluster, action, missed)).into();
     }
 
     /// All jobs since the last look, some older ones (the last time all), each at some replica.
