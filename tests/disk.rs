@@ -30,10 +30,14 @@ impl Drop for House {
 impl House {
     /// The first `count` replicas get a disk each.
     fn start(count: usize) -> Self {
+        Self::with_leases(count, "2s")
+    }
+
+    fn with_leases(count: usize, lease_ttl: &'static str) -> Self {
         let options = Options {
             actions: "[actions.say]\ncommand = [\"seq\", \"1\", \"100\"]\n\
                       [actions.long]\ncommand = [\"sleep\", \"3600\"]\n",
-            lease_ttl: "2s",
+            lease_ttl,
             ..Options::default()
         };
         let mut cluster = Cluster::prepare(&options);

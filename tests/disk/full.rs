@@ -6,6 +6,9 @@ use crate::harness::wait_for;
 /// Between the two bounds: too little for new work, enough to carry on.
 const FEW: u64 = 48 << 20;
 
+/// A lease that has to be kept: longer than an election on a busy machine.
+const KEPT: &str = "6s";
+
 #[test]
 #[ignore = "needs root and loop devices"]
 fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
@@ -40,7 +43,7 @@ fn a_leader_with_a_full_disk_gives_way_and_work_goes_on() {
 #[test]
 #[ignore = "needs root and loop devices"]
 fn where_all_disks_are_full_runs_are_kept_and_history_is_still_compacted() {
-    let house = House::start(3);
+    let house = House::with_leases(3, KEPT);
     let cluster = &house.cluster;
     for _ in 0..30 {
         house.works(0);
@@ -90,7 +93,7 @@ fn where_all_disks_are_full_runs_are_kept_and_history_is_still_compacted() {
 #[test]
 #[ignore = "needs root and loop devices"]
 fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_on_by_themselves() {
-    let mut house = House::start(3);
+    let mut house = House::with_leases(3, KEPT);
     house.works(0);
     let long = house.cluster.submit(0, r#"{"action":"long"}"#);
     house.cluster.wait_for_status(0, &long, "running");

@@ -16,7 +16,7 @@ IS_LONG = "STINT_PAGE_LONG" in os.environ
 
 CONFIG = """
 [worker]
-lease_ttl = "3s"
+lease_ttl = "6s"
 declared_actions = true
 capacity = { scan = 2, memory = 4 }
 

@@ -70,9 +70,9 @@ def children_are_told_by_their_parent_and_lead_back_to_it(cluster, browser):
 def the_last_hours_are_drawn_as_they_were(cluster, browser):
     failed = lambda step: sum(step["ended"].get(it, 0) for it in ("error", "worker_dead", "worker_shutdown"))
     steps = lambda: cluster.call("GET", "/statistics", at=0)["samples"]
-    for _ in range(7):
+    # A step may end among them.
+    for _ in range(9):
         cluster.submit("fail")
-    # Nothing else fails in this step, so that one of the latest has at least these.
     until("a step with failures", lambda: any(failed(step) >= 5 for step in steps()))
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/cluster")
@@ -96,9 +96,8 @@ def the_last_hours_are_drawn_as_they_were(cluster, browser):
     seen = drawn()
     place = seen.index(max(seen))
     browser.js("document.querySelector(arguments[0]).focus()", f"{plot} svg")
-    browser.press(*[Keys.ARROW_LEFT] * (len(seen) - 1 - place or 1))
-    if place == len(seen) - 1:
-        browser.press(Keys.ARROW_RIGHT)
+    # By way of the first, since one more may have come.
+    browser.press(*[Keys.ARROW_LEFT] * (len(seen) + 1), *[Keys.ARROW_RIGHT] * place)
     browser.until_text(f"failed {max(seen)}", f"{plot} .legend")
     label = browser.js("return document.querySelector(arguments[0]).getAttribute('aria-label')", f"{plot} svg")
     assert re.match(r"Failures a minute: failed [\d.,]+; at most [\d.,]+ since ", label), label

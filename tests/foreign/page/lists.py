@@ -276,8 +276,9 @@ def a_cron_is_made_with_a_preview_paused_run_and_told(cluster, browser):
     browser.fill("dialog [name=schedule]", "@every 2s")
     until("ten ticks", lambda: len(browser.all("#preview li")) == 10)
     browser.axe("the form for a cron")
+    has_one = any(it["action"] == "noop" for it in cluster.call("GET", "/crons")["crons"])
     browser.click("dialog button.primary")
-    if any(it["action"] == "noop" for it in cluster.call("GET", "/crons")["crons"]):
+    if has_one:
         browser.click("button", "Replace it")
     row = "tr[data-key=noop]"
     until("its row", lambda: browser.has(row) and browser.has(".strip a[href='/crons/noop']"))
