@@ -324,6 +324,12 @@ impl Inner {
         !since.is_empty()
     }
 
+    /// Whether a change of the voters has its first entry only, so that both the former and the new ones need
+    /// their majority. Raft leaves it at that if the leader is lost before the second.
+    fn is_joint(&self) -> bool {
+        self.metrics().membership_config.membership().get_joint_config().len() > 1
+    }
+
     /// A member that was removed by the state, and is in the membership yet.
     fn to_be_removed(&self) -> Option<u64> {
         let members = self.nodes();
@@ -375,6 +381,12 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             is_busy = true;
             let changed = inner.remove_here(replica).await;
             tracing::info!(replica = format!("{replica:012x}"), ?changed, "a member is removed");
+            warn_if_even(&inner);
+        } else if inner.is_joint() {
+            is_busy = true;
+            // Raft makes the second entry of any change, also of one that adds nobody.
+            let changed = inner.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
+            tracing::info!(?changed, "a change of the voters that was interrupted is finished");
             warn_if_even(&inner);
         }
     }

@@ -1,5 +1,5 @@
 //! The auditor: once all is mended it ends the crons, waits for rest, and looks at every job then, on
-//! every member.
+//! every member, and at who votes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,6 +14,9 @@ use crate::replica::{CRONS, Outcome};
 use crate::trace::{Trace, now};
 
 const LOOK: Duration = Duration::from_millis(200);
+
+/// Time for a replica that has joined last to catch up.
+const VOTE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 pub(crate) async fn audit(trace: Trace) -> Outcome {
     while trace.seen().rest_from.is_none() || trace.seen().is_changing {
@@ -53,8 +56,28 @@ pub(crate) async fn audit(trace: Trace) -> Outcome {
         }
         looked_at.insert(job);
     }
+    for host in hosts(&trace) {
+        all_vote(&trace, &host).await;
+    }
     trace.seen().audited_at = Some(now());
     Ok(())
+}
+
+/// No change of the members is left half done.
+async fn all_vote(trace: &Trace, host: &str) {
+    let end = now() + VOTE_WAIT_MAX;
+    loop {
+        let (_, status) = insist(host, Method::GET, "/meta/cluster_status").await;
+        let members = status.get("members").and_then(Value::as_array);
+        let votes = |member: &Value| member.get("isVoter") == Some(&Value::Bool(true));
+        if members.is_some_and(|members| members.iter().all(votes)) {
+            return;
+        }
+        if now() > end {
+            return trace.violation(format!("not all members vote, as {host} says: {members:?}"));
+        }
+        tokio::time::sleep(LOOK).await;
+    }
 }
 
 /// Ends a cron, after it has caught up with all that it was to do. Whether there was one.

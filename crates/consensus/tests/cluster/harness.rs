@@ -96,21 +96,32 @@ impl Cluster {
                 member.peer_address.clone_from(&relay.address);
                 cluster.relays.insert((from, to), relay);
             }
-            cluster.found(from);
+            cluster.found(from, &[&[0, 1, 2]]);
         }
+        cluster.start_all().await;
+        cluster
+    }
+
+    /// Three replicas whose log ends with these sets of voters, each of which needs its majority.
+    pub(crate) async fn with_voters(sets: &[&[usize]]) -> Self {
+        let mut cluster = Self::prepare(timing(), Keep::default());
+        (0..3).for_each(|number| cluster.found(number, sets));
         cluster.start_all().await;
         cluster
     }
 
     /// Writes the first entry of the log for a replica. Its log id is the same on all, so that
     /// nobody's is overwritten, and each keeps its own ways to the others.
-    fn found(&self, number: usize) {
+    fn found(&self, number: usize, sets: &[&[usize]]) {
         let nodes = self.sites[number].founders.iter().map(|(id, member)| {
             let Member { peer_address, client_address } = member.clone();
             (id.get(), pb::Node { peer_address, client_address })
         });
-        let voters = pb::VoterSet { replicas: (0..3).map(|n| Self::id(n).get()).collect() };
-        let membership = pb::Membership { configs: vec![voters], nodes: nodes.collect() };
+        let voters = |set: &&[usize]| pb::VoterSet {
+            replicas: set.iter().map(|n| Self::id(*n).get()).collect(),
+        };
+        let membership =
+            pb::Membership { configs: sets.iter().map(voters).collect(), nodes: nodes.collect() };
         let entry = pb::Entry {
             log_id: Some(pb::LogId { leader: Some(pb::LeaderId::default()), index: 0 }),
             payload: Some(pb::entry::Payload::Membership(membership)),

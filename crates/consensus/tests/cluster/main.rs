@@ -8,6 +8,7 @@ mod declared;
 mod handover;
 mod harness;
 mod history;
+mod joint;
 mod leases;
 mod output;
 mod puppet;
