@@ -1,5 +1,6 @@
 //! Cgroups of either version: freezing one process, which needs root, and tidying up.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -18,8 +19,12 @@ pub(crate) fn remove_leftovers(data_dir: &Path) {
     let Ok(notes) = fs::metadata(data_dir.join("runs")) else { return };
     let key = format!("stint-{:x}-{:x}", notes.dev(), notes.ino());
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
-    for line in mounts.lines().filter(|line| line.contains(" cgroup")) {
-        let dir = Path::new(line.split(' ').nth(1).unwrap_or_default()).join(&key);
+    let roots = mounts.lines().filter(|line| line.contains(" cgroup"));
+    let roots = roots.filter_map(|line| line.split(' ').nth(1));
+    // They are below the cgroups of this process, whose paths differ between hierarchies.
+    let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let own: BTreeSet<_> = own.lines().filter_map(|line| Some(line.split_once(":/")?.1)).collect();
+    for dir in roots.flat_map(|root| own.iter().map(|own| Path::new(root).join(own).join(&key))) {
         for inner in fs::read_dir(&dir).into_iter().flatten().flatten() {
             fs::remove_dir(inner.path()).ok();
         }
