@@ -100,10 +100,10 @@ function one() {
     table.hidden = !crons.length;
     none.hidden = crons.length > 0;
     keyed(rows, crons, called, row);
-    definition.hidden = !action.set || !may("GetDeclarations");
-    if (definition.hidden) return;
+    if (!action.set || !may("GetDeclarations")) return void (definition.hidden = true);
     const { text } = await get("/declarations", { set: action.set, action: chosen });
     fill(definition, h("h2", { id: "definition-title" }, "As it is declared"), h("pre.text", { tabindex: "0" }, text));
+    definition.hidden = false;
   }
 
   function drawFacts(action) {

@@ -9,8 +9,8 @@ import { ago } from "./time.js";
 const AUDIT_ROWS = 50;
 
 const main = document.getElementById("main");
-const retention = h("section.card", { "aria-labelledby": "retention-title" });
-const tokens = h("section", { "aria-labelledby": "tokens-title" });
+const retention = h("section.card", { "aria-labelledby": "retention-title", hidden: true });
+const tokens = h("section", { "aria-labelledby": "tokens-title", hidden: true });
 const audit = h("section", { "aria-labelledby": "audit-title" });
 
 fill(main, h("div.title", h("h1", "Settings")), h("div.stack", retention, may("ListTokens") && tokens, may("ListAudit") && audit));
@@ -45,6 +45,7 @@ async function loadRetention() {
     }
   });
   fill(retention, h("h2", { id: "retention-title" }, "History of jobs"), form);
+  retention.hidden = false;
 }
 
 async function loadTokens() {
@@ -63,6 +64,7 @@ async function loadTokens() {
     }))));
   fill(tokens, h("div.tools", h("h2.apart", { id: "tokens-title" }, "Tokens"), h("span.push"), may("CreateToken") && h("button", { type: "button", "data-key-press": "n", onclick: give }, "New token")),
     all.length ? table : h("p.faint", "There are none: the cluster is open."));
+  tokens.hidden = false;
 }
 
 function give() {

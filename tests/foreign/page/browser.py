@@ -1,6 +1,7 @@
 """One Chromium, and what tests do with it."""
 
 import json
+import os
 import urllib.request
 
 import websocket
@@ -10,6 +11,13 @@ from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 
 from cluster import until
+
+# Half of all requests and answers come late, and so in another order.
+SLOW = """{
+  const real = fetch;
+  const delay = () => new Promise((done) => setTimeout(done, Math.random() < 0.5 ? 0 : Math.random() * 700));
+  window.fetch = async (...all) => { await delay(); const answer = await real(...all); await delay(); return answer; };
+}"""
 
 
 class Chromium:
@@ -69,6 +77,8 @@ class Browser:
         """Opens a window, and goes on there."""
         target = self.chromium.ask("Target.createTarget", url="about:blank", browserContextId=self.context, newWindow=True)
         self.driver.switch_to.window(target["targetId"])
+        if "STINT_PAGE_SLOW" in os.environ:
+            self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": SLOW})
         self.look()
 
     def windows(self):

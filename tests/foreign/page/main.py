@@ -46,7 +46,7 @@ def main():
                 print(f"ok      {name}  ({time.monotonic() - began:.1f} s)", flush=True)
             except Exception:
                 browser.shot(f"failed-{name}")
-                failed.append(name)
+                failed.append(f"{name}\n{traceback.format_exc()[-1500:]}")
                 print(f"FAILED  {name}\n{traceback.format_exc()}\nat {browser.path()}:\n{browser.text()[:1500]}", flush=True)
             finally:
                 browser.quit()
@@ -58,7 +58,7 @@ def main():
                 print(cluster.tail(i))
         cluster.stop()
     if failed:
-        sys.exit(f"failed: {', '.join(failed)}")
+        sys.exit("".join(f"failed: {it}" for it in failed))
 
 
 main()

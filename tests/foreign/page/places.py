@@ -74,7 +74,7 @@ def declare(cluster):
 
 def drawn(browser, place):
     """Waits until a page has what it loads."""
-    selector = {"/jobs": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": "#retention-title"}.get(place, ".facts dd")
+    selector = {"/jobs": "tbody tr", "/crons": "tbody tr", "/actions": "tbody tr", "/declare": "#main .title ~ *", "/workers": ".worker", "/cluster": "tbody tr", "/settings": ".stack:not(:has(> [hidden]))"}.get(place, ".facts dd")
     browser.find(selector)
 
 
