@@ -33,6 +33,6 @@ fn rolling_restarts_fail_no_job_and_no_client_sees_them() {
     for i in 0..3 {
         let status = cluster.get(i, "/api/v0/meta/cluster_status").expect("an answer").json();
         assert!(!status["clusterWarnings"].to_string().contains("version"), "{status}");
-        assert_eq!(status["featureLevel"], 5, "{status}");
+        assert_eq!(status["featureLevel"], 6, "{status}");
     }
 }

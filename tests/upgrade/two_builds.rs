@@ -80,7 +80,7 @@ fn notches(cluster: &Cluster, i: usize) -> u64 {
 fn is_refused(cluster: &Cluster, i: usize) {
     let answer = cluster.post(i, NOTCHES, "").expect("an answer");
     assert_eq!(answer.status, 503, "{answer:?}");
-    assert!(answer.body.contains("needs feature level 6, and the cluster has 5"), "{answer:?}");
+    assert!(answer.body.contains("needs feature level 7, and the cluster has 6"), "{answer:?}");
 }
 
 #[test]
@@ -91,15 +91,15 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     let mut cluster = Cluster::start(&options);
     let load = Load::start(&cluster);
     let [first, second, leader] = leader_last(&cluster)[..] else { panic!("three replicas") };
-    wait_for_level(&cluster, first, 5);
+    wait_for_level(&cluster, first, 6);
     assert_eq!(cluster.post(first, NOTCHES, "").expect("an answer").status, 404);
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
-    let seen = wait_for_warning(&cluster, first, "the feature level stays at 5, and 6 is known");
+    let seen = wait_for_warning(&cluster, first, "the feature level stays at 6, and 7 is known");
     assert!(warnings(&seen).contains(&format!("replica {id} runs version")), "{seen}");
     assert!(warnings(&seen).contains("replicas run different versions"), "{seen}");
-    assert_eq!((&seen["featureLevel"], &seen["newestFeatureLevel"]), (&5.into(), &6.into()));
+    assert_eq!((&seen["featureLevel"], &seen["newestFeatureLevel"]), (&6.into(), &7.into()));
     wait_for_warning(&cluster, leader, "replicas run different versions");
     is_refused(&cluster, first);
 
@@ -111,7 +111,7 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     assert_eq!(answer.status, 204, "{answer:?}");
     std::thread::sleep(A_WHILE);
     for i in [first, second, leader] {
-        wait_for_level(&cluster, i, 5);
+        wait_for_level(&cluster, i, 6);
     }
     is_refused(&cluster, first);
     is_refused(&cluster, second);
@@ -120,13 +120,13 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     assert_eq!(cluster.stop(leader), Some(0));
     std::thread::sleep(A_WHILE);
     wait_for_warning(&cluster, first, "is known: replica");
-    wait_for_level(&cluster, first, 5);
+    wait_for_level(&cluster, first, 6);
 
     cluster.replicas[leader].program.clone_from(&new);
     cluster.spawn(leader);
     wait_until_ready(&cluster, leader);
     for i in [first, second, leader] {
-        wait_for_level(&cluster, i, 6);
+        wait_for_level(&cluster, i, 7);
         let answer = cluster.post(i, NOTCHES, "").expect("an answer");
         assert_eq!(answer.status, 200, "{answer:?}");
     }
@@ -157,8 +157,8 @@ fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&P
     cluster.spawn(i);
     let code = cluster.wait_until_ended(i);
     let log = cluster.log_tail(i);
-    assert!(code != Some(0) && log.contains("feature level 6 is needed"), "{code:?} {log}");
-    assert!(log.contains("knows levels up to 5"), "{log}");
+    assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
+    assert!(log.contains("knows levels up to 6"), "{log}");
     assert_eq!(files(&dir), left, "nothing in it was touched");
 
     new.clone_into(&mut cluster.replicas[i].program);
@@ -177,8 +177,8 @@ fn an_older_newcomer_is_refused(
     old.clone_into(&mut cluster.replicas[newcomer].program);
     let invitation = cluster.invite(by, "5m");
     let run = cluster.join(newcomer, &invitation);
-    assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 6"), "{run:?}");
-    assert!(run.err.contains("knows levels up to 5"), "{run:?}");
+    assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
+    assert!(run.err.contains("knows levels up to 6"), "{run:?}");
     let is_told = (0..3).any(|i| cluster.log(i).contains("a new replica runs too old a version"));
     assert!(is_told, "the member that refused it says so, too");
     assert_eq!(cluster.members(by).expect("members").len(), 3);
@@ -213,12 +213,12 @@ fn an_older_version_restores_no_newer_backup(
     fs::write(&config, text).expect("a file");
     let args = ["restore", "--config", config.to_str().expect("a name"), name];
     let run = stint_of(old, &args);
-    assert!(run.code != Some(0) && run.err.contains("feature level 6 is needed"), "{run:?}");
+    assert!(run.code != Some(0) && run.err.contains("feature level 7 is needed"), "{run:?}");
     assert!(!dir.join("format.toml").exists(), "nothing was made");
     let run = stint_of(new, &args);
     assert_eq!(run.code, Some(0), "{run:?}");
     let format = fs::read_to_string(dir.join("format.toml")).expect("an identity");
-    assert!(format.contains("level = 6"), "{format}");
+    assert!(format.contains("level = 7"), "{format}");
 }
 
 fn everything_stays_after_a_restart(cluster: &mut Cluster) {
@@ -231,7 +231,7 @@ fn everything_stays_after_a_restart(cluster: &mut Cluster) {
     }
     for i in &all {
         wait_until_ready(cluster, *i);
-        wait_for_level(cluster, *i, 6);
+        wait_for_level(cluster, *i, 7);
         assert_eq!(notches(cluster, *i), 3);
     }
 }

@@ -23,6 +23,7 @@ pub const LEVELS: &[&str] = &[
     "several crons of one action, each with a name, and actions and calendars that are declared in the cluster",
     "notifiers, alarms, checks and limits of the cluster, and how the last run of each schedule ended",
     "workers without a vote, labels and placement, results of jobs, and batches",
+    "saturated workers, runs that outlive a disconnect, and rules that outlive a prune",
     #[cfg(feature = "next-level")]
     "a counter that nobody needs, by which tests see a cluster rise to another level",
 ];
@@ -47,8 +48,11 @@ impl Level {
     /// Machines, placement, results and batches.
     pub const FIFTH: Self = Self(5);
 
+    /// Worker saturation, `disconnect_timeout`, and rules that last as long as their jobs.
+    pub const SIXTH: Self = Self(6);
+
     /// The newest level that this version knows.
-    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 6 } else { 5 });
+    pub const NEWEST: Self = Self(if cfg!(feature = "next-level") { 7 } else { 6 });
 
     /// The level of this number; there is none below the first.
     pub const fn new(number: u32) -> Self {
