@@ -14,6 +14,10 @@ command = ["/bin/bash", "-c", "{param:script}"]
 command = ["/bin/bash", "-c", "{param:script}"]
 merge_stderr = true
 
+[actions.background]
+command = ["/bin/bash", "-c", "{param:script}"]
+wait_for_background = true
+
 [actions.try]
 command = ["/bin/bash", "-c", "{param:script}"]
 backoff = "0s"
@@ -96,6 +100,25 @@ fn all_that_a_script_writes_is_output_and_what_it_leaves_behind_is_told() {
     cluster.wait_for_status(0, &id, "done");
     let seen = stint(&["--address", &cluster.replicas[0].address, "job", "logs", &id]).out;
     assert_eq!(seen, "bin\\x86\\Release\n");
+}
+
+#[test]
+fn a_job_can_wait_for_its_background_processes() {
+    let cluster = cluster();
+    let script = "(setsid sh -c 'sleep 2.5; echo late' &)";
+    assert_eq!(output(&cluster, "background", script), [("stdout".to_owned(), "late".to_owned())]);
+
+    let parameters = json!({"script": "sleep 600 &"});
+    let body = json!({"action": "background", "deadline": "1s", "parameters": parameters});
+    let id = cluster.submit(0, &body.to_string());
+    cluster.wait_for_status(0, &id, "error");
+
+    let id = submit(&cluster, "background", "(sleep 0.2; echo alone; sleep 600) &");
+    wait_for("the background process", || {
+        if lines(&cluster, &id).is_empty() { Err("no output".to_owned()) } else { Ok(()) }
+    });
+    cluster.post(0, &format!("/api/v0/jobs/{id}/cancel"), "").expect("an answer");
+    cluster.wait_for_status(0, &id, "cancel");
 }
 
 #[test]

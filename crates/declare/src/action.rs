@@ -52,6 +52,8 @@ pub struct Action {
     /// Standard error goes where standard output goes: only then lines are in the order in which they
     /// were written, whichever of the two they were written to.
     pub merges_stderr: bool,
+    /// Whether a job lasts until its background processes have ended, instead of killing them.
+    pub waits_for_background: bool,
     /// Whom its process runs as, and how much it may use.
     pub confinement: Confinement,
     /// Which workers may run its jobs, and which of them should.
@@ -89,6 +91,7 @@ impl Action {
             traits: ActionTraits { backoff: Backoff::UNLESS_SAID, ..ActionTraits::default() },
             output: OutputLimits::default(),
             merges_stderr: false,
+            waits_for_background: false,
             confinement: Confinement::default(),
             placement: None,
             reuse: 0,

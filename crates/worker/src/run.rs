@@ -92,7 +92,7 @@ async fn as_process(
     let watched = Watched { process: &guardian.process, notes, mark };
     let (mut is_ours, mut end) =
         watched.supervise(warm.as_mut(), &mut stop, orders, &mut lines).await;
-    let is_lapsed = end.is_lapsed(lease);
+    let mut is_lapsed = end.is_lapsed(lease);
     let is_undisturbed = is_ours && stop.cause() == ExitCause::Own;
     let is_missed = is_undisturbed && warm.as_ref().is_some_and(Warm::has_missed_its_job);
     let is_paused =
@@ -104,6 +104,13 @@ async fn as_process(
     } else {
         let rest;
         (is_ours, rest) = match end {
+            Finish::Ended(_) if action.waits_for_background && is_undisturbed && !is_lapsed => {
+                let waited =
+                    watched.wait_for_background(&mut end, &mut stop, orders, &mut lines).await;
+                // The guardian does not report whether the end of the lease killed them.
+                is_lapsed = waited.1 != Rest::Spare && lease.may_have_killed();
+                waited
+            }
             Finish::Ended(_) if is_ours => {
                 watched.wait_for_rest(&pulse, &mut stop, orders, &mut lines).await
             }

@@ -23,6 +23,7 @@ impl Action {
             traits,
             output,
             merges_stderr,
+            waits_for_background,
             confinement,
             placement,
             reuse,
@@ -74,6 +75,7 @@ impl Action {
         keys.add_if(lines_max != default.lines_max, "lines_max", || lines_max.to_string());
         keys.add_if(bytes_max != default.bytes_max, "output_bytes_max", || bytes_max.to_string());
         keys.add_if(*merges_stderr, "merge_stderr", || true.to_string());
+        keys.add_if(*waits_for_background, "wait_for_background", || true.to_string());
         keys.into_text()
     }
 }

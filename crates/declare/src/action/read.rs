@@ -106,6 +106,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
             bytes_max: written.output_bytes_max.map_or(default.bytes_max, Spanned::into_inner),
         },
         merges_stderr: written.merge_stderr,
+        waits_for_background: written.wait_for_background.unwrap_or(false),
         confinement,
         placement: Placement::of(
             written.selector.and_then(|choice| choice.0),
@@ -181,6 +182,7 @@ fn container(reading: &mut Reading<'_>, written: &Written) -> Option<Container> 
         ("umask", written.umask.is_some()),
         ("nice", written.nice.is_some()),
         ("private_pids", written.private_pids.is_some()),
+        ("wait_for_background", written.wait_for_background == Some(true)),
     ] {
         if is_said {
             reading.wrong(container, key, "it cannot be set for a container: leave it out");

@@ -56,6 +56,7 @@ pub struct Written {
     pub(super) output_bytes_max: Option<Spanned<u64>>,
     #[serde(default)]
     pub(super) merge_stderr: bool,
+    pub(super) wait_for_background: Option<bool>,
     #[serde(rename = "where")]
     pub(super) selector: Option<Choice<Selector>>,
     pub(super) prefer: Option<Choice<Prefer>>,

@@ -142,6 +142,44 @@ impl Watched<'_> {
         (is_ours, Rest::Ending)
     }
 
+    /// Waits until the processes that the first one left behind have ended too. A deadline, a cancellation
+    /// or a lost lease kills them at once. Returns whether the lease is still ours, and updates `finish` if
+    /// they did not end by themselves.
+    pub(super) async fn wait_for_background(
+        &self,
+        finish: &mut Finish,
+        stop: &mut Stop,
+        orders: &mut watch::Receiver<Orders>,
+        lines: &mut Lines,
+    ) -> (bool, Rest) {
+        let gone = async {
+            loop {
+                match self.process.heard().await {
+                    Some(Report::Gone) => return Rest::Gone,
+                    Some(Report::Spare) => return Rest::Spare,
+                    None => return Rest::Unknown,
+                    Some(_) => {}
+                }
+            }
+        };
+        let waited = tokio::select! {
+            biased;
+            waited = orders::until_stopped(gone, stop, orders) => waited,
+            Lost = lines.lost() => Err(Lost),
+        };
+        if let Ok(Some(rest)) = waited {
+            if rest == Rest::Unknown {
+                *finish = Finish::Lost;
+            }
+            return (true, rest);
+        }
+        if let Finish::Ended(end) = finish {
+            end.is_by_order = true;
+        }
+        self.process.kill();
+        (waited.is_ok(), Rest::Ending)
+    }
+
     /// Has a warm process stopped until its next job, and says whether it is.
     pub(super) async fn pause(&self) -> bool {
         self.process.link().tell(&Order::Pause);
