@@ -29,6 +29,9 @@ pub struct File {
     /// By which name the cluster knows what was declared together, so that what a later version does not
     /// have can be removed.
     pub set: String,
+    /// Whether the set refuses to take declarations from other sets, and to lose its own to them. `None` leaves
+    /// the set as it is in the cluster.
+    pub exclusive: Option<bool>,
     /// The actions by name.
     pub actions: BTreeMap<String, Action>,
     /// When actions run by themselves, in the order of these and of their names.
@@ -47,6 +50,7 @@ impl Default for File {
     fn default() -> Self {
         Self {
             set: SET_DEFAULT.to_owned(),
+            exclusive: None,
             actions: BTreeMap::new(),
             schedules: Vec::new(),
             action_configs: BTreeMap::new(),

@@ -187,9 +187,10 @@ fn file() -> impl Strategy<Value = File> {
     );
     let actions = btree_map(action_name(), action(), 0..4);
     let configs = btree_map("local[a-z]", parameters(), 0..2);
-    (name(), actions, schedules(), configs, dates).prop_map(
-        |(set, actions, schedules, action_configs, dates)| File {
+    (name(), of(any::<bool>()), actions, schedules(), configs, dates).prop_map(
+        |(set, exclusive, actions, schedules, action_configs, dates)| File {
             set,
+            exclusive,
             actions,
             schedules: schedules
                 .into_iter()

@@ -55,6 +55,7 @@ struct Reading {
     /// Some text has a key.
     has_something: bool,
     set: Option<String>,
+    exclusive: Option<bool>,
     actions: BTreeMap<String, (Action, Location)>,
     schedules: BTreeMap<(String, Option<String>), (Schedule, Location)>,
     known: schedule::Known,
@@ -89,8 +90,17 @@ struct ActionConfig {
 }
 
 /// The tables and keys of a file.
-const KEYS: &[&str] =
-    &["set", "defaults", "actions", "action_configs", "calendars", "notifiers", "limits", "checks"];
+const KEYS: &[&str] = &[
+    "set",
+    "exclusive",
+    "defaults",
+    "actions",
+    "action_configs",
+    "calendars",
+    "notifiers",
+    "limits",
+    "checks",
+];
 
 /// Those of a replica's own file, which may have actions as well.
 const KEYS_OF_A_REPLICA: &[&str] =
@@ -121,6 +131,7 @@ impl Reading {
             for (key, value) in root {
                 match &**key.get_ref() {
                     "set" => self.set(&value, &mut wrongs),
+                    "exclusive" => self.exclusive(&value, &mut wrongs),
                     "actions" => each(value, "actions", &mut wrongs, |name, value, wrongs| {
                         self.action(name, value, zone.as_deref(), wrongs);
                     }),
@@ -163,6 +174,17 @@ impl Reading {
             }
             Some(_) | None => self.set = Some(name.to_owned()),
         }
+    }
+
+    fn exclusive(&mut self, value: &Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
+        let what = match (value.get_ref().as_bool(), self.exclusive) {
+            (None, _) => "exclusive: expected true or false, without quotes",
+            (Some(new), Some(old)) if new != old => {
+                "exclusive: another file of this set has the opposite value"
+            }
+            (Some(new), _) => return self.exclusive = Some(new),
+        };
+        wrongs.push(Wrong::new(&value.span(), what));
     }
 
     /// One action with its rules and schedules. Of an action that is declared elsewhere, or is built in, there
@@ -353,6 +375,7 @@ impl Reading {
         self.rules.extend(default.map(|rule| (rule.key(), rule)));
         Ok(File {
             set,
+            exclusive: self.exclusive,
             actions: without_places(self.actions),
             schedules: self.schedules.into_values().map(|(schedule, _)| schedule).collect(),
             action_configs: without_places(self.action_configs),

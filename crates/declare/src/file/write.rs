@@ -17,7 +17,8 @@ pub fn write(file: &File) -> String {
         }
         text.extend([header, "\n", keys]);
     };
-    table(&format!("set = {}", line(&file.set)), "");
+    let exclusive = file.exclusive.map(|is_exclusive| format!("exclusive = {is_exclusive}\n"));
+    table(&format!("set = {}", line(&file.set)), &exclusive.unwrap_or_default());
     let keys_of = |key: RuleKey| file.rules.get(&key).map(rules::keys);
     if let Some(keys) = keys_of(RuleKey::Default(file.set.clone())) {
         table("[defaults]", &keys);

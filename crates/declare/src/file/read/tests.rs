@@ -137,6 +137,7 @@ fn what_is_wrong_between_parts_is_told_with_its_place() {
         ),
         ("[actions.a]\nshell = 'a'\nworking_dir = 'b'", "actions.a.working_dir: write it from /"),
         ("[calendars.a]\nfile = '/etc/passwd'", "files are not read here"),
+        ("exclusive = 'yes'", "exclusive: expected true or false"),
         ("[defaults]\ntime_zone = 'Berlin'", "no time zone"),
         ("[replica]\nid = '1'", "replica's own configuration"),
         ("[actions]\na = 1", "actions.a: this is to be a table"),
