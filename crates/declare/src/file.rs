@@ -94,6 +94,10 @@ pub struct Schedule {
 pub struct Calendar {
     /// Each of them.
     pub dates: BTreeSet<NaiveDate>,
+    /// The names of the events on each day, if the days come from an iCalendar file. The cluster does not keep them.
+    pub events: BTreeMap<NaiveDate, Vec<String>>,
+    /// Warnings from reading that file.
+    pub warnings: Vec<String>,
 }
 
 impl File {

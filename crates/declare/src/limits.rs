@@ -63,3 +63,19 @@ pub(crate) const VOLUMES_MAX: usize = 64;
 
 /// Jobs of one warm process: whatever it leaks is given back some time.
 pub(crate) const REUSE_MAX: u32 = 1_000_000;
+
+/// Depth of components in an iCalendar file. Real files have at most four: calendar, event, alarm, location.
+pub(crate) const CALENDAR_DEPTH_MAX: usize = 8;
+
+/// Work for one iCalendar file, counted in occurrences and days: ten rules that repeat every hour, or over a
+/// thousand that repeat every year. It keeps the time for any file within seconds.
+pub(crate) const CALENDAR_STEPS_MAX: u64 = 1_000_000;
+
+/// Times of day in one recurrence rule: every five minutes. A year of occurrences is held in memory.
+pub(crate) const RULE_TIMES_PER_DAY_MAX: usize = 288;
+
+/// Names of events that are shown for one day, which has one line in the differences.
+pub(crate) const EVENT_NAMES_PER_DAY_MAX: usize = 3;
+
+/// Characters of each of those names.
+pub(crate) const EVENT_NAME_CHARS_MAX: usize = 60;

@@ -197,7 +197,7 @@ fn file() -> impl Strategy<Value = File> {
                 .map(|((action, name), schedule)| Schedule { action, name, ..schedule })
                 .collect(),
             action_configs,
-            calendars: [("free".to_owned(), Calendar { dates })].into(),
+            calendars: [("free".to_owned(), Calendar { dates, ..Calendar::default() })].into(),
             ..File::default()
         },
     )

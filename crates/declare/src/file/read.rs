@@ -300,7 +300,7 @@ impl Reading {
             return wrongs.push(wrong);
         }
         let Some(read) = table(&path, value, wrongs) else { return };
-        let calendar = calendar::calendar(&path, source, read.value, wrongs);
+        let calendar = calendar::calendar(&path, source, &read.value, wrongs);
         let days = calendar.dates.len();
         if days > CALENDAR_DAYS_MAX {
             let what = format!("{path}: it has {days} days; it can have {CALENDAR_DAYS_MAX}");

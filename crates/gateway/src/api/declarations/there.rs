@@ -247,7 +247,7 @@ fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
 /// A calendar by its name, as a file has it.
 fn days(calendar: &Calendar) -> (String, stint_declare::Calendar) {
     let dates = calendar.days.iter().copied().filter_map(date_of).collect();
-    (calendar.name.clone(), stint_declare::Calendar { dates })
+    (calendar.name.clone(), stint_declare::Calendar { dates, ..Default::default() })
 }
 
 fn schedule(cron: &Cron) -> Schedule {
