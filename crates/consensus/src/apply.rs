@@ -1,6 +1,7 @@
 //! What committed entries do: to the state, to history and output on disk, and for those who watch.
 
 pub(crate) mod consequences;
+pub(crate) mod event_size;
 pub(crate) mod events;
 pub(crate) mod missing;
 pub(crate) mod recent;

@@ -3,11 +3,9 @@
 use std::collections::{VecDeque, vec_deque};
 use std::sync::Arc;
 
-use stint_core::{
-    AttemptEnd, CapacityMap, Event, Job, JobResult, JobSpec, More, TickRecord, Timestamp, Topic,
-    Worker,
-};
+use stint_core::{Event, Timestamp};
 
+use crate::apply::event_size;
 use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_LATEST};
 
 /// What one entry of the log made happen. Events are a function of the log, so every replica has the same
@@ -135,7 +133,7 @@ impl Ring {
 
     fn push(&mut self, happening: Happening) {
         let own = size_of::<(Happening, usize)>();
-        let bytes = own + bytes_of_all(&happening.events);
+        let bytes = own + event_size::of_all(&happening.events);
         self.bytes += bytes;
         self.kept.push_back((happening, bytes));
         // The latest stays however large it is, or nobody could hear of a large batch.
@@ -154,78 +152,6 @@ impl Ring {
         }
         Ok(self.kept.range(self.kept.partition_point(|(kept, _)| kept.index < from)..))
     }
-}
-
-/// Events in a row that share the record of a job count it once.
-fn bytes_of_all(events: &[Event]) -> usize {
-    let is_shared = |one: &Event, next: &Event| {
-        one.job().zip(next.job()).is_some_and(|(one, next)| Arc::ptr_eq(one, next))
-    };
-    let firsts = events.chunk_by(is_shared).filter_map(<[Event]>::first);
-    size_of_val(events) + firsts.map(bytes_of).sum::<usize>()
-}
-
-/// About how many bytes the event keeps from being freed.
-fn bytes_of(event: &Event) -> usize {
-    let (_, topic) = event.describe();
-    match topic {
-        Topic::Job(job) | Topic::Output(job) => bytes_of_job(job),
-        Topic::Worker(worker) => bytes_of_worker(worker),
-        Topic::Cron(cron) => {
-            let records = cron.history.records.len() * size_of::<TickRecord>();
-            size_of_val(&**cron) + cron.schedule.len() + records + bytes_of_spec(&cron.spec)
-        }
-        Topic::Tick(ticked) => size_of_val(ticked) + ticked.cron.action.len(),
-        Topic::Queue(action) => action.len(),
-        Topic::Deleted(_) | Topic::Internal => 0,
-    }
-}
-
-/// What an element of a map takes beside its texts.
-const ELEMENT_BYTES: usize = 64;
-
-fn bytes_of_job(job: &Job) -> usize {
-    let attempts = job.attempts.iter().map(|attempt| {
-        let reason = match &attempt.end {
-            Some((_, AttemptEnd::CouldNotStart(reason))) => reason.len(),
-            Some(_) | None => 0,
-        };
-        size_of_val(attempt) + reason
-    });
-    let from_config = job.from_config.iter().map(|name| ELEMENT_BYTES + name.len());
-    size_of::<Job>()
-        + size_of::<More>()
-        + bytes_of_spec(&job.spec)
-        + job.policy.unique_key.as_ref().map_or(0, String::len)
-        + job.result.as_deref().map_or(0, JobResult::text_bytes)
-        + attempts.sum::<usize>()
-        + from_config.sum::<usize>()
-}
-
-fn bytes_of_spec(spec: &JobSpec) -> usize {
-    let parameters = spec.parameters.iter().flatten();
-    let parameters = parameters.map(|(name, value)| ELEMENT_BYTES + name.len() + value.len());
-    let capacity = spec.capacity_map.as_ref().map_or(0, bytes_of_amounts);
-    spec.action.len() + parameters.sum::<usize>() + capacity
-}
-
-fn bytes_of_amounts(map: &CapacityMap) -> usize {
-    map.iter().map(|(name, _)| ELEMENT_BYTES + name.len()).sum()
-}
-
-fn bytes_of_worker(worker: &Worker) -> usize {
-    let set = worker.capacity_set.as_ref().map_or(0, bytes_of_amounts);
-    let actions = worker.actions.keys().map(|name| ELEMENT_BYTES + name.len());
-    let texts = worker.profile.iter().flat_map(|profile| {
-        profile.labels.keys().chain(profile.labels.values()).chain(&profile.warnings)
-    });
-    size_of::<Worker>()
-        + texts.map(|text| size_of::<String>() + text.len()).sum::<usize>()
-        + bytes_of_amounts(&worker.capacity_declared)
-        + bytes_of_amounts(&worker.capacity_in_use)
-        + set
-        + actions.sum::<usize>()
-        + worker.runs.len() * ELEMENT_BYTES
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! The ring keeps the latest entries whole, within its bounds.
 
 use stint_core::{
-    Command, Incarnation, JobId, Line, NewJob, Policy, Registration, Span, State, Stream, WorkerId,
+    Command, Incarnation, JobId, JobSpec, Line, NewJob, Policy, Registration, Span, State, Stream,
+    WorkerId,
 };
 
 use super::*;
@@ -168,7 +169,18 @@ fn the_bytes_of_a_worker_grow_with_what_it_says_of_itself() {
         };
         let at = Timestamp::from_ms(1_000);
         let outcome = State::default().apply(at, Command::Register(registration));
-        outcome.events.iter().map(bytes_of).sum::<usize>()
+        event_size::of_all(&outcome.events)
     };
     assert!(bytes(50) >= bytes(0) + 50 * "capacity 0".len());
+}
+
+#[test]
+fn compaction_events_count_their_job_ids() {
+    let mut recent = Recent::after(None);
+    let ids = vec![JobId::from_bytes([7; 16]); 10_000];
+    for index in 0..1_000 {
+        recent.add(at(index), vec![Event::Compacted(ids.clone())]);
+    }
+    let retained = recent.changes.kept.len() * size_of_val(ids.as_slice());
+    assert!(retained <= EVENTS_BYTES_MAX, "{retained} bytes");
 }
