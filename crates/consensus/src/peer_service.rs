@@ -24,7 +24,7 @@ use crate::codec::raft::{
 use crate::codec::{Garbled, level_of_header};
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::REFUSAL_LOG_INTERVAL;
+use crate::limits::{APPEND_ELECTIONS, REFUSAL_LOG_INTERVAL};
 use crate::peers::inbound::Sender;
 use crate::snapshot::SnapshotData;
 
@@ -120,6 +120,15 @@ fn is_of_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
         }
         _ => Ok(()),
     }
+}
+
+/// Refuses data once a write has been pending for as long as a leader waits for one. More entries would only pile up
+/// in memory here, and a snapshot would keep the leader from purging its log.
+fn check_disk(inner: &Inner) -> Result<(), Status> {
+    if inner.log.waits_for() < inner.timing.election_max * APPEND_ELECTIONS {
+        return Ok(());
+    }
+    Err(Status::failed_precondition("the disk of this replica does not complete writes"))
 }
 
 /// Says no to a peer that may not say what it says.
@@ -230,6 +239,9 @@ impl PeerService {
                     .and_then(|()| is_of_sender(sender, message.vote.as_ref()))
                     .inspect(|()| asked.note_contact(message.vote.as_ref()))
                     .and_then(|()| asked.has_reserve_for(&message.entries))
+                    .and_then(
+                        |()| if message.entries.is_empty() { Ok(()) } else { check_disk(&asked) },
+                    )
                     .and_then(|()| failpoint!("consensus::peer::append").map_err(failed))
                     .and_then(|()| append_of(message))
             });
@@ -286,6 +298,7 @@ impl PeerService {
         let header = first.header.ok_or_else(|| missing("header"))?;
         let inner = self.if_for_us(sender, &header.cluster, header.target)?;
         is_of_sender(sender, header.vote.as_ref())?;
+        check_disk(&inner)?;
         let place = (header.transfer, header.from_frame);
         let vote = vote_of(&header.vote.ok_or_else(|| missing("vote"))?);
         let membership = stored_membership_of(header.last_membership.unwrap_or_default());

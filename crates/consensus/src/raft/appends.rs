@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _, stream};
@@ -81,6 +82,44 @@ impl Unanswered {
     }
 }
 
+/// Ends a request stream when dropped, even if the transport never polls that stream again.
+///
+/// openraft's request stream holds a lock while it waits for entries, and the next session needs that lock. HTTP/2
+/// keeps a request body without polling it for as long as the peer's flow-control window is full.
+pub(crate) struct StreamGuard<S>(Arc<Mutex<Guarded<S>>>);
+
+struct Guarded<S> {
+    stream: Option<S>,
+    waker: Option<Waker>,
+}
+
+impl<S: Stream + Unpin> StreamGuard<S> {
+    /// Returns the guard, and the stream to hand to the transport.
+    pub(crate) fn new(stream: S) -> (Self, impl Stream<Item = S::Item>) {
+        let shared = Arc::new(Mutex::new(Guarded { stream: Some(stream), waker: None }));
+        let guard = Self(Arc::clone(&shared));
+        let stream = stream::poll_fn(move |context| {
+            let mut guarded = shared.lock();
+            guarded.waker = Some(context.waker().clone());
+            guarded
+                .stream
+                .as_mut()
+                .map_or(Poll::Ready(None), |stream| stream.poll_next_unpin(context))
+        });
+        (guard, stream)
+    }
+}
+
+impl<S> Drop for StreamGuard<S> {
+    fn drop(&mut self) {
+        let mut guarded = self.0.lock();
+        guarded.stream = None;
+        if let Some(waker) = guarded.waker.take() {
+            waker.wake();
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::sync::mpsc;
@@ -140,5 +179,16 @@ mod tests {
         let (unanswered, _answers, mut received) = stream_of(0, false).await;
         let waiting = unanswered.next(&mut received, patience);
         assert!(tokio::time::timeout(patience * 10, waiting).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn a_guard_drops_a_stream_that_nobody_polls() {
+        let (sender, receiver) = mpsc::channel::<u32>(1);
+        let (guard, mut stream) = StreamGuard::new(ReceiverStream::new(receiver));
+        sender.send(7).await.unwrap();
+        assert_eq!(stream.next().await, Some(7));
+        drop(guard);
+        assert!(sender.is_closed());
+        assert_eq!(stream.next().await, None);
     }
 }

@@ -26,7 +26,7 @@ use crate::codec::raft::{
 use crate::config::Member;
 use crate::limits::{SNAPSHOT_TIMEOUT, SNAPSHOT_TURN_TIMEOUT};
 use crate::peers::{Client, Lane, Peers};
-use crate::raft::appends::Unanswered;
+use crate::raft::appends::{StreamGuard, Unanswered};
 use crate::raft::heartbeat::Session;
 use crate::snapshot::SnapshotData;
 use crate::snapshot::outgoing::{Sending, frames};
@@ -273,20 +273,25 @@ impl RaftNetworkV2<Types> for Way {
                 return Ok(futures_util::stream::empty().boxed());
             };
             let (cluster, target) = (self.cluster.clone(), self.target);
+            let (guard, input) = StreamGuard::new(input);
             let requests = futures_util::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.map(move |rpc| append_request(&cluster, target, &rpc));
             let (unanswered, patience) = (Unanswered::default(), self.patience);
             let requests = unanswered.noting(requests);
             let mut client = self.client(self.lane)?;
-            let answers = client.append_entries(requests).await;
+            // A connection whose flow-control window is full may never even open the stream.
+            let opened = tokio::time::timeout(patience, client.append_entries(requests)).await;
+            let answers = opened.unwrap_or_else(|_| {
+                Err(Status::deadline_exceeded("the peer accepts no new stream: its disk may hang"))
+            });
             let answers = self.noted(answers)?.into_inner();
             let answers = futures_util::stream::unfold(
-                (answers, unanswered),
-                move |(mut answers, unanswered): (tonic::Streaming<_>, Unanswered)| async move {
+                (answers, unanswered, guard),
+                move |(mut answers, unanswered, guard): (tonic::Streaming<_>, Unanswered, _)| async move {
                     let answer = unanswered.next(&mut answers, patience).await?;
                     let answer =
                         answer.map_err(|status| unreachable(&status)).and_then(append_answer);
-                    Some((answer, (answers, unanswered)))
+                    Some((answer, (answers, unanswered, guard)))
                 },
             );
             Ok(answers.boxed())
@@ -338,6 +343,8 @@ impl RaftNetworkV2<Types> for Way {
         let (sending, from) = self.sending(store, index).await?;
         let outgoing = Arc::clone(&self.peers.outgoing);
         let frames = frames(sending, (self.target, from), header, outgoing);
+        let (progress, target) = (Arc::clone(&peers), self.target);
+        let frames = frames.inspect(move |_| progress.held.note_progress(target));
         let mut client = self.client(Lane::Bulk)?;
         let send = client.install_snapshot(within(frames, SNAPSHOT_TIMEOUT));
         tokio::select! {

@@ -18,7 +18,8 @@ struct Hold {
     has: u64,
     /// When it was last seen to go on, or a snapshot on its way to it.
     seen: Instant,
-    is_sent: bool,
+    /// When the snapshot transfer began, while it is under way.
+    sent_since: Option<Instant>,
     /// The bytes of entries that had been applied when the hold began; unknown until the first look.
     from_bytes: Option<u64>,
 }
@@ -41,7 +42,7 @@ pub(crate) struct Sent<'a>(&'a Held, u64);
 impl Drop for Sent<'_> {
     fn drop(&mut self) {
         if let Some(hold) = self.0.0.lock().get_mut(&self.1) {
-            (hold.is_sent, hold.seen) = (false, Instant::now());
+            (hold.sent_since, hold.seen) = (None, Instant::now());
         }
     }
 }
@@ -49,9 +50,17 @@ impl Drop for Sent<'_> {
 impl Held {
     /// A peer is sent the snapshot that ends with this entry.
     pub(crate) fn begin(&self, peer: u64, index: u64) -> Sent<'_> {
-        let hold = Hold { has: index, seen: Instant::now(), is_sent: true, from_bytes: None };
+        let now = Instant::now();
+        let hold = Hold { has: index, seen: now, sent_since: Some(now), from_bytes: None };
         self.0.lock().insert(peer, hold);
         Sent(self, peer)
+    }
+
+    /// Records that the peer has accepted another frame of its snapshot.
+    pub(crate) fn note_progress(&self, peer: u64) {
+        if let Some(hold) = self.0.lock().get_mut(&peer) {
+            hold.seen = Instant::now();
+        }
     }
 
     /// The entry behind which the log has to stay whole. Lets go of what is held for a peer that has caught
@@ -69,7 +78,9 @@ impl Held {
                 let peer = format!("{peer:012x}");
                 tracing::warn!(peer, bytes, "the log keeps no more for a replica that catches up");
             }
-            let goes_on = hold.is_sent || hold.seen.elapsed() < HELD_PATIENCE;
+            // Installing a snapshot shows no progress, and may take as long as its transfer did.
+            let install = hold.sent_since.map(|since| hold.seen.duration_since(since));
+            let goes_on = hold.seen.elapsed() < HELD_PATIENCE + install.unwrap_or_default();
             fits && goes_on && matched < now.near
         });
         holds.values().map(|hold| hold.has).min()
@@ -78,6 +89,8 @@ impl Held {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     const FREE: u64 = 1 << 40;
@@ -95,6 +108,23 @@ mod tests {
         assert_eq!(look(&held, 0, 90_000, 1 << 20, FREE), Some(1_000), "when it has come");
         assert_eq!(look(&held, 40_000, 95_000, 1 << 20, FREE), Some(40_000), "as it goes on");
         assert_eq!(look(&held, 95_000, 95_000, 1 << 20, FREE), None, "when it is there");
+    }
+
+    #[test]
+    fn a_stalled_snapshot_stops_holding_the_log() {
+        let held_after = |transfer: Duration, stall: Duration| {
+            let held = Held::default();
+            let _sent = held.begin(7, 1_000);
+            if let Some(hold) = held.0.lock().get_mut(&7) {
+                hold.seen -= stall;
+                hold.sent_since = Some(hold.seen - transfer);
+            }
+            look(&held, 0, 50_000, 0, FREE).is_some()
+        };
+        assert!(held_after(Duration::ZERO, HELD_PATIENCE / 2));
+        assert!(!held_after(Duration::ZERO, HELD_PATIENCE));
+        assert!(held_after(HELD_PATIENCE, HELD_PATIENCE), "a large snapshot takes long to install");
+        assert!(!held_after(HELD_PATIENCE, HELD_PATIENCE * 2));
     }
 
     #[test]
