@@ -34,6 +34,26 @@ impl House {
     }
 
     fn with_leases(count: usize, lease_ttl: &'static str) -> Self {
+        let mut house = Self::prepare(count, lease_ttl);
+        for i in 0..3 {
+            house.cluster.spawn(i);
+        }
+        house.cluster.wait_until_whole();
+        house
+    }
+
+    /// Starts only the first two replicas; the second leads. The first has a disk of its own, and has yet to
+    /// write the third replica's disk ID and the feature level.
+    fn without_third() -> Self {
+        let mut house = Self::prepare(1, "10s");
+        house.cluster.spawn(0);
+        house.cluster.spawn(1);
+        house.cluster.wait_until_whole();
+        house.make_leader(1);
+        house
+    }
+
+    fn prepare(count: usize, lease_ttl: &'static str) -> Self {
         let options = Options {
             actions: "[actions.say]\ncommand = [\"seq\", \"1\", \"100\"]\n\
                       [actions.long]\ncommand = [\"sleep\", \"3600\"]\n",
@@ -51,13 +71,6 @@ impl House {
             fs::write(&replica.config, config).expect("the configuration");
             replica.data_dir = there;
         }
-        for i in 0..3 {
-            cluster.spawn(i);
-        }
-        cluster.wait_until_whole();
-        // The rise of the level in its first seconds writes another file than these tests are about.
-        crate::actions::wait_for_newest_level(&cluster);
-        cluster.wait_for_status(0, &cluster.submit(0, r#"{"action":"noop"}"#), "done");
         Self { cluster, disks }
     }
 

@@ -1,5 +1,7 @@
 //! A disk that does not answer: the replica waits for it, and the cluster does not wait for the replica.
 
+use std::time::{Duration, Instant};
+
 use super::House;
 use crate::harness::{http, wait_for};
 
@@ -47,4 +49,24 @@ fn a_leader_whose_disk_hangs_gives_way_and_catches_up_when_it_is_back() {
     house.works(0);
     let status = house.status(0).expect("a status");
     assert!(!status["warnings"].to_string().contains("hangs"), "{status}");
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_hung_follower_stays_alive_while_a_founder_starts() {
+    let mut house = House::without_third();
+    house.disks[0].freeze();
+    house.cluster.spawn(2);
+    house.cluster.wait_until_ready(2);
+    // The third replica asks the first for its status every two seconds. Each request once took another thread.
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(6) {
+        let alive = house.cluster.get(0, "/healthz").expect("an answer despite the disk");
+        assert_eq!(alive.status, 200, "{alive:?}");
+        house.status(0).expect("a status despite the disk");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    house.warns(0, "it hangs or is overloaded");
+    house.disks[0].thaw();
+    house.works(0);
 }

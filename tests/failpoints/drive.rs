@@ -127,7 +127,11 @@ impl Drive {
         for i in 0..3 {
             wait_for("the level", || {
                 let status = self.cluster.get(i, "/api/v0/meta/cluster_status")?;
-                if status.json()["featureLevel"] == 4 { Ok(()) } else { Err(status.body) }
+                if status.json()["featureLevel"] == status.json()["newestFeatureLevel"] {
+                    Ok(())
+                } else {
+                    Err(status.body)
+                }
             });
         }
         self.works();

@@ -26,3 +26,10 @@ pub async fn blocking<T: Send + 'static>(
 pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
     if has_threads() { block_in_place(work) } else { work() }
 }
+
+/// Drops a value whose destructor may wait for the disk, such as one that closes or removes a file.
+pub(crate) fn discard<T>(value: Option<T>) {
+    if let Some(value) = value {
+        in_place(|| drop(value));
+    }
+}

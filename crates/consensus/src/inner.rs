@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -14,7 +15,6 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::apply::state_machine::{Applied, StateMachine};
-use crate::blocking::blocking;
 use crate::clock::Clock;
 use crate::codec::raft::Types;
 use crate::config::Timing;
@@ -23,7 +23,6 @@ use crate::failure::Failure;
 use crate::limits::{GOODBYE_TIMEOUT, LET_GO_LOOK};
 use crate::measures::Counts;
 use crate::members::condition::Condition;
-use crate::members::disks::Disk;
 use crate::members::others::Others;
 use crate::members::returned::Past;
 use crate::peers::Peers;
@@ -51,6 +50,8 @@ pub(crate) struct Inner {
     pub(crate) others: Others,
     /// What others may have forgotten, and what this replica has.
     pub(crate) past: Past,
+    /// Whether this process creates the cluster and still waits for its first feature level.
+    pub(crate) awaits_level: AtomicBool,
     /// When there was a leader, for sure.
     pub(crate) leader_contact: LeaderContact,
     pub(crate) queues: Queues,
@@ -155,24 +156,6 @@ impl Inner {
         let view = self.applied.read();
         let is_member = view.membership.membership().get_node(&id.get()).is_some();
         !is_member && view.state.is_removed(id)
-    }
-
-    /// Takes note, durably, of what a peer says of its disk.
-    pub(crate) async fn note_disk(self: &Arc<Self>, peer: u64, disk: Disk) {
-        if self.others.disks.of(peer).is_some() {
-            return;
-        }
-        let (mut members, _) = self.members();
-        if members.is_empty() {
-            members.clone_from(&self.others.founders);
-        }
-        let inner = Arc::clone(self);
-        let note = move || inner.others.disks.note(peer, disk, &members);
-        match blocking(note).await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "the disk of a peer cannot be noted"),
-            Err(error) => tracing::warn!(%error, "the disk of a peer was not noted"),
-        }
     }
 
     /// All other members by the latest membership, and where they are reached.

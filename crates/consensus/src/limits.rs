@@ -300,6 +300,16 @@ pub(crate) const STANDSTILL_TOLD: Duration = Duration::from_secs(5);
 /// How often a leader looks whether all members know a higher feature level.
 pub(crate) const LEVEL_LOOK: Duration = Duration::from_secs(1);
 
+/// The same for every founder of a new cluster, whose first requests wait for the result.
+pub(crate) const FOUNDING_LOOK: Duration = Duration::from_millis(50);
+
+/// How long after its first election a new cluster waits for an absent founder before it serves at level 1: longer
+/// than replicas that are started together are apart, and shorter than a request waits.
+pub(crate) const ABSENT_FOUNDER_WAIT: Duration = Duration::from_secs(3);
+
+/// The same if every founder answers this replica: the leader may be unable to reach one of them.
+pub(crate) const FOUNDING_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// Bytes of the version of a program that are kept of what a peer says: it is shown to people.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;
 

@@ -98,7 +98,8 @@ impl Replica {
         .map_err(|error| failure.seen().unwrap_or_else(|| failed(&error)))?;
         let is_new = !raft.is_initialized().await.map_err(|error| failed(&error))?;
         let has_joined = disks::has_joined(&store_log)?;
-        if is_new && !has_joined && !config.founders.contains_key(&config.id) {
+        let founds = is_new && !has_joined;
+        if founds && !config.founders.contains_key(&config.id) {
             return Err(raft::not_invited(config.id));
         }
 
@@ -118,6 +119,7 @@ impl Replica {
             peers,
             others: Others::new(founders, disks::Disks::read(&store_log)?),
             past: Past::read(&store_log)?,
+            awaits_level: founds.into(),
             leader_contact: raft::silence::LeaderContact::default(),
             queues: Queues { forwards, barriers },
             health: Health::new(config.memory),
@@ -125,7 +127,6 @@ impl Replica {
         });
         let listening = (listen(config.peer_listener)?, config.peer_tls);
         let mut running = spawn(&inner, listening, config.keep, to_forward, to_answer);
-        let founds = is_new && !has_joined;
         let founders = founds.then_some(config.founders);
         running.running.spawn(returned::run(Arc::clone(&inner), founders));
         Ok(Self(Arc::new(Handle { inner, tasks: Mutex::new(Some(running)) })))

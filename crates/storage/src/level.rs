@@ -5,31 +5,36 @@
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU32, Ordering},
+    },
 };
 
 use stint_failpoint::failpoint;
 
-use crate::{Error, Identity};
+use crate::{Error, Identity, directory::held};
 
 /// The level of one data directory. Clones share it.
 #[derive(Debug, Clone)]
 pub struct LevelMark {
     dir: PathBuf,
-    known: Arc<Mutex<u32>>,
+    /// The level on disk. Reading it never waits for a write.
+    known: Arc<AtomicU32>,
+    writing: Arc<Mutex<()>>,
 }
 
 impl LevelMark {
     pub(crate) fn read(dir: &Path) -> Result<Self, Error> {
-        let known = Arc::new(Mutex::new(Identity::level(dir)?));
-        Ok(Self { dir: dir.to_owned(), known })
+        let known = Arc::new(AtomicU32::new(Identity::level(dir)?));
+        Ok(Self { dir: dir.to_owned(), known, writing: Arc::default() })
     }
 
     /// Writes that the directory needs this level; durable when it returns. Lower ones change nothing.
     /// Waits for the disk, but only when the level rises.
     pub fn raise(&self, level: u32) -> Result<(), Error> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if level <= *known {
+        let _writing = held(&self.writing);
+        if level <= self.get() {
             return Ok(());
         }
         failpoint!("storage::level::raise")?;
@@ -37,13 +42,13 @@ impl LevelMark {
         if let Some(identity) = Identity::read(&self.dir)? {
             identity.write(&self.dir, Identity::lineage(&self.dir)?, level)?;
         }
-        *known = level;
+        self.known.store(level, Ordering::Release);
         Ok(())
     }
 
     /// The level that is written, which is 0 if none was.
     pub fn get(&self) -> u32 {
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.load(Ordering::Acquire)
     }
 }
 

@@ -31,7 +31,7 @@ use crate::{
     Error,
     directory::{DirLock, held},
     disk::Tap,
-    limits::{ENTRY_BYTES_MAX, VALUE_BYTES_MAX},
+    limits::{ENTRY_BYTES_MAX, QUEUE_BYTES_MAX, VALUE_BYTES_MAX},
 };
 
 pub(crate) use self::redb_file::RedbFile;
@@ -160,6 +160,11 @@ impl Log {
         let entries =
             entries.into_iter().map(|(index, entry)| (index, Arc::new(entry))).collect::<Vec<_>>();
         self.shared().queue(Work { task: Task::Append(entries), done: Box::new(done) });
+    }
+
+    /// Returns whether the write queue is so long that the next [`Log::append`] may block.
+    pub fn is_backlogged(&self) -> bool {
+        self.shared().queued_bytes() > QUEUE_BYTES_MAX / 2
     }
 
     /// The entries of `from..to_exclusive` in order, without gap, as many as fit `bytes_max` but

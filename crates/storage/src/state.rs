@@ -380,8 +380,11 @@ impl StateStore {
                 .map_err(|error| crate::directory::io_error("rename", from, error))
         })?;
         let database = Arc::new(database.renamed(path));
-        *self.inner.database.write().unwrap_or_else(PoisonError::into_inner) =
-            Arc::clone(&database);
+        let mut current = self.inner.database.write().unwrap_or_else(PoisonError::into_inner);
+        let previous = std::mem::replace(&mut *current, Arc::clone(&database));
+        // Closing a database writes to the disk, and readers must not wait for that.
+        drop(current);
+        drop(previous);
         writer.unsynced_bytes = 0;
         // Whether the name survives a crash is unknown if this fails, so nothing may build on it.
         failpoint!("storage::state::renamed")

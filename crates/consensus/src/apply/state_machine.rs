@@ -396,9 +396,10 @@ impl RaftStateMachine<Types> for StateMachine {
             let marked = crate::apply::missing::mark(&applied.store.log);
             marked.map_err(|error| applied.fail("the log", &error))?;
             let mut whole = applied.whole();
-            let mut view = applied.write();
             let installed = applied.store.state.install(*received);
             installed.map_err(|error| applied.fail("the snapshot", &error))?;
+            // Runtime threads read the view, so it is locked only after the last write to the disk.
+            let mut view = applied.write();
             // Both together would need twice the memory. Should this fail, the replica stops.
             view.state = State::default();
             *view = restore_view(&applied.store, &applied.failure)?;
@@ -423,7 +424,8 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types, SnapshotData>>, io::Error> {
-        current(&self.0)
+        let applied = Arc::clone(&self.0);
+        blocking(move || current(&applied)).await.map_err(io::Error::other)?
     }
 }
 

@@ -14,6 +14,7 @@ use stint_core::WorkerId;
 use stint_proto::peer::v1 as pb;
 use stint_storage::{Durable, Log};
 
+use crate::blocking::blocking;
 use crate::config::Founders;
 use crate::error::Error;
 use crate::inner::Inner;
@@ -62,8 +63,10 @@ pub(crate) struct Disks {
     log: Log,
     /// That of this replica.
     pub(crate) own: Disk,
-    /// Those of others.
+    /// Those of others. Runtime threads take this lock, so it is never held during I/O.
     known: Mutex<BTreeMap<u64, Disk>>,
+    /// Serializes writes. Callers wait here as tasks, so a hung disk occupies one blocking thread at most.
+    writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Disks {
@@ -74,7 +77,8 @@ impl Disks {
             let (id, disk) = entry.split_first_chunk::<8>()?;
             Some((u64::from_le_bytes(*id), Disk::try_from(disk).ok()?))
         });
-        Ok(Self { log: log.clone(), own: own(log)?, known: Mutex::new(known.collect()) })
+        let (known, writing) = (Mutex::new(known.collect()), Arc::default());
+        Ok(Self { log: log.clone(), own: own(log)?, known, writing })
     }
 
     /// The number of its disk, if one is known.
@@ -83,24 +87,43 @@ impl Disks {
     }
 
     /// Keeps the number of a replica's disk, durably, if none is known of it; and forgets those of
-    /// replicas that are not among `members`. May wait for the disk.
-    pub(crate) fn note(
-        &self,
-        replica: u64,
-        disk: Disk,
-        members: &[u64],
-    ) -> Result<(), stint_storage::Error> {
-        let mut known = self.known.lock();
-        if known.contains_key(&replica) || !members.contains(&replica) {
+    /// replicas that are not among `members`. Waits for the disk. The caller holds `writing`.
+    fn note(&self, replica: u64, disk: Disk, members: &[u64]) -> Result<(), stint_storage::Error> {
+        let mut next = self.known.lock().clone();
+        if next.contains_key(&replica) || !members.contains(&replica) {
             return Ok(());
         }
-        let mut next = known.clone();
         next.insert(replica, disk);
         next.retain(|id, _| members.contains(id));
         let entries = next.iter().flat_map(|(id, disk)| [&id.to_le_bytes()[..], disk].concat());
         self.log.put(OTHERS, &entries.collect::<Vec<_>>(), Durable::Now)?;
-        *known = next;
+        *self.known.lock() = next;
         Ok(())
+    }
+}
+
+impl Inner {
+    /// Records a peer's disk ID durably, unless one is already known.
+    pub(crate) async fn note_disk(self: &Arc<Self>, peer: u64, disk: Disk) {
+        if self.others.disks.of(peer).is_some() {
+            return;
+        }
+        let writing = Arc::clone(&self.others.disks.writing).lock_owned().await;
+        let (mut members, _) = self.members();
+        if members.is_empty() {
+            members.clone_from(&self.others.founders);
+        }
+        let inner = Arc::clone(self);
+        let note = move || {
+            // The write continues if the caller is cancelled, so the guard stays with the write.
+            let _writing = writing;
+            inner.others.disks.note(peer, disk, &members)
+        };
+        match blocking(note).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!(%error, "the disk of a peer cannot be noted"),
+            Err(error) => tracing::warn!(%error, "the disk of a peer was not noted"),
+        }
     }
 }
 

@@ -3,18 +3,23 @@
 //! Each replica hears from the others, with their clocks, which version they run. The leader does not
 //! go by that: before it proposes a higher level it asks every member once more, so that one that is
 //! away, or was taken back to an older version, holds the level where it is.
+//!
+//! An empty log has level 1. The founders of a new cluster hold back reads and proposals until the level that they
+//! share is committed, so clients never see that first level, unless a founder is absent and might not know another.
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures_util::future::join_all;
 use stint_core::{Command, Level, WorkerId};
 use stint_failpoint::failpoint;
 use stint_storage::Store;
+use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::LEVEL_LOOK;
+use crate::limits::{ABSENT_FOUNDER_WAIT, FOUNDING_LOOK, FOUNDING_TIMEOUT, LEVEL_LOOK};
 use crate::members::ask;
 use crate::version::Build;
 
@@ -81,7 +86,9 @@ impl Inner {
     /// Refuses what the cluster's level does not have yet. A level that has risen may not be known
     /// here yet, so that the leader is asked before somebody is told so.
     pub(crate) async fn is_level_for(&self, command: &Command) -> Result<(), Error> {
-        if self.level_for(command).is_ok() {
+        // The barrier also waits for the first level of a new cluster.
+        let must_wait = self.is_founding() && !matches!(command, Command::RaiseLevel { .. });
+        if !must_wait && self.level_for(command).is_ok() {
             return Ok(());
         }
         self.barrier().await?;
@@ -95,38 +102,48 @@ impl Inner {
         if needs == Level::FIRST {
             return Ok(());
         }
-        let has = self.applied.read().state.level();
+        let has = self.level();
         if needs <= has { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
     }
 
-    /// The level that all members know, if it is higher than the cluster's. Each of them is asked now.
-    async fn known_to_all(self: &Arc<Self>) -> Option<Level> {
-        let level = self.applied.read().state.level();
-        if level >= Level::NEWEST {
-            return None;
+    /// Returns whether this replica is creating the cluster, and requests must wait for its first level.
+    pub(crate) fn is_founding(&self) -> bool {
+        self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
+    }
+
+    /// Explains what a request waits for while [`Self::is_founding`] holds.
+    pub(crate) fn why_founding(&self) -> String {
+        match self.leader() {
+            Some(_) => "the founders of this new cluster have not agreed on a feature level yet",
+            None => "none is known",
         }
+        .to_owned()
+    }
+
+    fn level(&self) -> Level {
+        self.applied.read().state.level()
+    }
+
+    /// Asks every member now, and returns the newest level that all of them know; `None` if one does not answer.
+    async fn shared_level(self: &Arc<Self>) -> Option<Level> {
         let others = self.other_nodes();
         let asks = others.iter().map(|(id, address)| ask::ask(self, *id, address));
         let mut all = Level::NEWEST;
         for answer in join_all(asks).await {
             all = all.min(answer?.build.newest_level);
         }
-        (all > level).then_some(all)
+        Some(all)
     }
-}
 
-/// Raises the level of the cluster, as the leader, until the replica stops.
-pub(crate) async fn run(inner: Arc<Inner>) {
-    loop {
-        tokio::time::sleep(LEVEL_LOOK).await;
-        if !inner.raft.is_leader() {
-            continue;
+    /// Proposes the level if this replica leads and the cluster has a lower one.
+    async fn raise_level(&self, to: Level) {
+        if !self.raft.is_leader()
+            || to <= self.level()
+            || failpoint!("consensus::level::raise").is_err()
+        {
+            return;
         }
-        let Some(to) = inner.known_to_all().await else { continue };
-        if failpoint!("consensus::level::raise").is_err() {
-            continue;
-        }
-        match inner.propose(Command::RaiseLevel { to }, None).await {
+        match self.propose(Command::RaiseLevel { to }, None).await {
             Ok(Err(refusal)) => {
                 tracing::warn!(%refusal, level = to.get(), "the feature level stays");
             }
@@ -135,6 +152,45 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             }
             Err(error) => tracing::warn!(%error, level = to.get(), "the feature level stays"),
         }
+    }
+}
+
+/// Raises the level of the cluster, as the leader, until the replica stops.
+pub(crate) async fn run(inner: Arc<Inner>) {
+    agree_on_first_level(&inner).await;
+    inner.awaits_level.store(false, Ordering::Relaxed);
+    loop {
+        tokio::time::sleep(LEVEL_LOOK).await;
+        if inner.raft.is_leader()
+            && inner.level() < Level::NEWEST
+            && let Some(to) = inner.shared_level().await
+        {
+            inner.raise_level(to).await;
+        }
+    }
+}
+
+/// Returns once a new cluster has the level that its founders share, or has to start without it.
+async fn agree_on_first_level(inner: &Arc<Inner>) {
+    let mut elected = None;
+    while inner.is_founding() {
+        if inner.leader().is_some() {
+            let elected = *elected.get_or_insert_with(Instant::now);
+            let timeout = match inner.shared_level().await {
+                Some(Level::FIRST) => return,
+                Some(to) => {
+                    inner.raise_level(to).await;
+                    FOUNDING_TIMEOUT
+                }
+                None => ABSENT_FOUNDER_WAIT,
+            };
+            if elected.elapsed() >= timeout && inner.is_founding() {
+                return tracing::warn!(
+                    "not all founders answer: the cluster has feature level 1 until they do"
+                );
+            }
+        }
+        tokio::time::sleep(FOUNDING_LOOK).await;
     }
 }
 

@@ -19,7 +19,7 @@ use stint_proto::log::v1 as pb;
 use stint_storage::{Durable, LevelMark, Log};
 use tokio::time::Instant;
 
-use crate::blocking::blocking;
+use crate::blocking::{blocking, in_place};
 use crate::codec::raft::{
     Entry, LogId, Types, Vote, decode_entry, encode_entry, log_id_of, log_id_to_wire, vote_of,
     vote_to_wire,
@@ -265,7 +265,8 @@ impl RaftLogStorage<Types> for LogStore {
             }
             None => None,
         };
-        let last = self.last_log_id()?.or(purged);
+        let log = self.clone();
+        let last = blocking(move || log.last_log_id()).await.map_err(io::Error::other)??.or(purged);
         Ok(LogState { last_purged_log_id: purged, last_log_id: last })
     }
 
@@ -329,11 +330,16 @@ impl RaftLogStorage<Types> for LogStore {
         }
         let (failure, waiting) = (self.failure.clone(), Arc::clone(&self.waiting));
         waiting.lock().appends.push_back(Instant::now());
-        self.log.append(encoded, move |outcome| {
+        let done = move |outcome: Result<(), stint_storage::Error>| {
             // They are answered in the order in which they were queued.
             waiting.lock().appends.pop_front();
             callback.io_completed(outcome.map_err(|error| failure.report("the log", &error)));
-        });
+        };
+        if self.log.is_backlogged() {
+            in_place(|| self.log.append(encoded, done));
+        } else {
+            self.log.append(encoded, done);
+        }
         Ok(())
     }
 

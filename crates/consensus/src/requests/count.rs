@@ -24,6 +24,8 @@ impl Replica {
 
 impl Applied {
     fn count_jobs(&self) -> Result<Option<BTreeMap<Status, u64>>, stint_storage::Error> {
+        // This keeps the applier away without a queued write lock on the view, which would block all its readers.
+        let whole = self.whole();
         let view = self.read();
         let live = view.state.count_by_status().iter();
         let mut counts: BTreeMap<Status, u64> = live
@@ -34,9 +36,9 @@ impl Applied {
         }
         // Of these some are on disk by now, as they are or as they were.
         let leaving: Vec<_> = view.leaving.keys().map(|id| id.to_bytes()).collect();
-        // While the view is held, nothing gets to the disk that is not in it.
-        let over = self.store().state.counted()?;
         drop(view);
+        let over = self.store().state.counted()?;
+        drop(whole);
         let over = over.map(|over| over.without(&leaving)).transpose()?.flatten();
         let Some(over) = over else { return Ok(None) };
         for (kind, count) in over {

@@ -78,6 +78,9 @@ impl Inner {
     }
 
     async fn read_index_once(&self) -> Result<u64, String> {
+        if self.is_founding() {
+            return Err(self.why_founding());
+        }
         if self.raft.is_leader() {
             return self.read_index_here().await;
         }

@@ -9,6 +9,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
+use crate::blocking::discard;
 use crate::limits::{SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT};
 
 /// The snapshots that come in, of which one does at a time.
@@ -51,7 +52,8 @@ impl Incoming {
     /// Forgets what was kept for too long.
     pub(crate) fn expire(&self) {
         let is_old = |partial: &mut Partial| partial.since.elapsed() >= SNAPSHOT_KEPT;
-        drop(self.partial.lock().take_if(is_old));
+        let expired = self.partial.lock().take_if(is_old);
+        discard(expired);
     }
 
     /// Writes the frames of a peer's snapshot beside our own state, and checks the whole. What its head
@@ -69,12 +71,14 @@ impl Incoming {
         let mut writer = match former {
             Some(former) if from > 0 => {
                 if former.transfer != transfer || former.writer.frames() != from {
+                    discard(Some(former));
                     return Err(Status::aborted("the snapshot cannot go on there"));
                 }
                 former.writer
             }
-            _ if from > 0 => return Err(Status::aborted("nothing of this snapshot is here")),
-            _ => {
+            None if from > 0 => return Err(Status::aborted("nothing of this snapshot is here")),
+            former => {
+                discard(former);
                 let store = store.clone();
                 blocking(move || store.receive()).await?
             }

@@ -14,6 +14,7 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
+use crate::blocking::discard;
 use crate::limits::{
     SNAPSHOT_FRAME_TIMEOUT, SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT, SNAPSHOT_WINDOW_BYTES,
 };
@@ -103,22 +104,31 @@ impl Outgoing {
             timeout(SNAPSHOT_TURN_TIMEOUT, sender).await.ok();
         }
         let (_, sending) = self.kept.lock().remove(&peer)?;
-        (sending.index() == index).then_some(sending)
+        if sending.index() == index {
+            return Some(sending);
+        }
+        discard(Some(sending));
+        None
     }
 
     /// Keeps what goes on when the peer is reached again.
     pub(crate) fn keep(&self, peer: u64, sending: Sending) {
-        self.kept.lock().insert(peer, (Instant::now(), sending));
+        let previous = self.kept.lock().insert(peer, (Instant::now(), sending));
+        discard(previous);
     }
 
     /// It has arrived.
     pub(crate) fn forget(&self, peer: u64) {
-        self.kept.lock().remove(&peer);
+        let sent = self.kept.lock().remove(&peer);
+        discard(sent);
     }
 
     /// Forgets what was kept for too long: each holds room on the disk.
     pub(crate) fn expire(&self) {
-        self.kept.lock().retain(|_, (since, _)| since.elapsed() < SNAPSHOT_KEPT);
+        let is_old =
+            |_: &u64, (since, _): &mut (Instant, Sending)| since.elapsed() >= SNAPSHOT_KEPT;
+        let expired: Vec<_> = self.kept.lock().extract_if(.., is_old).collect();
+        discard(Some(expired).filter(|expired| !expired.is_empty()));
     }
 }
 

@@ -157,6 +157,10 @@ impl Shared {
         }
     }
 
+    pub(super) fn queued_bytes(&self) -> usize {
+        held(&self.queue).bytes
+    }
+
     pub(super) fn put_later(&self, key: &'static str, value: &[u8]) -> Result<(), Error> {
         let mut queue = held(&self.queue);
         // It may say something of what has failed.
