@@ -157,8 +157,6 @@ fn gather(cluster: &Cluster) -> Vec<Machine> {
     for (i, machine) in machines.iter_mut().enumerate() {
         machine.args.push(format!("--set=worker.labels.zone={}", i % 4));
         machine.spawn(cluster);
-        // One by one: they share their processors with the replicas.
-        machine.writes("log", "is registered");
     }
     super::is_offered(cluster, "each", MACHINES);
     machines
