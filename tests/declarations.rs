@@ -12,6 +12,8 @@ use crate::harness::program::{Run, stint};
 use crate::harness::records::lines;
 use crate::harness::{Cluster, Options, wait_for};
 
+mod calendars;
+mod exclusive;
 mod rules;
 
 const GREET: &str = r#"

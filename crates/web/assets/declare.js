@@ -98,7 +98,7 @@ async function open() {
       const one = named.length === 1 ? named[0].action : kind === "action" && !planned.differences.some((it) => it.kind === "action") && action;
       leave(one ? `/actions/${encodeURIComponent(one)}` : "/actions");
     });
-    fill(outcome, h("div.card", h("h2", "What would change"), isAgain && outdated(), h("p.faint", summary(planned)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
+    fill(outcome, h("div.card", h("h2", "What would change"), isAgain && outdated(), h("p.faint", summary(planned)), (planned.warnings ?? []).map((it) => h("p.warn", { role: "alert" }, it)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
     // A second Enter must not agree to what nobody has read.
     (isAgain ? outcome.querySelector(".diffs") : go).focus();
   }

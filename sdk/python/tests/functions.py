@@ -94,8 +94,24 @@ def functions_are_checked_before_anything_is_sent(cluster: Cluster, client: Clie
         assert said.returncode == 1 and not said.stdout and words in said.stderr, said
 
 
+def a_function_does_not_replace_that_of_another_module(cluster: Cluster, client: Client) -> None:
+    texts = []
+    for module in ["mailer", "texter"]:
+        (cluster.work / f"{module}.py").write_text("import stint\n@stint.job\ndef send() -> None: ...")
+        texts.append(declare(module, cluster.work).stdout)
+    client.apply(texts[0])
+    with raises(errors.InvalidParameters, 'action send belongs to the set "mailer"'):
+        client.apply(texts[1])
+    assert "mailer:send" in client.export(action="send")
+    client.apply(texts[1], take_over=True)
+    assert "texter:send" in client.export(action="send")
+    for module in ["mailer", "texter"]:
+        client.apply(f'set = "{module}"', prune=True)
+
+
 TESTS = [
     functions_get_and_give_their_types_in_warm_processes,
     functions_that_fail_say_why,
     functions_are_checked_before_anything_is_sent,
+    a_function_does_not_replace_that_of_another_module,
 ]

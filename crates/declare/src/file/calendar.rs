@@ -133,7 +133,7 @@ fn read_text(text: &str, written: &Written, today: NaiveDate) -> Result<Calendar
     let horizon = is_cut.then(|| {
         format!(
             "it is cut off after {last}, because a calendar holds at most {CALENDAR_DAYS_MAX} days. Applying the \
-             file in a later year extends it; `stint status` warns a year before it runs out"
+             file in a later year extends it; the cluster warns a year before it runs out"
         )
     });
     let warnings = filter.warnings().chain(horizon).collect();

@@ -10,6 +10,7 @@ use super::jobs::done;
 use super::{Api, ApiError, Caller};
 use crate::limits;
 
+mod collisions;
 mod fit;
 mod plan;
 mod there;
@@ -31,6 +32,8 @@ pub(crate) struct DeclareForm {
     pub(crate) is_dry_run: bool,
     /// What is removed because the text does not have it.
     pub(crate) prune: Prune,
+    /// Whether declarations may be moved to or from an exclusive set.
+    pub(crate) take_over: bool,
     /// The fingerprint of the differences that somebody has agreed to; empty agrees to any.
     pub(crate) plan: String,
 }
@@ -75,6 +78,8 @@ pub(crate) struct Declared {
     pub(crate) left_out: u64,
     /// The fingerprint of all of them.
     pub(crate) plan: String,
+    /// Consequences that the caller may not intend.
+    pub(crate) warnings: Vec<String>,
 }
 
 /// What a text is called where it is told what is wrong in it.
@@ -104,7 +109,7 @@ impl Api {
         caller: &Caller,
         form: DeclareForm,
     ) -> Result<Declared, ApiError> {
-        let DeclareForm { text, set, is_dry_run, prune, plan: agreed } = form;
+        let DeclareForm { text, set, is_dry_run, prune, take_over, plan: agreed } = form;
         if text.is_empty() {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
@@ -123,8 +128,11 @@ impl Api {
             let there = self.replica.with_state(There::of);
             let (now, wanted, source, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
-            let plan = move || Plan::new(&there, &wanted, &prune, now, &source);
-            let Plan { set, revision, differences, left_out, fingerprint, changes } =
+            let plan = move || {
+                let checked = collisions::check(&there, &wanted, (&prune, take_over), &source)?;
+                Ok((Plan::new(&there, &checked.wanted, &prune, now, &source)?, checked.warnings))
+            };
+            let (Plan { set, revision, differences, left_out, fingerprint, changes }, warnings) =
                 self.work(caller, plan).await?;
             // Without changes it may be a request that is repeated because its answer was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
@@ -132,8 +140,14 @@ impl Api {
                            that were shown; nothing was changed: look at them again";
                 return Err(ApiError::Conflict(why.to_owned()));
             }
-            let declared =
-                Declared { set: set.clone(), is_dry_run, differences, left_out, plan: fingerprint };
+            let declared = Declared {
+                set: set.clone(),
+                is_dry_run,
+                differences,
+                left_out,
+                plan: fingerprint,
+                warnings,
+            };
             if is_dry_run || changes.is_empty() {
                 return Ok(declared);
             }

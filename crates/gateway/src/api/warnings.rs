@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use stint_consensus::{ClusterStatus, MemberStatus};
+use stint_core::limits::CALENDAR_DAYS_MAX;
 use stint_core::{QueuePause, Selector, State};
 
 use crate::api::health;
@@ -26,7 +27,24 @@ pub(crate) fn of(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<
     some(&mut all, queues(state));
     some(&mut all, stuck(state));
     some(&mut all, offers.missing(state).iter().map(|action| unoffered(state, action)));
+    some(&mut all, calendars(state));
     all
+}
+
+/// Returns a warning for each calendar that is full and ends within a year. A full calendar has most likely been
+/// cut from an endless rule, and schedules that name it would silently change their days.
+pub(super) fn calendars(state: &State) -> impl Iterator<Item = String> {
+    let today = i32::try_from(state.now().as_ms() / 86_400_000).unwrap_or(i32::MAX);
+    let full = state.calendars().filter(|calendar| calendar.days.len() >= CALENDAR_DAYS_MAX);
+    full.filter_map(move |calendar| {
+        let last = calendar.days.last().filter(|last| last.0 <= today.saturating_add(365))?;
+        Some(format!(
+            "calendar {} is full and ends on {}: apply the file of the set \"{}\" again to extend it",
+            calendar.name,
+            stint_schedule::date_of(*last)?,
+            calendar.set
+        ))
+    })
 }
 
 /// What is not about the work.

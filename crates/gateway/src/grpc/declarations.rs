@@ -34,10 +34,11 @@ impl Service {
         request: Request<v0::DeclareRequest>,
     ) -> Result<Response<v0::DeclareResponse>, Status> {
         let caller = caller(&request)?;
-        let v0::DeclareRequest { text, set, dry_run, prune, action, plan } = request.into_inner();
+        let v0::DeclareRequest { text, set, dry_run, prune, action, plan, take_over } =
+            request.into_inner();
         let set = parse::label("set", &set)?;
         let prune = Prune::of(prune, action);
-        let form = DeclareForm { text, set, is_dry_run: dry_run, prune, plan };
+        let form = DeclareForm { text, set, is_dry_run: dry_run, prune, take_over, plan };
         Ok(Response::new(shape::declared(self.0.declare(&caller, form).await?)))
     }
 }

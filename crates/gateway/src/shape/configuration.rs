@@ -79,7 +79,7 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
 
 /// What declarations have changed, or would.
 pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
-    let Declared { set, is_dry_run, differences, left_out, plan } = declared;
+    let Declared { set, is_dry_run, differences, left_out, plan, warnings } = declared;
     let difference = |difference| {
         let Difference { change, kind, action, name, text } = difference;
         let (change, kind) = (change.to_owned(), kind.to_owned());
@@ -92,6 +92,7 @@ pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
         differences: differences.into_iter().map(difference).collect(),
         left_out,
         plan,
+        warnings,
     }
 }
 

@@ -20,6 +20,9 @@ pub(crate) struct Apply {
     /// Also remove what was applied before under the same set, and is no longer in the file.
     #[arg(long)]
     pub(crate) prune: bool,
+    /// Move declarations from other sets to this one, even if one of the sets is exclusive.
+    #[arg(long)]
+    pub(crate) take_over: bool,
     /// The name under which all this is known, in place of `set` in the file.
     #[arg(long, value_name = "NAME")]
     pub(crate) set: Option<String>,

@@ -1,10 +1,11 @@
 //! `stint apply` and `stint export`.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{anyhow, bail};
 use stint_client::{Code, Error, v0};
-use stint_declare::{File, Problem, Source};
+use stint_declare::{Calendar, File, Problem, Source};
 
 use super::{Caller, is_agreed, is_somebody_there};
 use crate::args::Output;
@@ -12,6 +13,9 @@ use crate::args::declarations::{Apply, Export};
 use crate::exit::Exit;
 use crate::limits::APPLY_READ_FIRST_BYTES_MAX;
 use crate::print::{self, counted};
+
+mod calendars;
+mod older;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
     let text = caller.client.declarations(&args.set.unwrap_or_default()).await?;
@@ -34,20 +38,22 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
 }
 
 async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
-    let Apply { file, dry_run, yes, prune, set } = args;
+    let Apply { file, dry_run, yes, prune, take_over, set } = args;
     let texts = Texts::load(&file).map_err(|problems| refused(&problems))?;
     let set = set.unwrap_or_default();
     // Whoever has written it here has said it already, and the terminal is read to its end.
     let is_asked = !dry_run && !yes && file != Path::new("-") && is_somebody_there();
     let text = texts.sent.text.clone();
-    let wanted = v0::DeclareRequest { text, set, dry_run, prune, ..Default::default() };
+    let wanted = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
     let is_for_people = caller.printer.0 == Output::Table;
     let declared = if is_asked {
         agreed(caller, &wanted, &texts).await?
     } else {
-        let declared = caller.client.declare(wanted).await.map_err(|error| texts.explain(error))?;
+        let declared = texts.declare(caller, wanted).await.map_err(|error| texts.explain(error))?;
         if is_for_people {
             show(caller, &declared)?;
+        } else {
+            warn(&declared);
         }
         declared
     };
@@ -66,7 +72,7 @@ async fn agreed(
     texts: &Texts,
 ) -> anyhow::Result<v0::DeclareResponse> {
     loop {
-        let planned = caller.client.declare(v0::DeclareRequest { dry_run: true, ..wanted.clone() });
+        let planned = texts.declare(caller, v0::DeclareRequest { dry_run: true, ..wanted.clone() });
         let planned = planned.await.map_err(|error| texts.explain(error))?;
         show(caller, &planned)?;
         if !planned.changed {
@@ -75,9 +81,8 @@ async fn agreed(
         if !is_agreed("Make these changes? Write yes:")? {
             bail!("nothing was changed");
         }
-        match caller
-            .client
-            .declare(v0::DeclareRequest { plan: planned.plan, ..wanted.clone() })
+        match texts
+            .declare(caller, v0::DeclareRequest { plan: planned.plan, ..wanted.clone() })
             .await
         {
             Err(error) if error.code() == Some(&Code::Conflict) => {
@@ -95,6 +100,8 @@ async fn agreed(
 struct Texts {
     sent: Source,
     sources: Vec<Source>,
+    /// As they were read here, with the names of their events.
+    calendars: BTreeMap<String, Calendar>,
 }
 
 impl Texts {
@@ -102,14 +109,31 @@ impl Texts {
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
         let sources = Source::load(path)?;
         if let Some(sent) = sent_unread(&sources).cloned() {
-            return Ok(Self { sent, sources });
+            return Ok(Self { sent, sources, calendars: BTreeMap::new() });
         }
         let file = stint_declare::read(&sources)?;
         let sent = match sources.as_slice() {
             [only] if is_whole(&file, only) => only.clone(),
             _ => Source::of_text("", &stint_declare::write(&file)),
         };
-        Ok(Self { sent, sources })
+        Ok(Self { sent, sources, calendars: file.calendars })
+    }
+
+    /// Sends the request. If the replica is too old to know `exclusive`, the check is made here.
+    async fn declare(
+        &self,
+        caller: &Caller,
+        request: v0::DeclareRequest,
+    ) -> Result<v0::DeclareResponse, Error> {
+        let mut declared = match caller.client.declare(request.clone()).await {
+            Err(error) if older::rejects_exclusive(&error) => {
+                let Ok(file) = stint_declare::read(&self.sources) else { return Err(error) };
+                older::declare(caller, request, file, error).await?
+            }
+            answer => answer?,
+        };
+        calendars::annotate(&mut declared, &self.calendars);
+        Ok(declared)
     }
 
     /// Tells what the cluster finds wrong in the text by the files and lines where it was written.
@@ -174,6 +198,7 @@ fn is_whole(file: &File, source: &Source) -> bool {
 fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     if !planned.changed {
         print::note("nothing to change: the cluster is as the file says");
+        warn(planned);
         return Ok(());
     }
     let more = (planned.left_out > 0).then(|| format!("and {} more", planned.left_out));
@@ -184,10 +209,17 @@ fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
         // Whoever is asked has to see it, and standard output is for JSON alone.
         Output::Json => lines.for_each(|line| print::note(&line)),
     }
+    warn(planned);
     if planned.dry_run {
         print::note(&summary(planned));
     }
     Ok(())
+}
+
+fn warn(planned: &v0::DeclareResponse) {
+    for warning in &planned.warnings {
+        print::note(&format!("WARNING: {}", print::plain(warning)));
+    }
 }
 
 /// How many of what changes how.

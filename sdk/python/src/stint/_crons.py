@@ -86,10 +86,17 @@ class Crons(Calls):
 
 class Declarations(Calls):
     async def apply(
-        self, text: str, *, set: str = "", prune: bool = False, dry_run: bool = False, plan: str = ""
+        self,
+        text: str,
+        *,
+        set: str = "",
+        prune: bool = False,
+        dry_run: bool = False,
+        plan: str = "",
+        take_over: bool = False,
     ) -> v0.DeclareResponse:
         """Makes the cluster as a text in TOML says; with the `plan` of a dry run only by the changes that it showed."""
-        request = v0.DeclareRequest(text=text, set=set, prune=prune, dry_run=dry_run, plan=plan)
+        request = v0.DeclareRequest(text=text, set=set, prune=prune, dry_run=dry_run, plan=plan, take_over=take_over)
         return await self.call(rpc.Declarations.Declare, request, timeout=max(self._timeout, limits.DECLARE_MAX))
 
     async def export(self, *, set: str = "", action: str = "") -> str:

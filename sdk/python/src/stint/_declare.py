@@ -27,7 +27,7 @@ def declarations(modules: Iterable[ModuleType], *, set: str, python: str, direct
             if first.function is not function.function:
                 raise ValueError(f"{its_target} and {target} are both the action {function.name!r}: give one a name=")
             actions[function.name] = action(first, [python, "-m", "stint", "run", its_target], directory)
-    return tomli_w.dumps({"set": set, "actions": actions})
+    return tomli_w.dumps({"set": set, "exclusive": True, "actions": actions})
 
 
 def action(function: Function[..., Any, Any], command: list[str], directory: str) -> object:

@@ -172,7 +172,7 @@ fn take_over(
 }
 
 /// What the file takes over from another set, or from whoever has put it by hand, rules aside.
-fn of_other_sets<'a>(
+pub(super) fn of_other_sets<'a>(
     there: &'a There,
     wanted: &'a File,
 ) -> impl Iterator<Item = (Subject, Option<&'a str>)> {

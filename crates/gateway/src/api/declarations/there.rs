@@ -79,6 +79,11 @@ impl There {
         at.ok().and_then(|at| self.rules.get(at))
     }
 
+    /// Returns the action that sends mail or calls a webhook for this notifier.
+    pub(super) fn sender(&self, notifier: &str) -> Option<&Arc<DeclaredAction>> {
+        self.senders.iter().find(|one| one.name.strip_prefix(SENDER_PREFIX) == Some(notifier))
+    }
+
     /// What an action is to a worker that has it in its own file.
     pub(super) fn own_offer(&self, action: &str) -> Option<&ActionOffer> {
         self.workers.iter().find_map(|worker| worker.actions.get(action))
@@ -204,7 +209,12 @@ impl There {
 
     /// Whether a file decides what becomes of a rule. A table says all of its subject, so a key that was taken out
     /// of it goes without pruning. What a third set says of an action stays.
-    fn is_replaced(&self, declared: &DeclaredRule, wanted: &File, prune: &Prune) -> bool {
+    pub(super) fn is_replaced(
+        &self,
+        declared: &DeclaredRule,
+        wanted: &File,
+        prune: &Prune,
+    ) -> bool {
         let key = declared.rule.key();
         let (subject, is_ours) = (Subject::from(&key), declared.set == wanted.set);
         if wanted.rules.contains_key(&key) || is_ours && prune.takes(subject.action()) {

@@ -180,12 +180,14 @@ pub(in crate::http) fn action_config(body: Json<'_>) -> Result<ActionConfigForm,
 
 /// What the cluster is to declare.
 pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiError> {
-    let mut fields = body.fields(&["text", "set", "dryRun", "prune", "action", "plan"])?;
+    let mut fields =
+        body.fields(&["text", "set", "dryRun", "prune", "action", "plan", "takeOver"])?;
     Ok(DeclareForm {
         text: fields.text("text")?,
         set: parse::label("set", &fields.text("set")?)?,
         is_dry_run: fields.if_given("dryRun", boolean)?.unwrap_or(false),
         plan: fields.text("plan")?,
+        take_over: fields.if_given("takeOver", boolean)?.unwrap_or(false),
         prune: Prune::of(
             fields.if_given("prune", boolean)?.unwrap_or(false),
             fields.text("action")?,

@@ -1,0 +1,140 @@
+//! Declarations that a file would take from other sets: refused if either set is exclusive, and otherwise reported.
+//!
+//! The check runs here and not in the log. That is safe because the changes carry the revision that they were
+//! planned from, and the log refuses them if any declaration has changed since.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use stint_core::RuleKey;
+use stint_declare::{File, Source, Subject};
+use stint_schedule::day_of;
+
+use super::there::There;
+use super::{Prune, wrong};
+use crate::api::ApiError;
+
+/// Sets that get a warning of their own, and declarations that each warning names. The differences list all.
+const NAMED_MAX: usize = 5;
+
+/// A file that may be applied.
+pub(super) struct Checked<'a> {
+    /// The file with the rule that marks an exclusive set, and without the declarations that stay with other sets.
+    pub(super) wanted: Cow<'a, File>,
+    pub(super) warnings: Vec<String>,
+}
+
+/// Refuses a file that takes from or for an exclusive set, unless the caller asks to `take_over`.
+pub(super) fn check<'a>(
+    there: &There,
+    wanted: &'a File,
+    (prune, take_over): (&Prune, bool),
+    source: &Source,
+) -> Result<Checked<'a>, ApiError> {
+    let is_exclusive = wanted.exclusive == Some(true);
+    let taken = if take_over { BTreeSet::new() } else { taken(there, wanted, prune) };
+    let (mut file, mut refused) = (Cow::Borrowed(wanted), Vec::new());
+    let mut moved: BTreeMap<&str, Vec<&Subject>> = BTreeMap::new();
+    for (subject, owner) in &taken {
+        if !is_exclusive {
+            moved.entry(owner).or_default().push(subject);
+        } else if is_shared(there, wanted, subject) {
+            leave_out(file.to_mut(), subject);
+        } else {
+            let exclusive = &wanted.set;
+            let what = format!(
+                "{subject} belongs to the set \"{owner}\", and the set \"{exclusive}\" is exclusive: rename \
+                 it, or move it to \"{}\" with --take-over (takeOver in the API)",
+                wanted.set
+            );
+            refused.push((keys_of(subject), what));
+        }
+    }
+    if !refused.is_empty() {
+        return Err(wrong(&source.problems(refused)));
+    }
+    let warnings = warnings(&wanted.set, &moved);
+    Ok(Checked { wanted: file, warnings })
+}
+
+/// Returns each declaration that the file would take or replace, with the set that has it now.
+fn taken<'a>(there: &'a There, wanted: &'a File, prune: &Prune) -> BTreeSet<(Subject, &'a str)> {
+    let rules = there.rules().filter(|rule| rule.set != wanted.set);
+    let rules = rules.filter(|rule| there.is_replaced(rule, wanted, prune));
+    let rules = rules.map(|declared| (Subject::from(&declared.rule.key()), declared.set.as_str()));
+    // A cron that was put by hand belongs to no set.
+    let others = super::plan::of_other_sets(there, wanted);
+    others.filter_map(|(subject, set)| Some((subject, set?))).chain(rules).collect()
+}
+
+/// Returns whether both sets declare the same notifier, limit or calendar. Files of several hosts often do, and
+/// nothing is lost if it stays with the set that has it.
+fn is_shared(there: &There, wanted: &File, subject: &Subject) -> bool {
+    let is_same_rule =
+        |key: RuleKey| there.rule(&key).map(|now| &now.rule) == wanted.rules.get(&key);
+    match subject {
+        Subject::Limit(name) => is_same_rule(RuleKey::Pool(name.clone())),
+        Subject::Notifier(name) => {
+            is_same_rule(RuleKey::Notifier(name.clone()))
+                && wanted.senders.get(name).is_none_or(|sender| {
+                    there.sender(name).is_some_and(|now| now.definition == sender.definition())
+                })
+        }
+        Subject::Calendar(name) => {
+            there.calendar(name).zip(wanted.calendars.get(name)).is_some_and(|(now, new)| {
+                new.dates.iter().copied().map(day_of).eq(now.days.iter().copied())
+            })
+        }
+        Subject::Defaults(_)
+        | Subject::Check(_)
+        | Subject::Action(_)
+        | Subject::ActionConfig(_)
+        | Subject::Schedule { .. } => false,
+    }
+}
+
+fn leave_out(file: &mut File, subject: &Subject) {
+    if let Subject::Limit(name) = subject {
+        file.rules.remove(&RuleKey::Pool(name.clone()));
+    } else if let Subject::Notifier(name) = subject {
+        file.rules.remove(&RuleKey::Notifier(name.clone()));
+        file.senders.remove(name);
+    } else if let Subject::Calendar(name) = subject {
+        file.calendars.remove(name);
+    }
+}
+
+/// Returns the TOML keys that lead to a declaration, for the line number in an error.
+fn keys_of(subject: &Subject) -> Vec<&str> {
+    match subject {
+        Subject::Defaults(_) => vec!["defaults"],
+        Subject::Notifier(name) => vec!["notifiers", name],
+        Subject::Limit(name) => vec!["limits", name],
+        Subject::Check(name) => vec!["checks", name],
+        Subject::Calendar(name) => vec!["calendars", name],
+        Subject::Action(name) => vec!["actions", name],
+        Subject::ActionConfig(name) => vec!["action_configs", name],
+        Subject::Schedule { action, name } => {
+            vec!["actions", action, "schedules", name.as_deref().unwrap_or("")]
+        }
+    }
+}
+
+fn warnings(set: &str, moved: &BTreeMap<&str, Vec<&Subject>>) -> Vec<String> {
+    let warning = |(owner, subjects): (&&str, &Vec<&Subject>)| {
+        let mut names: Vec<_> = subjects.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        if subjects.len() > NAMED_MAX {
+            names.push(format!("and {} more", subjects.len() - NAMED_MAX));
+        }
+        format!(
+            "the set \"{set}\" takes over from the set \"{owner}\", and replaces its version of: {}. If both are \
+             meant to exist, rename one and apply both files again. `exclusive = true` beside `set` prevents this",
+            names.join(", ")
+        )
+    };
+    let mut all: Vec<_> = moved.iter().take(NAMED_MAX).map(warning).collect();
+    if moved.len() > NAMED_MAX {
+        all.push(format!("it also takes over from {} more sets", moved.len() - NAMED_MAX));
+    }
+    all
+}

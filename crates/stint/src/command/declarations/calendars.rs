@@ -1,0 +1,44 @@
+//! Event names in the differences of calendars. The cluster knows only the days, so the names are added here.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono::NaiveDate;
+use stint_client::v0;
+use stint_declare::Calendar;
+
+/// Rewrites the difference of each calendar that comes from a file, and adds the warnings from reading the files.
+pub(super) fn annotate(declared: &mut v0::DeclareResponse, calendars: &BTreeMap<String, Calendar>) {
+    for difference in declared.differences.iter_mut().filter(|one| one.kind == "calendar") {
+        if let Some(calendar) = calendars.get(&difference.name).filter(|one| !one.events.is_empty())
+        {
+            difference.text = by_day(&difference.text, calendar);
+        }
+    }
+    for (name, calendar) in calendars {
+        let warnings = calendar.warnings.iter().map(|text| format!("calendar {name}: {text}"));
+        declared.warnings.extend(warnings);
+    }
+}
+
+/// Turns a difference with rows of dates into one with a line for each day that is added or removed.
+fn by_day(text: &str, calendar: &Calendar) -> String {
+    let (mut added, mut removed, mut lines) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+    for line in text.lines() {
+        match line.strip_prefix("    ").and_then(|line| line.split_once(' ')) {
+            None => lines.push(line.to_owned()),
+            Some((_, key)) if key.starts_with("set = ") => lines.push(line.to_owned()),
+            Some((sign, row)) => {
+                let days = row.split('"').filter_map(|day| day.parse::<NaiveDate>().ok());
+                if sign == "+" { added.extend(days) } else { removed.extend(days) }
+            }
+        }
+    }
+    // A day that is in both has only moved to another row.
+    for day in added.symmetric_difference(&removed) {
+        let sign = if added.contains(day) { '+' } else { '-' };
+        let names = calendar.events.get(day).map(|names| names.join("; ")).unwrap_or_default();
+        let line = format!("    {sign} {day}  {}", names.replace('\n', " "));
+        lines.push(line.trim_end().to_owned());
+    }
+    lines.join("\n")
+}
