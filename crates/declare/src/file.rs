@@ -113,6 +113,9 @@ impl File {
 
     /// The feature level at which all replicas can read it.
     pub fn needs_level(&self) -> Level {
+        if self.actions.values().any(|action| action.waits_for_background) {
+            return Level::SIXTH;
+        }
         let is_of_fifth = |action: &Action| {
             action.placement.is_some() || action.reuse > 0 || action.container.is_some()
         };
