@@ -1,6 +1,7 @@
 //! The command line as people and scripts use it.
 
 mod dev;
+mod import;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};

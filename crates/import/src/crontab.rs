@@ -5,95 +5,103 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
-use crate::options::{Form, Options, Source};
+use crate::options::{Cron, Options, Source};
 use crate::plan::{Action, Keys, Part, Plan, Schedule, Value};
 use crate::timing::{self, Dialect, Timing};
 
 mod command;
 mod comment;
+mod fields;
 mod form;
 mod line;
 mod prefix;
+mod table;
 mod variables;
 
 use line::{Entry, Parsed};
+use table::Table;
 use variables::Variables;
+
+/// How late a run may still start. Cron makes up for the same time when it wakes up late.
+const MISSED_WINDOW: &str = "5m";
 
 /// Reads crontabs.
 ///
 /// # Errors
 /// All lines that no cron would take.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
-    let mut reader = Reader::new(options);
+    let (mut tables, mut problems) = (Vec::new(), Vec::new());
     for source in sources {
-        reader.source(source);
+        match Table::new(source, options) {
+            Ok(table) => tables.push(table),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    let is_cronie = tables.iter().any(Table::needs_cronie);
+    let mut reader = Reader {
+        options,
+        cron: options.cron.unwrap_or(if is_cronie { Cron::Cronie } else { Cron::Debian }),
+        shared_locks: prefix::shared_locks(tables.iter().flat_map(Table::commands)),
+        plan: Plan::default(),
+        names: Names::of_actions(options),
+        actions: BTreeMap::new(),
+        environment_bytes: 0,
+        problems,
+        has_local_times: false,
+    };
+    for table in &tables {
+        reader.table(table);
+    }
+    if let [table] = tables.as_slice() {
+        reader.plan.scope.clone_from(&table.owner);
     }
     reader.finish()
 }
 
 struct Reader<'a> {
     options: &'a Options,
+    cron: Cron,
+    shared_locks: BTreeSet<String>,
     plan: Plan,
     names: Names,
+    /// The actions of the current file by their keys: the position in the plan, and the names of the schedules.
+    actions: BTreeMap<Vec<(&'static str, Value)>, (usize, Names)>,
+    environment_bytes: usize,
     problems: Vec<String>,
-    /// Some schedule goes by the clock of a machine that nobody has named.
+    /// Whether some schedule uses the host's time zone.
     has_local_times: bool,
-    /// Some command runs as whoever the crontab belongs to.
-    has_owner: bool,
 }
 
 /// One entry with what holds for it.
 struct Job<'a> {
-    entry: Entry<'a>,
+    schedule: &'a str,
     place: String,
     /// The comment right above it, if it is about this entry alone.
     comment: Vec<String>,
-    user: Option<String>,
-    command: String,
+    user: Option<&'a str>,
+    command: &'a str,
 }
 
-impl<'a> Reader<'a> {
-    fn new(options: &'a Options) -> Self {
-        Self {
-            options,
-            plan: Plan::default(),
-            names: Names::default(),
-            problems: Vec::new(),
-            has_local_times: false,
-            has_owner: false,
-        }
-    }
-
-    fn source(&mut self, source: &Source) {
-        let lines: Vec<_> = source.text.lines().map(line::read).collect();
-        let entries = lines.iter().filter_map(|line| match line {
-            Parsed::Entry(entry) => Some(entry.rest),
-            Parsed::Blank | Parsed::Comment(_) | Parsed::Variable(..) | Parsed::Wrong(_) => None,
-        });
-        let entries: Vec<_> = entries.collect();
-        let is_system = match &self.options.form {
-            Some(form) => *form == Form::System,
-            None => match form::is_system(&source.text, &entries) {
-                Ok(is_system) => is_system,
-                Err(problem) => return self.problems.push(problem),
-            },
-        };
-        if is_system && self.options.form.is_none() {
-            self.plan.parts.extend(form::doubt(&entries).map(Part::Remark));
-        }
-        let locks = prefix::shared_locks(entries.iter().map(|rest| {
-            if is_system {
-                rest.split_once([' ', '\t']).map_or("", |(_, command)| command.trim_start())
-            } else {
-                rest
-            }
-        }));
-        let mut variables = Variables::default();
+impl Reader<'_> {
+    fn table(&mut self, table: &Table<'_>) {
+        let Table { source, lines, .. } = table;
+        self.plan.parts.extend(table.remarks.iter().cloned().map(Part::Remark));
+        self.names.set_scope(table.scope.as_deref());
+        self.actions.clear();
+        let mut variables = Variables::new(self.cron, &self.options.host_variables);
         // Comments that wait for what comes below them.
         let mut comments: Vec<(usize, String)> = Vec::new();
         for (at, line) in lines.iter().enumerate() {
             let place = source.lines(at + 1, at + 1);
+            if self.environment_bytes > ENVIRONMENT_BYTES_MAX {
+                return self.problems.push(format!(
+                    "{place}: the variables of all entries together exceed the limit of {} MiB; split \
+                     the crontab",
+                    ENVIRONMENT_BYTES_MAX >> 20
+                ));
+            }
             match line {
                 Parsed::Blank => self.comments(source, &mut comments),
                 Parsed::Comment(text) => comments.push((at + 1, (*text).to_owned())),
@@ -103,15 +111,20 @@ impl<'a> Reader<'a> {
                     self.plan.parts.extend(remarks);
                 }
                 Parsed::Wrong(what) => self.problems.push(format!("{place}: {what}")),
-                Parsed::Entry(entry) => {
+                Parsed::Entry(Entry { schedule, rest }) => {
                     // What stands above several entries is about all of them.
                     if matches!(lines.get(at + 1), Some(Parsed::Entry(_))) {
                         self.comments(source, &mut comments);
                     }
-                    let texts = self.without_templates(source, std::mem::take(&mut comments));
-                    match self.job(entry, place, texts, is_system) {
-                        Ok(job) => self.entry(job, &mut variables, &locks),
-                        Err(problem) => self.problems.push(problem),
+                    let comment = self.without_templates(source, std::mem::take(&mut comments));
+                    match table.user_and_command(rest) {
+                        Some((user, command)) => {
+                            let job = Job { schedule, place, comment, user, command };
+                            self.entry(job, &mut variables);
+                        }
+                        None => self.problems.push(format!(
+                            "{place}: an entry of a system crontab needs a user and a command"
+                        )),
                     }
                 }
             }
@@ -138,87 +151,95 @@ impl<'a> Reader<'a> {
         let (theirs, own): (Vec<_>, Vec<_>) = comments.into_iter().partition(is_template);
         if let (Some((first, _)), Some((last, _))) = (theirs.first(), theirs.last()) {
             let lines = source.lines(*first, *last);
-            let remark = format!("{lines}: how a crontab is written is left out.");
-            self.plan.parts.push(Part::Remark(remark));
+            let text = format!("# {lines}: the comments on crontab syntax are left out.");
+            self.plan.parts.push(Part::Comment(vec![text]));
         }
         own.into_iter().map(|(_, text)| text).collect()
     }
 
-    fn job<'e>(
-        &self,
-        entry: &Entry<'e>,
-        place: String,
-        comment: Vec<String>,
-        is_system: bool,
-    ) -> Result<Job<'e>, String> {
-        let owner = match &self.options.form {
-            Some(Form::User(owner)) => owner.clone(),
-            Some(Form::System) | None => None,
-        };
-        let (user, command) = if is_system {
-            let (user, command) = entry.rest.split_once([' ', '\t']).ok_or_else(|| {
-                format!("{place}: there is a user and no command, or a command and no user")
-            })?;
-            (Some(user.to_owned()), command.trim_start())
-        } else {
-            (owner, entry.rest)
-        };
-        Ok(Job { entry: entry.clone(), place, comment, user, command: command.to_owned() })
-    }
-
-    fn entry(&mut self, job: Job<'_>, variables: &mut Variables, locks: &BTreeSet<String>) {
-        let Job { entry, place, mut comment, user, command } = job;
-        if entry.schedule == "@reboot" {
+    fn entry(&mut self, job: Job<'_>, variables: &mut Variables) {
+        let Job { schedule, place, comment, user, command } = job;
+        if schedule == "@reboot" {
             if !comment.is_empty() {
                 self.plan.parts.push(Part::Comment(comment));
             }
             self.plan.parts.push(Part::Remark(format!(
-                "{place}: @reboot {command}: a cluster has no such moment, since some of its replicas always go \
-                 on; have the machine's own init system do it."
+                "{place}: @reboot {command}: not imported, because a schedule cannot start at boot; leave \
+                 it to cron or systemd."
             )));
             return;
         }
+        let seed = format!("{} {command}", self.options.host.as_deref().unwrap_or_default());
+        let fields = fields::resolve(schedule, self.cron, &seed);
         let zone = variables.time_zone().or(self.options.time_zone.as_deref());
-        let timing = match timing::of(&entry.schedule, Dialect::Cron, zone) {
+        let timing = match timing::of(&fields.text, Dialect::Cron, zone) {
             Ok(timing) => timing,
             Err(what) => return self.problems.push(format!("{place}: {what}")),
         };
         self.has_local_times |= variables.time_zone().is_none();
-        self.has_owner |= user.is_none();
-        let command::Command { script, overlap, mut keys, deadline, stop_timeout, mut remarks } =
-            command::of(&command, variables, locks, &place);
-        if let Some(remark) = &timing.remark {
-            remarks.push(format!("{place}: {remark}."));
+        let (command, has_option) = line::without_option(command);
+        let context = command::Context {
+            cron: self.cron,
+            user,
+            variables,
+            shared_locks: &self.shared_locks,
+            is_tied_to_host: self.options.host.is_some(),
+            place: &place,
+        };
+        let command::Command { mut keys, skips_overlap, remarks } = command::of(command, &context);
+        self.environment_bytes += variables.put(&mut keys);
+        let option =
+            "cronie's option -n (mail only on failure) is removed; `notify` works that way";
+        let about_schedule = fields.remarks.iter().chain(&timing.remark).map(String::as_str);
+        let about_schedule = about_schedule.chain(has_option.then_some(option));
+        let mut schedule = Schedule {
+            remarks: about_schedule.map(|remark| format!("{place}: {remark}.")).collect(),
+            keys: schedule_keys(timing, variables),
+            above: Vec::new(),
+        };
+        if skips_overlap {
+            schedule.keys.set("overlap", "skip");
         }
-        keys.set("shell", script);
-        if let Some(user) = user {
-            keys.set("user", user);
+        if fields.never_ran {
+            schedule.keys.set("paused", Value::True);
         }
-        variables.put(&mut keys);
-        for (name, value) in [("deadline", deadline), ("stop_timeout", stop_timeout)] {
-            if let Some(value) = value {
-                keys.set(name, value);
+        self.add(
+            Action { name: String::new(), above: comment, keys, remarks, schedules: vec![] },
+            schedule,
+            command,
+        );
+    }
+
+    /// Adds `schedule` to an earlier action with the same keys, or else to `action`.
+    fn add(&mut self, mut action: Action, mut schedule: Schedule, command: &str) {
+        let identity: Vec<_> =
+            action.keys.0.iter().map(|key| (key.name, key.value.clone())).collect();
+        if let Some((at, names)) = self.actions.get_mut(&identity)
+            && let Some(Part::Action(earlier)) = self.plan.parts.get_mut(*at)
+        {
+            let text = schedule.keys.text("schedule").unwrap_or_default();
+            let name = line::schedule_name(text)
+                .unwrap_or_else(|| format!("schedule-{}", earlier.schedules.len() + 1));
+            schedule.keys.set("name", names.keep(&name));
+            schedule.above = action.above;
+            if earlier.keys.get("max_running").is_some() {
+                schedule.remarks.push(
+                    "While a job of another schedule runs, this one waits; under cron it gave up."
+                        .to_owned(),
+                );
             }
-        }
-        let schedule = schedule(timing, overlap, variables);
-        let is_same = |action: &&mut Action| same_but_for_words(&action.keys, &keys);
-        if let Some(action) = self.plan.actions_mut().find(is_same) {
-            let mut schedule = schedule;
-            schedule.above = comment;
-            schedule.remarks = remarks;
-            add_schedule(action, schedule);
+            earlier.schedules.push(schedule);
             return;
         }
-        let described = comment::description(&comment);
-        let mut words = names::of_command(&prefix::without(&command));
-        if let Some(text) = &described {
-            comment.clear();
-            keys.set("description", text.as_str());
-            words.splice(0..0, comment::short_name(text));
+        let mut words = names::of_command(command);
+        if let Some(text) = comment::description(&action.above) {
+            action.above.clear();
+            words.splice(0..0, comment::short_name(&text));
+            action.keys.set("description", text);
         }
-        let name = self.names.of_words(&words);
-        let schedules = vec![schedule];
-        let action = Action { name, above: comment, keys, remarks, schedules };
+        action.name = self.names.of_words(&words);
+        action.schedules.push(schedule);
+        self.actions.insert(identity, (self.plan.parts.len(), Names::default()));
         self.plan.parts.push(Part::Action(Box::new(action)));
     }
 
@@ -230,61 +251,39 @@ impl<'a> Reader<'a> {
         if !self.problems.is_empty() {
             return Err(self.problems);
         }
+        let notes = &mut self.plan.notes;
+        notes.push(match self.cron {
+            Cron::Debian => "Read as Debian cron reads it. For Fedora, RHEL, SUSE or Arch, use --cron cronie.",
+            Cron::Cronie => "Read as cronie reads it. For Debian or Ubuntu, use --cron debian.",
+        }.to_owned());
         if self.has_local_times {
-            let zone = self.options.time_zone.as_deref().unwrap_or("UTC");
-            self.plan.notes.push(format!(
-                "Times are those of {zone}. If the clock of the cron was another one, import with --time-zone."
-            ));
+            notes.push(timing::zone_note(self.options));
         }
-        if self.has_owner {
-            self.plan.notes.push(
-                "Commands ran as the owner of the crontab, and run here as stint itself does, unless you import \
-                 with --user NAME."
+        if self.options.host_variables.is_empty() {
+            notes.push(
+                "Variables from /etc/environment and the host's locale are not included."
                     .to_owned(),
             );
         }
+        notes.push(
+            "Unlike under cron, a run waits while no worker is available, and starts again if its worker \
+             is lost. See `overlap` and `on_worker_loss`."
+                .to_owned(),
+        );
         Ok(self.plan)
     }
 }
 
-fn schedule(timing: Timing, overlap: Option<&'static str>, variables: &Variables) -> Schedule {
-    let mut schedule = Schedule::default();
-    let keys = &mut schedule.keys;
+fn schedule_keys(timing: Timing, variables: &Variables) -> Keys {
+    let mut keys = Keys::default();
     keys.set("schedule", timing.text);
     if let Some(zone) = timing.time_zone {
         keys.set("time_zone", zone);
     }
-    if let Some(overlap) = overlap {
-        keys.set("overlap", overlap);
-    }
-    if let Some(jitter) = timing.jitter.or_else(|| variables.jitter()) {
+    keys.set("missed", "skip");
+    keys.set("missed_window", MISSED_WINDOW);
+    if let Some(jitter) = variables.jitter() {
         keys.set("jitter", jitter);
     }
-    schedule
-}
-
-/// Whether two entries run the same in the same way.
-fn same_but_for_words(one: &Keys, other: &Keys) -> bool {
-    let values = |keys: &Keys| -> BTreeMap<&'static str, Value> {
-        let all = keys.0.iter().filter(|key| key.name != "description");
-        all.map(|key| (key.name, key.value.clone())).collect()
-    };
-    values(one) == values(other)
-}
-
-/// One more schedule, with a name of its own.
-fn add_schedule(action: &mut Action, mut schedule: Schedule) {
-    let text = schedule.keys.text("schedule").unwrap_or_default();
-    let base = line::schedule_name(text)
-        .unwrap_or_else(|| format!("schedule-{}", action.schedules.len() + 1));
-    let is_taken =
-        |name: &str| action.schedules.iter().any(|other| other.keys.text("name") == Some(name));
-    let mut name = base.clone();
-    let mut number = 1;
-    while is_taken(&name) {
-        number += 1;
-        name = format!("{base}-{number}");
-    }
-    schedule.keys.set("name", name);
-    action.schedules.push(schedule);
+    keys
 }

@@ -4,9 +4,20 @@ use crate::names::Names;
 use crate::node::{self, Node};
 use crate::options::{Options, Source};
 use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
+use crate::selector;
 use crate::shared::Mail;
 use crate::timing::{self, Dialect};
-use crate::{selector, shell};
+
+mod executor;
+mod zone;
+
+/// The time zone of the server's clock.
+struct ServerZone {
+    /// `None` is UTC.
+    name: Option<String>,
+    /// Whether it is only the offset that the jobs' next runs show.
+    is_inferred: bool,
+}
 
 /// Reads jobs.
 ///
@@ -14,55 +25,68 @@ use crate::{selector, shell};
 /// All that is wrong with them.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::default(), Vec::new());
+    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
+    let mut jobs = Vec::new();
     for source in sources {
-        let documents = match node::documents(&source.text) {
-            Ok((documents, _)) => documents,
+        match node::documents(&source.text) {
+            Ok((documents, _)) => {
+                jobs.extend(
+                    documents.into_iter().flat_map(Node::into_list).map(|job| (job, source)),
+                );
+            }
             Err((line, what)) => {
-                problems.push(format!("{}: no JSON: {what}", source.lines(line, line)));
-                continue;
+                problems.push(format!("{}: invalid JSON: {what}", source.lines(line, line)));
             }
-        };
-        for job in documents.into_iter().flat_map(Node::into_list) {
-            if let Some(remark) = without_equal(&job, source) {
-                plan.parts.push(Part::Remark(remark));
-                continue;
-            }
-            match action(job, source, options, &mut names) {
-                Ok(action) => plan.parts.push(Part::Action(Box::new(action))),
-                Err(problem) => problems.push(problem),
-            }
+        }
+    }
+    let name = options.time_zone.clone().or_else(|| zone::infer(jobs.iter().map(|(job, _)| job)));
+    let server = ServerZone { is_inferred: name != options.time_zone, name };
+    for (job, source) in jobs {
+        if let Some(remark) = without_equal(&job, source) {
+            plan.parts.push(Part::Remark(remark));
+            continue;
+        }
+        match action(job, source, &server, &mut names) {
+            Ok(action) => plan.parts.push(Part::Action(Box::new(action))),
+            Err(problem) => problems.push(problem),
         }
     }
     if plan.parts.is_empty() && problems.is_empty() {
         problems
             .push("there is no job in it; `curl DKRON:8080/v1/jobs` prints all of them".to_owned());
     }
+    plan.scope = options.input_name.as_deref().or(plan.only_action()).map(str::to_owned);
+    plan.notes.push(timing::zone_note(&Options { time_zone: server.name, ..Options::default() }));
+    plan.notes.push(
+        "Commands do not inherit the user, directory and variables of the Dkron agent. Set `user`, \
+         `working_dir` and `environment` where they depend on these."
+            .to_owned(),
+    );
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
 /// What is said of a job that a plugin of Dkron does.
 fn without_equal(job: &Node, source: &Source) -> Option<String> {
-    let mut job = job.clone();
-    let (executor, _) = job.take_text("executor")?;
-    if ["", "shell", "http"].contains(&executor.as_str()) {
+    let executor = job.text_of("executor")?;
+    if ["", "shell", "http"].contains(&executor) {
         return None;
     }
-    let (name, _) = job.take_text("name").unwrap_or_default();
+    let name = job.text_of("name").unwrap_or_default();
     let place = source.lines(job.first, job.last);
     Some(format!(
-        "{place}: the job {name} has the executor {executor}, which has no equal: write what it does as a \
-         command."
+        "{place}: the job {name} has the executor {executor}, which is not supported: write what it does as \
+         a command."
     ))
 }
 
 fn action(
     mut job: Node,
     source: &Source,
-    options: &Options,
+    server: &ServerZone,
     names: &mut Names,
 ) -> Result<Action, String> {
     let place = source.lines(job.first, job.last);
+    let sample = zone::Sample::of(&job);
     let (id, _) =
         job.take_text("name").ok_or_else(|| format!("{place}: a job without a \"name\""))?;
     let mut action = Action { name: names.keep(&id), ..Action::default() };
@@ -70,14 +94,20 @@ fn action(
     if let Some((text, _)) = job.take_text("displayname").filter(|(text, _)| !text.is_empty()) {
         action.keys.set("description", text);
     }
-    run(&mut job, &mut action, &mut left, source)
+    executor::run((&mut job, &id), &mut action, &mut left, source)
         .map_err(|what| format!("{place}: the job {id} {what}"))?;
     if let Some((retries, _)) = job.take_text("retries")
         && let Ok(retries @ 1..) = retries.parse::<i64>()
     {
         action.keys.set("retries", retries.min(i64::from(stint_core::limits::RETRIES_MAX)));
     }
-    schedule(&mut job, &id, &mut action, source, options)?;
+    schedule(&mut job, &id, &mut action, source, server)?;
+    if sample.is_some_and(|sample| !sample.fits(server.name.as_deref())) {
+        action.remarks.push(
+            "The run that Dkron has in `next` does not fit this schedule: check --time-zone."
+                .to_owned(),
+        );
+    }
     restrain(&mut job, &mut action, source);
     tags(&mut job, &mut action);
     for (name, value) in job.into_pairs() {
@@ -107,7 +137,7 @@ fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut L
         "ephemeral" | "starts_at" | "expires_at" => {
             "a schedule begins when it is there, and ends when it is removed"
         }
-        _ => "it has no equal",
+        _ => "not supported; the job runs without it",
     };
     let is_false = value.as_text().is_some_and(|text| matches!(text, "false" | "0"));
     if value.is_something() && !is_false {
@@ -121,10 +151,9 @@ fn schedule(
     id: &str,
     action: &mut Action,
     source: &Source,
-    options: &Options,
+    server: &ServerZone,
 ) -> Result<(), String> {
-    let zone = job.take_text("timezone").map(|(zone, _)| zone).filter(|zone| !zone.is_empty());
-    let zone = zone.or_else(|| options.time_zone.clone());
+    let mut zone = job.take_text("timezone").map(|(zone, _)| zone).filter(|zone| !zone.is_empty());
     let Some((text, line)) = job.take_text("schedule") else { return Ok(()) };
     let place = source.lines(line, line);
     if let Some((parent, _)) = job.take_text("parent_job").filter(|(parent, _)| !parent.is_empty())
@@ -144,9 +173,23 @@ fn schedule(
         ));
         return Ok(());
     }
-    let timing = timing::of(&text, Dialect::Go, zone.as_deref())
-        .map_err(|what| format!("{place}: the schedule of {id}: {what}"))?;
     let mut schedule = Schedule::default();
+    if let Some(zone) = zone.take_if(|_| text.starts_with('@') && zone::uses_a_zone(&text)) {
+        schedule.remarks.push(format!(
+            "timezone: {zone} ({place}): Dkron ignored it for {text} and used the server's time zone."
+        ));
+    }
+    if zone.is_none() && server.is_inferred && zone::uses_a_zone(&text) {
+        schedule.remarks.push(
+            "Dkron used its server's time zone. Only the current offset could be derived from `next`; for \
+             daylight saving time, import with --time-zone ZONE."
+                .to_owned(),
+        );
+    }
+    let timing = timing::of(&text, Dialect::Go, zone.as_deref().or(server.name.as_deref()))
+        .map_err(|what| format!("{place}: the schedule of {id}: {what}"))?;
+    schedule.keys.set("missed", "skip");
+    schedule.keys.set("missed_window", "1m");
     schedule.keys.set("schedule", timing.text);
     if let Some(zone) = timing.time_zone {
         schedule.keys.set("time_zone", zone);
@@ -155,24 +198,31 @@ fn schedule(
     Ok(())
 }
 
-/// Where it runs: on all nodes with its tags, or with `VALUE:COUNT` on so many of them.
+/// Where it runs: on all nodes with its tags, or with `VALUE:COUNT` on so many of them. Every node matches a
+/// job without tags.
 fn tags(job: &mut Node, action: &mut Action) {
-    let Some(mut labels) = job.texts_of("tags") else { return };
+    let has_tags = job.get_mut("tags").is_some_and(|tags| tags.is_something());
     let mut counts = Vec::new();
-    for (_, value) in &mut labels {
-        if let Some((plain, count)) = value.split_once(':')
-            && let Ok(count) = count.parse::<u32>()
-        {
-            counts.push(count);
-            *value = plain;
+    if has_tags {
+        let Some(mut labels) = job.texts_of("tags") else { return };
+        for (_, value) in &mut labels {
+            if let Some((plain, count)) = value.split_once(':') {
+                // Dkron reads a count that is not a number as 0.
+                counts.push(count.parse::<u32>().unwrap_or(0));
+                *value = plain;
+            }
         }
+        let Some(selector) = selector::all_of(&labels) else { return };
+        job.take("tags");
+        action.keys.set("where", selector);
     }
-    let Some(selector) = selector::all_of(&labels) else { return };
-    job.take("tags");
-    action.keys.set("where", selector);
     match (counts.into_iter().min(), action.schedules.first_mut()) {
         (Some(1), _) => {}
         (None, Some(schedule)) => schedule.keys.set("everywhere", Value::True),
+        (Some(0), Some(schedule)) => {
+            schedule.keys.set("paused", Value::True);
+            schedule.remarks.push("Paused, because its tags selected 0 nodes in Dkron.".to_owned());
+        }
         (count, _) => {
             let count = count.map_or_else(|| "all".to_owned(), |count| count.to_string());
             action.remarks.push(format!(
@@ -224,106 +274,4 @@ fn with_hash(schedule: &str, name: &str) -> String {
         word.replace('~', &number.to_string())
     };
     schedule.split_whitespace().map(each).collect::<Vec<_>>().join(" ")
-}
-
-/// What it runs.
-fn run(
-    job: &mut Node,
-    action: &mut Action,
-    left: &mut LeftOut,
-    source: &Source,
-) -> Result<(), String> {
-    let executor = job.take_text("executor").map(|(name, _)| name).filter(|name| !name.is_empty());
-    let mut config = job.take("executor_config").unwrap_or_default();
-    // Before there were executors, a job had its command itself.
-    let command = config.take_text("command").filter(|(text, _)| !text.is_empty());
-    let older = job.take_text("command").filter(|(text, _)| !text.is_empty());
-    let is_true = |text: Option<(String, usize)>| text.is_some_and(|(text, _)| text == "true");
-    let is_shell = is_true(config.take_text("shell")) | is_true(job.take_text("shell"));
-    match executor.as_deref().unwrap_or("shell") {
-        "shell" => {
-            let (command, _) = command.or(older).ok_or("has no command")?;
-            shell_command(&command, is_shell, action);
-            for list in
-                [config.take("env"), job.take("environment_variables")].into_iter().flatten()
-            {
-                let texts = list.into_texts();
-                let pairs = texts.iter().flat_map(|text| text.split(','));
-                let pairs = pairs.filter_map(|pair| pair.split_once('='));
-                let pairs: Vec<_> =
-                    pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())).collect();
-                if !pairs.is_empty() {
-                    action.keys.set("environment", Value::Pairs(pairs));
-                }
-            }
-            if let Some((dir, _)) = config.take_text("cwd").filter(|(dir, _)| !dir.is_empty()) {
-                action.keys.set("working_dir", dir);
-            }
-            if let Some((timeout, _)) =
-                config.take_text("timeout").filter(|(text, _)| !text.is_empty())
-            {
-                action.keys.set("deadline", timeout);
-            }
-        }
-        // Others are told of before.
-        _ => request(&mut config, action, left)?,
-    }
-    for (name, value) in config.into_pairs() {
-        if value.is_something() {
-            let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
-            left.add(
-                format!("{}{shown} ({})", name.text, source.lines(name.line, value.last)),
-                "it has no equal",
-            );
-        }
-    }
-    Ok(())
-}
-
-/// A command that a shell reads, or that Dkron has split by itself.
-fn shell_command(command: &str, is_shell: bool, action: &mut Action) {
-    let tokens = shell::tokens(command);
-    if is_shell || tokens.iter().any(|token| token.is_operator) {
-        action.keys.set("shell", command.trim());
-    } else {
-        action.keys.run(tokens.iter().map(|token| shell::unquoted(token.text)).collect());
-    }
-}
-
-/// A request, made by curl.
-fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result<(), String> {
-    let mut text =
-        |name: &str| config.take_text(name).map(|(text, _)| text).filter(|text| !text.is_empty());
-    let url = text("url").ok_or("has no url")?;
-    let mut words: Vec<String> =
-        ["curl", "--silent", "--show-error", "--fail"].map(str::to_owned).to_vec();
-    let mut option = |name: &str, value: String| words.extend([name.to_owned(), value]);
-    let seconds = text("timeout").unwrap_or_else(|| "30".to_owned());
-    option("--max-time", seconds);
-    let method = text("method").unwrap_or_else(|| "GET".to_owned());
-    if method != "GET" {
-        option("--request", method);
-    }
-    // The list of headers is itself a text of JSON.
-    let headers = text("headers").and_then(|headers| node::documents(&headers).ok());
-    for header in
-        headers.into_iter().flat_map(|(documents, _)| documents).flat_map(Node::into_texts)
-    {
-        option("--header", header);
-    }
-    if let Some(body) = text("body") {
-        option("--data-binary", body);
-    }
-    if let Some(code) = text("expectCode") {
-        left.add(format!("expectCode: {code}"), "curl fails with 400 and above");
-    }
-    if let Some(body) = text("expectBody") {
-        left.add(format!("expectBody: {body}"), "`| grep` in a `shell` can look for it");
-    }
-    if text("tlsNoVerifyPeer").is_some_and(|text| text == "true") {
-        words.push("--insecure".to_owned());
-    }
-    words.push(url);
-    action.keys.run(words);
-    Ok(())
 }

@@ -38,7 +38,7 @@ pub(crate) fn of_systemd(text: &str) -> Option<u64> {
         return None;
     }
     while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
+        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
         let (number, after) = rest.split_at(end);
         let after = after.trim_start();
         let end = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
@@ -55,10 +55,22 @@ pub(crate) fn of_systemd(text: &str) -> Option<u64> {
             "y" | "year" | "years" => 31_557_600_000_000,
             _ => return None,
         };
-        micros = micros.checked_add(number.parse::<u64>().ok()?.checked_mul(unit)?)?;
+        micros = micros.checked_add(scaled(number, unit)?)?;
         rest = after.trim_start();
     }
     Some(micros.div_ceil(1_000_000))
+}
+
+/// Multiplies `unit` by a decimal number such as `1.5`.
+fn scaled(number: &str, mut unit: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let whole = if whole.is_empty() && !fraction.is_empty() { 0 } else { whole.parse().ok()? };
+    let mut product = unit.checked_mul(whole)?;
+    for digit in fraction.chars() {
+        unit /= 10;
+        product = product.checked_add(unit * u64::from(digit.to_digit(10)?))?;
+    }
+    Some(product)
 }
 
 #[cfg(test)]
@@ -72,6 +84,9 @@ mod tests {
             ("1h 30min", Some("1h30m")),
             ("5min 20s", Some("5m20s")),
             ("2days", Some("48h")),
+            ("1.5h", Some("1h30m")),
+            (".5min 1s", Some("31s")),
+            ("1.2.3s", None),
             ("500ms", Some("1s")),
             ("0", Some("0s")),
             ("infinity", None),

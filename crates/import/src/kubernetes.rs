@@ -7,6 +7,7 @@ use crate::timing::{self, Dialect};
 use crate::{duration, names::Names};
 
 mod container;
+mod expansion;
 
 /// What holds for all of them.
 const CONTAINERS: &str = "These jobs run in containers: workers need `[worker.containers]` in their configuration, with `bridge` \
@@ -24,7 +25,7 @@ const WINDOW_MAX: u64 = 24 * 60 * 60;
 /// All that is wrong with them.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::default(), Vec::new());
+    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
     for source in sources {
         let (documents, comments) = match node::documents(&source.text) {
             Ok(read) => read,
@@ -35,7 +36,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
                 } else {
                     ""
                 };
-                problems.push(format!("{place}: no YAML: {what}{advice}"));
+                problems.push(format!("{place}: invalid YAML: {what}{advice}"));
                 continue;
             }
         };
@@ -59,7 +60,10 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         }
     }
     if plan.actions().next().is_some() {
-        plan.notes.push(CONTAINERS.to_owned());
+        plan.notes.extend([CONTAINERS.to_owned(), timing::zone_note(options)]);
+        let input = options.input_name.as_deref().or(plan.only_action());
+        let parts: Vec<_> = plan.scope.as_deref().into_iter().chain(input).collect();
+        plan.scope = Some(parts.join("-"));
     } else if problems.is_empty() {
         problems.push("there is no cron job in it: an object of `kind: CronJob`".to_owned());
     }
@@ -127,6 +131,10 @@ impl Reader<'_> {
         let name = metadata.take_text("name").or_else(|| metadata.take_text("generateName"));
         let (name, _) = name.ok_or_else(|| self.lacks(first, last, "metadata.name"))?;
         action.name = self.names.keep(name.trim_end_matches('-'));
+        // The first namespace becomes part of the name of the set.
+        if self.plan.scope.is_none() {
+            self.plan.scope = metadata.text_of("namespace").map(str::to_owned);
+        }
         let mut spec = object.take("spec").ok_or_else(|| self.lacks(first, last, "spec"))?;
         let mut schedule = self.schedule(&mut spec, first, last)?;
         let mut template =
@@ -230,6 +238,15 @@ impl Reader<'_> {
         if let Some((seconds, line)) = deadline {
             action.keys.set("deadline", duration::written(seconds));
             self.comments.move_to(&mut action.keys, "deadline", line);
+            if let Some(&Value::Number(retries @ 1..)) = action.keys.get("retries") {
+                action.remarks.push(format!(
+                    "activeDeadlineSeconds: {seconds} ({}): Kubernetes allowed this time for all attempts \
+                     together; `deadline` allows it for each of {} attempts. Set `retries = 0` to keep the \
+                     total.",
+                    self.source.lines(line, line),
+                    retries + 1
+                ));
+            }
         }
         Ok(())
     }
@@ -261,7 +278,7 @@ fn reason(name: &str) -> &'static str {
             "see `container.pull` and `container.credentials`"
         }
         "resources" => "limits are `memory`, `pids` and `capacity`",
-        "securityContext" => "`user` and `group` say whom it runs as",
+        "securityContext" => "only runAsUser, and runAsGroup beside it, are supported",
         "initContainers" => "they ran before it: begin its command with what they did",
         "parallelism" | "completions" | "completionMode" => "a job is one run",
         "nodeSelector" | "affinity" | "tolerations" | "topologySpreadConstraints" => {
@@ -270,6 +287,6 @@ fn reason(name: &str) -> &'static str {
         "namespace" | "labels" | "annotations" | "serviceAccountName" | "serviceAccount" => {
             "these are for Kubernetes alone"
         }
-        _ => "it has no equal",
+        _ => "not supported; the job runs without it",
     }
 }

@@ -1,17 +1,38 @@
 //! Names of actions: made from what they do, one for each, and the same each time.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use stint_core::{BUILT_IN_ACTIONS, limits};
 
+use crate::options::{Options, Tool};
 use crate::shell::{self, Token};
 
 /// The names that are taken.
 #[derive(Debug, Default)]
-pub(crate) struct Names(BTreeSet<String>);
+pub(crate) struct Names {
+    taken: BTreeSet<String>,
+    /// The last number that was appended to each name.
+    numbers: BTreeMap<String, u64>,
+    /// The first part of every name.
+    host: Option<String>,
+    /// The part between the host and the name.
+    scope: Option<String>,
+}
 
 /// Longer names are no help.
 const CHARS_MAX: usize = 40;
+
+/// The longest name of a set, limit or notifier.
+const LABEL_BYTES_MAX: usize = 64;
+
+/// Room for the number that makes a name unique.
+const NUMBER_BYTES: usize = 8;
+
+/// The words of a command that may become part of its name.
+const WORDS_MAX: usize = 8;
+
+/// Shell keywords that are followed by a command.
+const KEYWORDS: &[&str] = &["if", "then", "elif", "else", "while", "until", "do", "{"];
 
 /// What starts another program, whose name says more.
 const WRAPPERS: &[&str] = &[
@@ -47,8 +68,8 @@ const WRAPPERS: &[&str] = &[
 
 /// What prepares a command, and is none.
 const PREPARATIONS: &[&str] = &[
-    "cd", "test", "[", "[[", "sleep", ".", "source", "export", "set", "umask", "echo", "if",
-    "then", "mkdir",
+    "cd", "test", "[", "[[", "sleep", ".", "source", "export", "set", "umask", "echo", "mkdir",
+    "exit", "true", ":", "which", "type", "fi", "for", "done", "case", "esac", "}",
 ];
 
 /// What scripts are called by, which says nothing.
@@ -56,6 +77,16 @@ const ENDINGS: &[&str] =
     &["sh", "bash", "py", "pl", "rb", "php", "js", "ts", "jar", "bat", "exe", "timer", "service"];
 
 impl Names {
+    /// Returns names that begin with the host, if the jobs are tied to one.
+    pub(crate) fn of_actions(options: &Options) -> Self {
+        Self { host: options.host.as_deref().map(label), ..Self::default() }
+    }
+
+    /// Puts `scope` between the host and all further names. It has no effect without a host.
+    pub(crate) fn set_scope(&mut self, scope: Option<&str>) {
+        self.scope = scope.map(slug).filter(|scope| !scope.is_empty());
+    }
+
     /// The name itself if nobody has it, or else with a number.
     pub(crate) fn keep(&mut self, name: &str) -> String {
         let is_odd = |c: char| c.is_whitespace() || c.is_control();
@@ -65,7 +96,7 @@ impl Names {
             } else {
                 name.to_owned()
             };
-        self.numbered(if name.is_empty() { "job" } else { &name })
+        self.numbered(self.qualified(if name.is_empty() { "job" } else { &name }))
     }
 
     /// A name made of the first of these words, and of as many as it takes to be another than the others.
@@ -74,33 +105,79 @@ impl Names {
             words.iter().map(|word| slug(word)).filter(|word| !word.is_empty()).collect();
         for count in 1..=words.len() {
             let name = slug(&words.iter().take(count).cloned().collect::<Vec<_>>().join("-"));
+            let name = self.qualified(&name);
             if self.is_free(&name) {
-                self.0.insert(name.clone());
+                self.taken.insert(name.clone());
                 return name;
             }
         }
-        let name = words.first().map_or("job", String::as_str);
-        self.numbered(name)
+        self.numbered(self.qualified(words.first().map_or("job", String::as_str)))
+    }
+
+    /// Adds the host and the scope, without repeating a scope that the name already has.
+    fn qualified(&self, name: &str) -> String {
+        let Some(host) = &self.host else { return name.to_owned() };
+        let name = match &self.scope {
+            Some(scope) if scope.ends_with(&format!("-{name}")) => scope.clone(),
+            Some(scope) if !format!("{name}-").starts_with(&format!("{scope}-")) => {
+                format!("{scope}-{name}")
+            }
+            Some(_) | None => name.to_owned(),
+        };
+        shortened(&format!("{host}-{name}"), limits::NAME_BYTES_MAX - NUMBER_BYTES)
     }
 
     fn is_free(&self, name: &str) -> bool {
-        !self.0.contains(name) && !BUILT_IN_ACTIONS.contains(&name)
+        !self.taken.contains(name) && !BUILT_IN_ACTIONS.contains(&name)
     }
 
-    fn numbered(&mut self, name: &str) -> String {
-        let mut free = name.to_owned();
-        let mut number = 1_u64;
+    fn numbered(&mut self, name: String) -> String {
+        let mut free = name.clone();
+        let mut number = self.numbers.get(&name).copied().unwrap_or(1);
         while !self.is_free(&free) {
             number += 1;
             free = format!("{name}-{number}");
         }
-        self.0.insert(free.clone());
+        self.numbers.insert(name, number);
+        self.taken.insert(free.clone());
         free
     }
 }
 
+/// Returns the name of the set: the host, the tool, and the reader's `scope` or else the name of the input.
+pub(crate) fn of_set(tool: Tool, scope: Option<&str>, options: &Options) -> String {
+    let input = options.input_name.as_deref().filter(|name| *name != tool.name());
+    let parts = [options.host.as_deref(), Some(tool.name()), scope.or(input)];
+    label(&parts.into_iter().flatten().collect::<Vec<_>>().join("-"))
+}
+
+/// Returns text as the name of a set or limit. Long texts that differ only at the end get different names.
+pub(crate) fn label(text: &str) -> String {
+    shortened(&whole_slug(text), LABEL_BYTES_MAX - NUMBER_BYTES)
+}
+
+/// Replaces the end of a name that is longer than `bytes_max` with a hash.
+fn shortened(name: &str, bytes_max: usize) -> String {
+    if name.len() <= bytes_max {
+        return name.to_owned();
+    }
+    let end = format!("-{:08x}", hash(name));
+    let start = name.get(..name.floor_char_boundary(bytes_max - end.len())).unwrap_or_default();
+    format!("{start}{end}")
+}
+
+/// Returns the FNV-1a hash of a text. Unlike the standard library's, it is the same in every release.
+pub(crate) fn hash(text: &str) -> u32 {
+    text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+}
+
 /// Text as a name: small letters and digits of ASCII with hyphens between them.
 pub(crate) fn slug(text: &str) -> String {
+    let cut: String = whole_slug(text).chars().take(CHARS_MAX).collect();
+    cut.trim_matches(['-', '_']).to_owned()
+}
+
+fn whole_slug(text: &str) -> String {
     let mut slug = String::new();
     for c in deunicode::deunicode(text).chars() {
         if c.is_ascii_alphanumeric() || c == '_' {
@@ -109,18 +186,14 @@ pub(crate) fn slug(text: &str) -> String {
             slug.push('-');
         }
     }
-    let cut: String = slug.trim_matches(['-', '_']).chars().take(CHARS_MAX).collect();
-    cut.trim_matches(['-', '_']).to_owned()
+    slug.trim_matches(['-', '_']).to_owned()
 }
 
 /// The words by which a command can be called: its program with what it is told to do, and then each of its
 /// arguments.
 pub(crate) fn of_command(line: &str) -> Vec<String> {
-    let tokens = shell::tokens(line);
-    let commands: Vec<&[Token<'_>]> =
-        tokens.split(|token| token.is_operator && !token.text.contains(['<', '>'])).collect();
-    let words = commands.into_iter().find_map(of_one);
-    let mut words = words.unwrap_or_default();
+    let mut words = of_line(line, true).unwrap_or_default();
+    words.truncate(WORDS_MAX);
     // `certbot renew` is one name, as is `artisan schedule:run`.
     let is_deed = |word: &String| {
         word.starts_with(|c: char| c.is_ascii_alphabetic())
@@ -135,42 +208,59 @@ pub(crate) fn of_command(line: &str) -> Vec<String> {
     words
 }
 
+/// Returns the words of the first command in `line` that does more than prepare another. With `is_outer`, a quoted
+/// script such as that of `sh -c` is searched too.
+fn of_line(line: &str, is_outer: bool) -> Option<Vec<String>> {
+    let tokens = shell::tokens(line);
+    let mut commands = tokens.split(|token| token.is_operator && !token.text.contains(['<', '>']));
+    commands.find_map(|command| of_one(command, is_outer))
+}
+
 /// The words of one command, its program first; none if it only prepares another.
-fn of_one(command: &[Token<'_>]) -> Option<Vec<String>> {
+fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
     let mut words = Vec::new();
-    for token in command {
-        if token.is_operator {
-            // What follows is a file for its output.
-            break;
-        }
+    let mut wrapper = None;
+    // Whether the next word is the lock file of `flock` or the user of `sudo -u`.
+    let mut is_operand = false;
+    // What follows an operator is a file for its output.
+    for token in command.iter().take_while(|token| !token.is_operator) {
         let text = token.text.trim_matches(['"', '\'']);
-        let is_setting =
-            words.is_empty() && text.split_once('=').is_some_and(|(name, _)| is_name(name));
-        if text.starts_with(['-', '$', '!']) && !text.contains('/') || is_setting {
-            continue;
-        }
         let base = shell::base_name(text);
-        if words.is_empty() && PREPARATIONS.contains(&base) {
-            return None;
-        }
-        let is_number = base.chars().all(|c| c.is_ascii_digit());
-        if words.is_empty() && (WRAPPERS.contains(&base) || is_number) {
+        if text.starts_with(['-', '$', '!']) && !text.contains('/') {
+            is_operand |= wrapper == Some("sudo") && text == "-u";
             continue;
+        }
+        if words.is_empty() {
+            let is_setting = text.split_once('=').is_some_and(|(name, _)| shell::is_name(name));
+            let is_number = base.trim_end_matches(['s', 'm', 'h', 'd']).parse::<f64>().is_ok();
+            if is_setting
+                || is_number
+                || KEYWORDS.contains(&text)
+                || std::mem::take(&mut is_operand)
+            {
+                continue;
+            }
+            if is_outer && wrapper.is_some() && text.contains(' ') {
+                let is_shell = matches!(wrapper, Some("sh" | "bash" | "dash" | "zsh" | "flock"));
+                if is_shell || text.starts_with("sleep ") {
+                    return of_line(&shell::unquoted(token.text), false).filter(|_| is_shell);
+                }
+                continue;
+            }
+            if PREPARATIONS.contains(&base) {
+                return None;
+            }
+            if WRAPPERS.contains(&base) {
+                (wrapper, is_operand) = (Some(base), base == "flock");
+                continue;
+            }
         }
         words.push(without_ending(base).to_owned());
     }
-    // Where only a wrapper stands, such as `sh -c "..."`, its own words say what there is to say.
-    let is_alone = |token: &&Token<'_>| !token.is_operator;
     if words.is_empty() {
-        words.extend(
-            command.iter().find(is_alone).map(|token| shell::base_name(token.text).to_owned()),
-        );
+        words.extend(wrapper.filter(|wrapper| *wrapper != "exec").map(str::to_owned));
     }
     (!words.is_empty()).then_some(words)
-}
-
-fn is_name(text: &str) -> bool {
-    !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
 fn without_ending(name: &str) -> &str {
@@ -197,6 +287,13 @@ mod tests {
             ("PATH=/bin python3 -u /a/report.py", "report"),
             ("certbot -q renew", "certbot-renew"),
             ("echo hello", "job"),
+            ("if [ -x /opt/alpha ]; then /opt/alpha; fi", "alpha"),
+            ("for d in /a /b; do prune $d; done", "prune"),
+            ("[ -x /opt/a ] || exit 0; { /opt/a; }", "a"),
+            ("perl -e 'sleep int(rand(60))' && certbot -q renew", "certbot-renew"),
+            ("flock -w 5 /tmp/a.lock timeout 5m /opt/sync.sh", "sync"),
+            ("flock -n /tmp/a.lock -c 'cd /a && ./b.sh'", "b"),
+            ("sudo -u shop nice -n 5 /opt/dump", "dump"),
         ] {
             assert_eq!(Names::default().of_words(&of_command(line)), name, "{line}");
         }

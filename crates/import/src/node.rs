@@ -2,9 +2,11 @@
 //! them.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use saphyr_parser::{Event, Parser, ScalarStyle, Span};
+
+use crate::limits::{ALIAS_BYTES_MAX, DEPTH_MAX, NODES_MAX};
 
 mod comments;
 pub(crate) use comments::Comments;
@@ -34,12 +36,6 @@ pub(crate) struct Name {
     pub(crate) line: usize,
 }
 
-/// Values within values: no tool's files come near it, and each level costs memory of the stack.
-const DEPTH_MAX: usize = 64;
-
-/// Values of one text, those that an alias repeats included: a few lines can stand for billions.
-const NODES_MAX: usize = 1_000_000;
-
 impl Node {
     /// Takes a value out, so that in the end those are left that nobody knows.
     pub(crate) fn take(&mut self, name: &str) -> Option<Self> {
@@ -60,6 +56,18 @@ impl Node {
         let node = self.take(name)?;
         let line = node.first;
         node.into_text().map(|text| (text, line))
+    }
+
+    /// Returns the text of this name without taking it out.
+    pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
+        let Content::Map(all) = &self.content else { return None };
+        all.iter().find(|(found, _)| found.text == name)?.1.as_text()
+    }
+
+    /// Returns the value of this name without taking it out.
+    pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut Self> {
+        let Content::Map(all) = &mut self.content else { return None };
+        all.iter_mut().find(|(found, _)| found.text == name).map(|(_, node)| node)
     }
 
     /// The table of this name, which stays where it is, if all its values are texts.
@@ -122,11 +130,20 @@ impl Node {
         is_short.then(|| text.to_owned())
     }
 
-    fn count(&self) -> usize {
+    /// Returns the memory that a copy takes, and how many levels of lists and maps it has.
+    fn measure(&self) -> (usize, usize) {
+        let own = size_of::<(Name, Self)>();
+        let add = |(bytes, levels): (usize, usize), name: &str, node: &Self| {
+            let (more, below) = node.measure();
+            (bytes + name.len() + more, levels.max(below + 1))
+        };
         match &self.content {
-            Content::None | Content::Text(_) => 1,
-            Content::List(all) => 1 + all.iter().map(Self::count).sum::<usize>(),
-            Content::Map(all) => 1 + all.iter().map(|(_, node)| node.count()).sum::<usize>(),
+            Content::None => (own, 0),
+            Content::Text(text) => (own + text.len(), 0),
+            Content::List(all) => all.iter().fold((own, 1), |sum, node| add(sum, "", node)),
+            Content::Map(all) => {
+                all.iter().fold((own, 1), |sum, (name, node)| add(sum, &name.text, node))
+            }
         }
     }
 }
@@ -148,6 +165,8 @@ struct Reading {
     open: Vec<Open>,
     anchors: BTreeMap<usize, Node>,
     count: usize,
+    /// The memory of all copies made for anchors and aliases.
+    alias_bytes: usize,
     /// Lines that came before this text.
     before: usize,
     /// Lines in which a `#` is no comment.
@@ -192,12 +211,12 @@ impl Reading {
                 (error.marker().index(), (line, error.info().to_owned()))
             })?;
             let line = self.before + span.start.line();
-            self.event(event, span).map_err(|what| (usize::MAX, (line, what.to_owned())))?;
+            self.event(event, span).map_err(|what| (usize::MAX, (line, what)))?;
         }
         Ok(())
     }
 
-    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), &'static str> {
+    fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), String> {
         let first = self.before + span.start.line();
         let node = |content| Node { first, last: first, content };
         let open = |content, anchor| Open {
@@ -227,13 +246,12 @@ impl Reading {
                 merge(&mut node);
                 self.add(node, anchor)
             }
-            Event::Alias(anchor) => match self.anchors.get(&anchor).cloned() {
-                Some(mut node) => {
-                    (node.first, node.last) = (first, first);
-                    self.add(node, 0)
-                }
-                None => Err("an alias that stands for itself"),
-            },
+            Event::Alias(anchor) => {
+                let node = self.anchors.get(&anchor).ok_or("an alias refers to itself")?;
+                let mut node = copy(node, self.open.len(), &mut self.alias_bytes)?;
+                (node.first, node.last) = (first, first);
+                self.add(node, 0)
+            }
             Event::Nothing
             | Event::StreamStart
             | Event::StreamEnd
@@ -260,21 +278,21 @@ impl Reading {
         last
     }
 
-    fn begin(&mut self, open: Open) -> Result<(), &'static str> {
+    fn begin(&mut self, open: Open) -> Result<(), String> {
         if self.open.len() >= DEPTH_MAX {
-            return Err("values stand in more than 64 others: no tool writes such a file");
+            return Err(too_deep());
         }
         self.open.push(open);
         Ok(())
     }
 
-    fn add(&mut self, node: Node, anchor: usize) -> Result<(), &'static str> {
-        self.count += if anchor == 0 { node.count() } else { 1 };
+    fn add(&mut self, node: Node, anchor: usize) -> Result<(), String> {
+        self.count += 1;
         if self.count > NODES_MAX {
-            return Err("more than a million values: split the file");
+            return Err(format!("the file exceeds the limit of {NODES_MAX} values: split it"));
         }
         if anchor != 0 {
-            self.anchors.insert(anchor, node.clone());
+            self.anchors.insert(anchor, copy(&node, 0, &mut self.alias_bytes)?);
         }
         let Some(parent) = self.open.last_mut() else {
             self.documents.push(node);
@@ -294,12 +312,33 @@ impl Reading {
     }
 }
 
+/// Copies a value for an anchor or an alias inside `depth` other values, and adds its memory to `bytes`.
+fn copy(node: &Node, depth: usize, bytes: &mut usize) -> Result<Node, String> {
+    let (size, levels) = node.measure();
+    *bytes += size;
+    if *bytes > ALIAS_BYTES_MAX {
+        let limit = ALIAS_BYTES_MAX >> 20;
+        return Err(format!(
+            "anchors and aliases expand to more than the limit of {limit} MiB: use fewer of them"
+        ));
+    }
+    if depth + levels > DEPTH_MAX {
+        return Err(too_deep());
+    }
+    Ok(node.clone())
+}
+
+fn too_deep() -> String {
+    format!("values are nested deeper than the limit of {DEPTH_MAX} levels, counting aliases")
+}
+
 /// `<<: *defaults` stands for all values of another map that this one lacks.
 fn merge(node: &mut Node) {
     let Some(merged) = node.take("<<") else { return };
     let Content::Map(all) = &mut node.content else { return };
+    let mut names: BTreeSet<_> = all.iter().map(|(name, _)| name.text.clone()).collect();
     for (name, value) in merged.into_list().into_iter().flat_map(Node::into_pairs) {
-        if all.iter().all(|(own, _)| own.text != name.text) {
+        if names.insert(name.text.clone()) {
             all.push((name, value));
         }
     }

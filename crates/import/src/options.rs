@@ -38,6 +38,8 @@ impl fmt::Display for Tool {
 pub struct Source {
     /// The name of its file.
     pub name: Option<String>,
+    /// The absolute path of its file. It can tell the form of a crontab, or the user of a unit.
+    pub path: Option<String>,
     /// What stands in it.
     pub text: String,
 }
@@ -51,7 +53,7 @@ impl Source {
         }
         let lines: Vec<_> =
             self.text.split('\n').map(|line| stint_text::plain_blanks(line.into())).collect();
-        Self { name: self.name.clone(), text: lines.join("\n") }
+        Self { name: self.name.clone(), path: self.path.clone(), text: lines.join("\n") }
     }
 
     /// A place in it, in words.
@@ -74,6 +76,27 @@ pub struct Options {
     pub time_zone: Option<String>,
     /// The SMTP server, with its port. Without it notifiers are written as comments.
     pub mail_server: Option<String>,
+    /// The host that the jobs are tied to. With `None` they run on any worker.
+    pub host: Option<String>,
+    /// The variables that the host gives every job, such as its locale.
+    pub host_variables: Vec<(String, String)>,
+    /// The cron that ran a crontab. With `None` it is Debian's, unless the crontab uses cronie's syntax.
+    pub cron: Option<Cron>,
+    /// The user whose systemd instance ran the units.
+    pub unit_user: Option<String>,
+    /// The name of the imported file or directory, which becomes part of the set's name.
+    pub input_name: Option<String>,
+    /// One warning for each file of a directory that was not read.
+    pub skipped: Vec<String>,
+}
+
+/// A cron implementation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cron {
+    /// The cron of Debian and Ubuntu.
+    Debian,
+    /// The cron of Fedora, RHEL, SUSE and Arch.
+    Cronie,
 }
 
 /// The two forms of crontabs.

@@ -1,5 +1,7 @@
 //! What all readers make: actions in the order of the input, with what was said beside them.
 
+use std::collections::BTreeMap;
+
 use crate::shared::Mail;
 use crate::shell;
 
@@ -9,6 +11,8 @@ pub(crate) struct Plan {
     /// What holds for all of it, in whole sentences.
     pub(crate) notes: Vec<String>,
     pub(crate) parts: Vec<Part>,
+    /// What distinguishes this input from others of the same tool and host: a user, namespace or job.
+    pub(crate) scope: Option<String>,
 }
 
 /// What stands in a file, from top to bottom.
@@ -55,12 +59,13 @@ pub(crate) struct Key {
 }
 
 /// The values that keys have.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Value {
     Text(String),
     Words(Vec<String>),
     Number(i64),
     True,
+    False,
     Pairs(Vec<(String, String)>),
     /// Who is told of failures.
     Mail(Mail),
@@ -89,8 +94,21 @@ impl From<String> for Value {
 impl Keys {
     /// Sets a key, in place of what it was.
     pub(crate) fn set(&mut self, name: &'static str, value: impl Into<Value>) {
-        self.0.retain(|key| key.name != name);
+        self.remove(name);
         self.0.push(Key { name, value: value.into(), above: Vec::new(), beside: None });
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.0.retain(|key| key.name != name);
+    }
+
+    /// Sets `environment`, unless there are no variables. The last value of a name wins.
+    pub(crate) fn environment(&mut self, pairs: impl IntoIterator<Item = (String, String)>) {
+        let mut all = BTreeMap::new();
+        all.extend(pairs);
+        if !all.is_empty() {
+            self.set("environment", Value::Pairs(all.into_iter().collect()));
+        }
     }
 
     /// Sets what runs: as a script if that reads better, or if it has braces, which are placeholders in a
@@ -115,6 +133,10 @@ impl Keys {
         self.0.iter().find(|key| key.name == name).map(|key| &key.value)
     }
 
+    pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut Value> {
+        self.0.iter_mut().find(|key| key.name == name).map(|key| &mut key.value)
+    }
+
     /// The text of a key, if it has one.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         if let Value::Text(text) = self.get(name)? { Some(text) } else { None }
@@ -136,23 +158,44 @@ pub(crate) fn interpreter(shell: &str) -> Option<&str> {
 
 /// What was left out, by the reasons for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LeftOut(Vec<(String, Vec<String>)>);
+pub(crate) struct LeftOut {
+    /// The settings of each reason, after the position at which the reason first occurred.
+    reasons: BTreeMap<String, (usize, Vec<String>)>,
+    /// Whether the job must not run before the user has edited it.
+    pub(crate) needs_pause: bool,
+}
 
 impl LeftOut {
     pub(crate) fn add(&mut self, what: impl Into<String>, why: &str) {
-        match self.0.iter_mut().find(|(reason, _)| reason == why) {
-            Some((_, all)) => all.push(what.into()),
-            None => self.0.push((why.to_owned(), vec![what.into()])),
+        let position = self.reasons.len();
+        let (_, all) = self.reasons.entry(why.to_owned()).or_insert((position, Vec::new()));
+        let what = what.into();
+        if all.last() != Some(&what) {
+            all.push(what);
         }
+    }
+
+    /// Adds a setting without which the job could do harm, such as a part of a path.
+    pub(crate) fn add_and_pause(&mut self, what: impl Into<String>, why: &str) {
+        self.needs_pause = true;
+        self.add(what, &format!("{why}. The schedules are paused until you remove `paused`"));
     }
 
     /// One remark for each reason.
     pub(crate) fn into_remarks(self) -> impl Iterator<Item = String> {
-        self.0.into_iter().map(|(why, all)| format!("{}: {why}.", all.join(", ")))
+        let mut reasons: Vec<_> = self.reasons.into_iter().collect();
+        reasons.sort_by_key(|(_, (position, _))| *position);
+        reasons.into_iter().map(|(why, (_, all))| format!("{}: {why}.", all.join(", ")))
     }
 }
 
 impl Plan {
+    /// Returns the name of the action if there is exactly one.
+    pub(crate) fn only_action(&self) -> Option<&str> {
+        let mut actions = self.actions();
+        actions.next().filter(|_| actions.next().is_none()).map(|action| action.name.as_str())
+    }
+
     pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {
         self.parts.iter().filter_map(|part| match part {
             Part::Action(action) => Some(&**action),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use stint_declare::toml_string;
 
-use crate::names::{Names, slug};
+use crate::names::{Names, label, slug};
 use crate::plan::{Plan, Value};
 
 /// Who got mail of a job.
@@ -51,14 +51,16 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn of(plan: &Plan) -> Self {
+    /// A lock file belongs to one host, so `host` is part of the name of its limit.
+    pub(crate) fn of(plan: &Plan, host: Option<&str>) -> Self {
         let (mut shared, mut names) = (Self::default(), Names::default());
         for key in plan.actions().flat_map(|action| &action.keys.0) {
             if let Value::Mail(mail) = &key.value {
                 let name = || names.keep(&slug(&mail.to.join("-")));
                 shared.notifiers.entry(mail.clone()).or_insert_with(name);
             } else if let Value::Lock(file) = &key.value {
-                shared.limits.entry(file.clone()).or_insert_with(|| names.keep(&slug(file)));
+                let name = || names.keep(&label(&format!("{}-{file}", host.unwrap_or_default())));
+                shared.limits.entry(file.clone()).or_insert_with(name);
             }
         }
         shared

@@ -108,6 +108,44 @@ pub(crate) fn unquoted(word: &str) -> String {
     text
 }
 
+/// Splits a line at spaces, as programs do that know quotes and backslashes but no other shell syntax.
+pub(crate) fn split(line: &str) -> Vec<String> {
+    split_until(line, &[]).0
+}
+
+/// Splits a line like [`split`] up to its first unquoted operator. Returns the words and the rest of the line.
+pub(crate) fn split_until_operator(line: &str) -> (Vec<String>, &str) {
+    split_until(line, &[';', '&', '|', '<', '>'])
+}
+
+fn split_until<'a>(line: &'a str, operators: &[char]) -> (Vec<String>, &'a str) {
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut chars = line.char_indices();
+    let mut rest = "";
+    while let Some((at, c)) = chars.next() {
+        match (quote, c) {
+            (Some(open), _) if open == c => quote = None,
+            (None, '\'' | '"') => {
+                quote = Some(c);
+                word.get_or_insert_default();
+            }
+            (None | Some('"'), '\\') => {
+                word.get_or_insert_default().extend(chars.next().map(|(_, c)| c));
+            }
+            (None, ' ' | '\t' | '\r' | '\n') => words.extend(word.take()),
+            (None, _) if operators.contains(&c) => {
+                // The number in `2>` belongs to the operator.
+                let number = word.take_if(|word| c == '>' && word.parse::<u8>().is_ok());
+                rest = line.get(at - number.map_or(0, |number| number.len())..).unwrap_or_default();
+                break;
+            }
+            (_, _) => word.get_or_insert_default().push(c),
+        }
+    }
+    words.extend(word);
+    (words, rest)
+}
+
 /// A word that the shell reads as this text.
 pub fn quoted(text: &str) -> String {
     let is_safe = |c: char| c.is_alphanumeric() || "-_./:=@%+,".contains(c);
@@ -120,6 +158,12 @@ pub fn quoted(text: &str) -> String {
 /// The words as one command line.
 pub(crate) fn joined(words: &[String]) -> String {
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns whether a shell accepts the text as the name of a variable.
+pub(crate) fn is_name(text: &str) -> bool {
+    text.starts_with(|c: char| !c.is_ascii_digit())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
 /// The name of a program, without its directories.

@@ -10,8 +10,13 @@ use crate::timing::{self, Dialect};
 
 mod calendar;
 mod command;
+mod drop_ins;
+mod manager;
 mod unit;
+mod words;
 
+use drop_ins::DropIns;
+use manager::Manager;
 use unit::{Entry, Unit};
 
 /// Reads units: each in a text of its own, or one after the other, as `systemctl cat` prints them.
@@ -20,104 +25,183 @@ use unit::{Entry, Unit};
 /// All that is wrong with them.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::default(), Vec::new());
-    let mut units = Vec::new();
-    for source in sources {
-        units.extend(unit::units(source, &mut problems));
-    }
-    let (timers, mut services): (Vec<_>, Vec<_>) = units.into_iter().partition(Unit::is_timer);
-    // The names of actions by those of their services.
+    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
+    let mut units: Vec<_> =
+        sources.iter().flat_map(|source| unit::units(source, &mut problems)).collect();
+    let mut drop_ins = DropIns::take(&mut units);
+    let (timers, services): (Vec<_>, Vec<_>) = units.into_iter().partition(Unit::is_timer);
+    let mut services = Services::new(services);
+    // By the name of each imported service: the position of its action, and whether that is paused.
     let mut actions = BTreeMap::new();
+    let mut scopes = Vec::new();
     for mut timer in timers {
-        let wanted = timer.last("Timer", "Unit").map(|entry| entry.value);
-        let Some(mut service) = service_of(&timer, wanted.as_deref(), &mut services) else {
-            let name = timer.name.clone().unwrap_or_else(|| "a timer".to_owned());
+        drop_ins.apply(&mut timer);
+        let wanted = service_name(&mut timer, options);
+        if let Some(&(at, needs_pause)) = wanted.as_ref().and_then(|name| actions.get(name))
+            && let Some(Part::Action(action)) = plan.parts.get_mut(at)
+        {
+            let mut left = LeftOut::default();
+            left.needs_pause = needs_pause;
+            add_timer(timer, action, left, options);
+            continue;
+        }
+        let Some(mut service) = services.start(wanted.as_deref()) else {
+            let name = timer.name.as_deref().unwrap_or("a timer");
             plan.parts.push(Part::Remark(format!(
-                "{name} ({}): the service that it starts is not here; `systemctl cat {name} SERVICE | stint \
-                 import systemd` has both.",
+                "{name} ({}): not imported, because its service is not in the input; `systemctl cat {name} \
+                 SERVICE` prints both.",
                 timer.place
             )));
             continue;
         };
-        let known = service.name.as_ref().and_then(|name| actions.get(name));
-        if let Some(action) = plan.actions_mut().find(|action| Some(&action.name) == known) {
-            add_timer(timer, action, options);
-            continue;
-        }
-        match action(&mut timer, &mut service, options, &mut names) {
-            Ok(action) => {
-                actions.extend(service.name.map(|name| (name, action.name.clone())));
+        drop_ins.apply(&mut service);
+        let path = timer.user_path.as_deref().or(service.user_path.as_deref());
+        let manager = Manager::of(path, options);
+        let user = manager.user.clone().filter(|_| manager.is_of_user);
+        names.set_scope(user.as_deref());
+        match action(&mut timer, &mut service, (&manager, options), &mut names) {
+            Ok((mut action, left)) => {
+                actions.extend(wanted.map(|name| (name, (plan.parts.len(), left.needs_pause))));
+                scopes.push([user, stem(&timer, &service)]);
+                add_timer(timer, &mut action, left, options);
                 plan.parts.push(Part::Action(Box::new(action)));
             }
             Err(what) => problems.push(what),
         }
     }
-    for service in services.iter().filter(|service| !service.is_started) {
-        let name = service.name.as_deref().unwrap_or("a service");
-        let what = format!(
-            "{name} ({}): no timer here starts it, so it is left to systemd.",
-            service.place
-        );
-        plan.parts.push(Part::Remark(what));
-    }
+    plan.parts.extend(services.unused().chain(drop_ins.unused()).map(Part::Remark));
     if plan.actions().next().is_none() && problems.is_empty() {
         problems.push(
             "there is no timer with its service in it; `systemctl cat NAME.timer NAME.service` prints both"
                 .to_owned(),
         );
     }
+    plan.scope = match scopes.as_slice() {
+        [only] => Some(only.iter().flatten().cloned().collect::<Vec<_>>().join("-")),
+        all => all.first().and_then(|[user, _]| user.clone()),
+    };
+    plan.notes = notes(options);
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
-/// The service that a timer starts: the one it names, or else that of its own name. Where no unit has
-/// a name, it is the first that is left.
-fn service_of(timer: &Unit, wanted: Option<&str>, services: &mut [Unit]) -> Option<Unit> {
-    let own = timer.name.as_deref().and_then(|name| name.strip_suffix(".timer"));
-    let wanted = wanted.map(str::to_owned).or_else(|| own.map(|own| format!("{own}.service")));
-    // `backup@home.timer` starts `backup@.service`, which others start as well.
-    let template = wanted.as_deref().and_then(|name| name.split_once('@'));
-    let named = |name: &str| services.iter().position(|one| one.name.as_deref() == Some(name));
-    let is_left = |one: &Unit| !one.is_started && (one.name.is_none() || wanted.is_none());
-    let at = wanted.as_deref().and_then(named).or_else(|| match template {
-        Some((stem, _)) => named(&format!("{stem}@.service")),
-        None => services.iter().position(is_left),
-    })?;
-    let found = services.get_mut(at)?;
-    found.is_started = true;
-    let mut service = found.clone();
-    if let Some((_, instance)) = template.filter(|_| service.name != wanted) {
-        service.fill(instance.trim_end_matches(".service"));
+fn notes(options: &Options) -> Vec<String> {
+    let mut notes = vec![timing::zone_note(options)];
+    if options.unit_user.is_none() {
+        notes.push(
+            "Units outside a systemd/user directory are read as system units, which run as root by default. \
+             For user units, use --user NAME."
+                .to_owned(),
+        );
     }
-    Some(service)
+    notes.push(
+        "Every timer in the input is imported, enabled or not. Variables of systemd itself, such as \
+         INVOCATION_ID and XDG_RUNTIME_DIR, are not set."
+            .to_owned(),
+    );
+    notes
 }
 
-/// One more timer of a service that has its action already.
-fn add_timer(mut timer: Unit, action: &mut Action, options: &Options) {
-    let mut left = LeftOut::default();
+/// The services of an import.
+struct Services {
+    all: Vec<Unit>,
+    by_name: BTreeMap<String, usize>,
+    /// All services before these positions are started: of those without a name, and of all.
+    next_unnamed: usize,
+    next: usize,
+}
+
+impl Services {
+    fn new(all: Vec<Unit>) -> Self {
+        let named =
+            all.iter().enumerate().rev().filter_map(|(at, one)| Some((one.name.clone()?, at)));
+        Self { by_name: named.collect(), all, next_unnamed: 0, next: 0 }
+    }
+
+    /// Returns the service of this name, or its template. Where timer or service have no name, it is the first
+    /// that is left.
+    fn start(&mut self, wanted: Option<&str>) -> Option<Unit> {
+        let template = wanted.and_then(|name| name.split_once('@'));
+        let template = template.map(|(stem, _)| format!("{stem}@.service"));
+        let mut names = wanted.into_iter().chain(template.as_deref());
+        let at = names.find_map(|name| self.by_name.get(name).copied()).unwrap_or_else(|| {
+            let next = if wanted.is_some() { &mut self.next_unnamed } else { &mut self.next };
+            let is_taken = |one: &Unit| one.is_started || wanted.is_some() && one.name.is_some();
+            while self.all.get(*next).is_some_and(is_taken) {
+                *next += 1;
+            }
+            *next
+        });
+        let found = self.all.get_mut(at)?;
+        found.is_started = true;
+        Some(Unit { name: wanted.map(str::to_owned).or(found.name.clone()), ..found.clone() })
+    }
+
+    /// Returns a remark for each service that no timer starts.
+    fn unused(&self) -> impl Iterator<Item = String> {
+        self.all.iter().filter(|service| !service.is_started).map(|service| {
+            let name = service.name.as_deref().unwrap_or("a service");
+            format!(
+                "{name} ({}): not imported, because no timer in the input starts it.",
+                service.place
+            )
+        })
+    }
+}
+
+/// Returns the name of the service that a timer starts: the one it names, or else that of its own name.
+fn service_name(timer: &mut Unit, options: &Options) -> Option<String> {
+    let Some(entry) = timer.last("Timer", "Unit") else {
+        return Some(format!("{}.service", timer.name.as_deref()?.strip_suffix(".timer")?));
+    };
+    let manager = Manager::of(timer.user_path.as_deref(), options);
+    Some(
+        manager
+            .expand(&entry.value, timer.name.as_deref(), None)
+            .unwrap_or_else(|name| name.replace("%i", "")),
+    )
+}
+
+/// Returns the name of the service, or else of the timer, without its type.
+fn stem(timer: &Unit, service: &Unit) -> Option<String> {
+    let (stem, _) = service.name.as_deref().or(timer.name.as_deref())?.rsplit_once('.')?;
+    Some(stem.trim_end_matches('@').replace('@', "-"))
+}
+
+/// Adds the schedules of a timer to the action of its service.
+fn add_timer(mut timer: Unit, action: &mut Action, mut left: LeftOut, options: &Options) {
     action.above.append(&mut timer.comments);
-    action.keys.set("max_running", 1);
+    if let Some(name) = timer.name.as_deref().filter(|name| name.ends_with("@.timer")) {
+        let why = "a template runs only as an instance; import a copy named NAME@INSTANCE.timer";
+        left.add_and_pause(name, why);
+    }
+    timer.reset_triggers();
     schedules(&mut timer, action, &mut left, options);
+    if action.schedules.len() > 1 {
+        // A service that runs is not started again by another schedule either.
+        action.keys.set("max_running", 1);
+    }
     leave_rest(&timer, &mut left);
     action.remarks.extend(left.into_remarks());
 }
 
+/// Returns the action of a service, without schedules, and the settings that it lacks.
 fn action(
     timer: &mut Unit,
     service: &mut Unit,
-    options: &Options,
+    (manager, options): (&Manager, &Options),
     names: &mut Names,
-) -> Result<Action, String> {
+) -> Result<(Action, LeftOut), String> {
     let mut action = Action::default();
     action.above.append(&mut timer.comments);
     action.above.append(&mut service.comments);
     let mut left = LeftOut::default();
     let (own, other) = (service.last("Unit", "Description"), timer.last("Unit", "Description"));
-    let description = own.or(other).map(|entry| entry.value);
-    command::run(service, &mut action, &mut left)?;
-    let stem = service.name.as_deref().or(timer.name.as_deref());
-    let stem = stem.map(|name| name.trim_end_matches(".service").trim_end_matches(".timer"));
-    action.name = match (stem, &description) {
-        (Some(stem), _) => names.keep(&stem.trim_end_matches('@').replace('@', "-")),
+    let description = own.or(other).map(|entry| {
+        manager.expand(&entry.value, service.name.as_deref(), None).unwrap_or_else(|partly| partly)
+    });
+    command::run(service, (manager, options), &mut action.keys, &mut left)?;
+    action.name = match (stem(timer, service), &description) {
+        (Some(stem), _) => names.keep(&stem),
         (None, Some(text)) => names.of_words(&[names::slug(text)]),
         (None, None) => names.keep("timer"),
     };
@@ -125,17 +209,19 @@ fn action(
         action.keys.set("description", text);
     }
     limits(service, &mut action, &mut left);
-    schedules(timer, &mut action, &mut left, options);
-    leave_rest(timer, &mut left);
+    lifetime(service, &mut action, &mut left);
     leave_rest(service, &mut left);
-    action.remarks.extend(left.into_remarks());
-    Ok(action)
+    Ok((action, left))
 }
 
 /// Tells of all that nobody has taken out of a unit.
 fn leave_rest(unit: &Unit, left: &mut LeftOut) {
     for entry in unit.entries.iter().filter(|entry| !entry.is_understood()) {
-        left.add(entry.shown(), reason(entry));
+        if ["RootDirectory", "RootImage"].contains(&entry.key.as_str()) && !entry.value.is_empty() {
+            left.add_and_pause(entry.shown(), "not supported; the job would see the host's files");
+        } else {
+            left.add(entry.shown(), reason(entry));
+        }
     }
 }
 
@@ -148,26 +234,22 @@ fn reason(entry: &Entry) -> &'static str {
         }
         ("Unit", "OnFailure") => "`notify` says who is told of a failure",
         ("Unit", _) => "this is for systemd alone",
-        (_, "EnvironmentFile") => "a `shell` can read it: `set -a; . FILE`",
         (_, "StandardOutput" | "StandardError" | "SyslogIdentifier") => {
             "output is kept, and `stint job logs` prints it"
         }
         (_, "Restart" | "RestartSec") => "a job is tried again as `retries` says",
-        (_, "ExecStop" | "ExecStopPost" | "ExecCondition" | "ExecReload") => {
+        (_, "ExecStop" | "ExecStopPost" | "ExecReload") => {
             "an action has one command; a `shell` can do it by `trap`"
         }
-        _ => "it has no equal",
+        _ => "not supported; the job runs without it",
     }
 }
 
-/// What bounds a run, and as whom it runs.
+/// Sets the resource limits of a run.
 fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
     let keys = &mut action.keys;
-    for (theirs, ours) in [("User", "user"), ("Group", "group"), ("UMask", "umask")] {
-        if let Some(entry) = service.last("Service", theirs) {
-            keys.set(ours, entry.value);
-        }
-    }
+    keys.set("umask", service.last("Service", "UMask").map_or("022".into(), |entry| entry.value));
+    keys.set("private_pids", Value::False);
     for (theirs, ours) in [("Nice", "nice"), ("TasksMax", "pids"), ("LimitNOFILE", "open_files")] {
         if let Some(entry) = service.last("Service", theirs) {
             match entry.value.parse() {
@@ -184,11 +266,23 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
             Some(_) | None => left.add(entry.shown(), "`memory` is an amount such as 512MiB"),
         }
     }
+}
+
+/// Sets when a run ends.
+fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
+    let keys = &mut action.keys;
     // The start of a service that runs once is all of its run.
     let kind = service.last("Service", "Type");
     let is_once = kind.as_ref().is_some_and(|entry| entry.value == "oneshot");
-    if let Some(entry) = kind.filter(|entry| !is_once && entry.value != "simple") {
-        left.add(entry.shown(), "a job ends with its first process, and so do all its others");
+    let spares_others = |entry: Entry| entry.value == "process" || entry.value == "none";
+    let is_forking = kind.as_ref().is_some_and(|entry| entry.value == "forking");
+    if service.last("Service", "KillMode").is_some_and(spares_others) || is_forking {
+        keys.set("wait_for_background", Value::True);
+    }
+    let is_plain =
+        |entry: &Entry| ["oneshot", "simple", "exec", "idle"].contains(&entry.value.as_str());
+    if let Some(entry) = kind.filter(|entry| !is_plain(entry)) {
+        left.add(entry.shown(), "the job has the exit code of its first process");
     }
     let mut spans = vec![("RuntimeMaxSec", "deadline"), ("TimeoutStopSec", "stop_timeout")];
     if is_once {
@@ -201,6 +295,9 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
                     left.add(entry.shown(), "the other one holds");
                 }
                 Some(seconds @ 1..) => keys.set(ours, duration::written(seconds)),
+                None if entry.value != "infinity" => {
+                    left.add(entry.shown(), "not a valid duration");
+                }
                 Some(0) | None => {}
             }
         }
@@ -216,9 +313,16 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
         .and_then(|entry| duration::of_systemd(&entry.value))
         .filter(|seconds| *seconds > 0);
     let jitter_max = stint_core::limits::JITTER_MAX.as_ms() / 1_000;
-    if let Some(entry) = delay.filter(|_| jitter > Some(jitter_max)) {
-        left.add(entry.shown(), "`jitter` is at most a day");
+    match delay {
+        Some(entry) if jitter > Some(jitter_max) => {
+            left.add(entry.shown(), "`jitter` is at most a day");
+        }
+        Some(entry) if duration::of_systemd(&entry.value).is_none() => {
+            left.add(entry.shown(), "not a valid duration");
+        }
+        Some(_) | None => {}
     }
+    let needs_pause = left.needs_pause;
     let mut add = |text: String, zone: Option<String>| {
         let mut schedule = Schedule::default();
         let count = action.schedules.len();
@@ -236,6 +340,9 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
         if let Some(seconds) = jitter {
             schedule.keys.set("jitter", duration::written(seconds.min(jitter_max)));
         }
+        if needs_pause {
+            schedule.keys.set("paused", Value::True);
+        }
         action.schedules.push(schedule);
     };
     for entry in timer.all("Timer", "OnCalendar") {
@@ -247,6 +354,11 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
             Err(why) => left.add(entry.shown(), &why),
         }
     }
+    intervals(timer, left, |text| add(text, None));
+}
+
+/// Calls `add` with a schedule for each interval of the timer.
+fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) {
     let mut is_repeated = false;
     for (key, why) in
         [("OnUnitActiveSec", ""), ("OnUnitInactiveSec", "it is counted from start to start here")]
@@ -256,7 +368,7 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
             let text = every.map(|seconds| format!("@every {}", duration::written(seconds)));
             match text.map(|text| timing::of(&text, Dialect::Cron, None)) {
                 Some(Ok(timing)) => {
-                    add(timing.text, None);
+                    add(timing.text);
                     is_repeated = true;
                     if !why.is_empty() {
                         left.add(entry.shown(), why);

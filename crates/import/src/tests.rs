@@ -6,14 +6,87 @@ use proptest::prelude::*;
 
 use super::*;
 
+mod containers_and_requests;
+mod crontabs;
+mod units;
+
 fn imported(tool: Tool, text: &str) -> Imported {
-    let source = Source { name: None, text: text.to_owned() };
+    let source = Source { text: text.to_owned(), ..Source::default() };
     import(tool, &[source], &Options::default()).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
 fn refused(tool: Tool, text: &str) -> String {
-    let source = Source { name: None, text: text.to_owned() };
+    let source = Source { text: text.to_owned(), ..Source::default() };
     import(tool, &[source], &Options::default()).expect_err("it is wrong").to_string()
+}
+
+/// An import as `stint apply` reads it.
+struct Applied {
+    file: stint_declare::File,
+    imported: Imported,
+}
+
+impl Applied {
+    /// Imports files, each with its path, for the host `web1`.
+    fn of_files(tool: Tool, files: &[(&str, &str)], options: Options) -> Self {
+        let source = |(path, text): &(&str, &str)| Source {
+            name: (files.len() > 1).then(|| shell::base_name(path).to_owned()),
+            path: Some((*path).to_owned()),
+            text: (*text).to_owned(),
+        };
+        let host = options.host.clone().or_else(|| Some("web1".to_owned()));
+        let sources: Vec<_> = files.iter().map(source).collect();
+        Self::new(import(tool, &sources, &Options { host, ..options }).unwrap())
+    }
+
+    fn of(tool: Tool, text: &str) -> Self {
+        Self::new(imported(tool, text))
+    }
+
+    fn new(imported: Imported) -> Self {
+        let file = stint_declare::read(&[stint_declare::Source::of_text("", &imported.text)]);
+        Self { file: file.unwrap_or_else(|all| panic!("{all:?}\n{}", imported.text)), imported }
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.file.actions.keys().map(String::as_str).collect()
+    }
+
+    /// Returns the first action by name.
+    fn action(&self) -> &stint_declare::Action {
+        self.file.actions.values().next().expect("an action")
+    }
+
+    /// Returns the program and arguments of the first action. They must not need a secret.
+    fn words(&self) -> Vec<String> {
+        let command = &self.action().command;
+        let none = stint_core::Parameters::new();
+        let arguments = command.arguments(&none, &|name| Err(name.to_owned())).unwrap();
+        [vec![command.program().to_owned()], arguments].concat()
+    }
+
+    /// Runs the first action with `home` as its home, and returns its standard output.
+    fn run(&self, home: &str) -> String {
+        let (words, action) = (self.words(), self.action());
+        let mut command = std::process::Command::new(&words[0]);
+        command.args(&words[1..]).env_clear().env("HOME", home).envs(&action.environment);
+        command.current_dir(action.working_dir.as_deref().unwrap_or("/".as_ref()));
+        String::from_utf8(command.output().unwrap().stdout).unwrap()
+    }
+
+    fn schedules(&self) -> Vec<&str> {
+        self.file.schedules.iter().map(|one| one.schedule.as_str()).collect()
+    }
+
+    fn is_paused(&self) -> bool {
+        self.file.schedules.iter().all(|one| one.paused == Some(true))
+    }
+
+    #[track_caller]
+    fn assert_warns(&self, words: &str) {
+        let warnings = &self.imported.warnings;
+        assert!(warnings.iter().any(|one| one.text.contains(words)), "{words}: {warnings:?}");
+    }
 }
 
 #[test]
@@ -62,7 +135,7 @@ fn a_job_that_has_no_equal_is_told_and_the_others_are_there() {
         "[{\"name\": \"a\", \"schedule\": \"@daily\", \"executor\": \"rabbitmq\"},\n\
          {\"name\": \"b\", \"schedule\": \"@daily\", \"command\": \"/bin/b\"}]",
     );
-    assert_eq!((file.actions, file.remarks), (1, 1), "{}", file.text);
+    assert_eq!((file.actions, file.warnings.len()), (1, 1), "{}", file.text);
     assert!(file.text.contains("line 1: the job a has the executor rabbitmq"), "{}", file.text);
 }
 
@@ -81,7 +154,7 @@ fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
         (Tool::Systemd, unit("", "Nice=1\n#OnFailure=mail@%n.service"), "/bin/a"),
         (Tool::Systemd, unit("", "CapabilityBoundingSet="), "CapabilityBoundingSet="),
         (Tool::Systemd, unit("", "Type=forking"), "Type=forking"),
-        (Tool::Systemd, unit("", "Environment=A=%h"), "a letter behind %"),
+        (Tool::Systemd, unit("", "Environment=A=%m"), "a % specifier"),
         (Tool::Systemd, unit("RandomizedDelaySec=3d", ""), "at most a day"),
         (
             Tool::Systemd,
@@ -90,7 +163,7 @@ fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
         ),
         (Tool::Dkron, job(r#""concurrency": "forbid""#), "max_running = 1"),
         (Tool::Dkron, job(r#""disabled": true"#), "disabled: true"),
-        (Tool::Dkron, job(request), "200,404"),
+        (Tool::Dkron, job(request), "*200 | *404"),
         (Tool::Kubernetes, manifest.to_owned(), "paused = true"),
         (Tool::Crontab, "5 * * * * mytool backup".to_owned(), "mytool was read as a user"),
     ] {
@@ -102,7 +175,8 @@ fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
 /// What `stint export` would print of an import.
 fn declared(tool: Tool, text: &str, mail_server: Option<&str>) -> String {
     let options = Options { mail_server: mail_server.map(str::to_owned), ..Options::default() };
-    let file = import(tool, &[Source { name: None, text: text.to_owned() }], &options).unwrap();
+    let file =
+        import(tool, &[Source { text: text.to_owned(), ..Source::default() }], &options).unwrap();
     stint_declare::write(
         &stint_declare::read(&[stint_declare::Source::of_text("", &file.text)]).unwrap(),
     )
@@ -155,10 +229,10 @@ fn locks_become_limits() {
     let crontab =
         "@daily flock -n /own /bin/a\n@daily flock -n /db /bin/b\n@daily flock /db /bin/c";
     let file = declared(Tool::Crontab, crontab, None);
-    assert!(file.contains("shell = \"/bin/a\"\nmax_running = 1\n"), "{file}");
+    assert!(file.contains("flock -n /own /bin/a"), "{file}");
     assert!(file.contains("[limits.db]\nmax_running = 1\n"), "{file}");
-    let counts = ["uses = [\"db\"]", "overlap = \"skip\""].map(|key| file.matches(key).count());
-    assert_eq!(counts, [2, 2], "{file}");
+    let keys = ["uses = [\"db\"]", "overlap = \"skip\"", "max_running = 1"];
+    assert_eq!(keys.map(|key| file.matches(key).count()), [2, 2, 2], "{file}");
 }
 
 /// Whether some remark names the line: `line 3`, or `lines 2-5`.

@@ -1,12 +1,12 @@
 //! Schedules of cron and of Go's cron library, in the words of stint's own.
 //!
-//! All three write `30 2 * * *` and mean it alike. They part where a step stands in the place of a day, where
-//! it is longer than its field, and where a time is drawn. What stint would read in another way is written
+//! All three write `30 2 * * *` and mean it alike. They part where a step stands in the place of a day, and where
+//! it is longer than its field. What stint would read in another way is written
 //! anew, so that it means what it has meant.
 
 use stint_schedule::Schedule;
 
-use crate::duration;
+use crate::options::Options;
 
 /// Who has read the schedule so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,8 +23,6 @@ pub(crate) struct Timing {
     pub(crate) text: String,
     /// The time zone that stood in front of it, or else the one that was given.
     pub(crate) time_zone: Option<String>,
-    /// By how much it is put off at most.
-    pub(crate) jitter: Option<String>,
     /// What its owner should know.
     pub(crate) remark: Option<String>,
 }
@@ -58,15 +56,18 @@ pub(crate) fn of(text: &str, dialect: Dialect, time_zone: Option<&str>) -> Resul
     Ok(timing)
 }
 
+/// Returns the note that names the time zone of schedules that have none of their own.
+pub(crate) fn zone_note(options: &Options) -> String {
+    let zone = options.time_zone.as_deref().unwrap_or("UTC");
+    format!("Times are in {zone}. If the scheduler's clock had another zone, use --time-zone.")
+}
+
 fn fields(words: &[&str], dialect: Dialect) -> Timing {
     let mut timing = Timing::default();
     let shift = BOUNDS.len() - words.len();
-    let mut drawn = 0;
     let mut fields: Vec<String> = Vec::new();
-    for (word, (at, bounds)) in words.iter().zip(BOUNDS.iter().enumerate().skip(shift)) {
-        let (field, seconds) = undrawn(word, at);
-        drawn += seconds;
-        let items: Vec<_> = field.split(',').map(|item| short_step(item, *bounds)).collect();
+    for (word, bounds) in words.iter().zip(BOUNDS.iter().skip(shift)) {
+        let items: Vec<_> = word.split(',').map(|item| short_step(item, *bounds)).collect();
         if dialect == Dialect::Cron && items.iter().any(|item| is_open_step(item)) {
             timing.remark = Some(format!(
                 "`{word}` begins at its number and has no end: some crons refuse it, some take the number \
@@ -82,26 +83,7 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
         fields.remove(0);
     }
     timing.text = fields.join(" ");
-    timing.jitter = (drawn > 0).then(|| duration::written(drawn));
     timing
-}
-
-/// `5~20` is a value that cron draws between the two: the first of them, put off by up to so many seconds.
-fn undrawn(word: &str, field: usize) -> (String, u64) {
-    let unit = match field {
-        1 => 60,
-        2 => 3_600,
-        _ => return (word.to_owned(), 0),
-    };
-    let Some((from, to)) = word.split_once('~') else { return (word.to_owned(), 0) };
-    let (first, last) = BOUNDS.get(field).copied().unwrap_or_default();
-    let value = |text: &str, default: u32| {
-        if text.is_empty() { Some(default) } else { text.parse::<u32>().ok() }
-    };
-    match (value(from, first), value(to, last)) {
-        (Some(from), Some(to)) if from <= to => (from.to_string(), u64::from(to - from) * unit),
-        _ => (word.to_owned(), 0),
-    }
 }
 
 /// A step that is longer than its field takes the first value alone, and nothing warns of it.
@@ -209,13 +191,6 @@ mod tests {
         ] {
             assert_eq!(text(theirs, Dialect::Go), ours, "{theirs}");
         }
-    }
-
-    #[test]
-    fn a_time_that_cron_draws_is_put_off_by_a_share() {
-        let timing = of("10~40 1~3 * * *", Dialect::Cron, None).unwrap();
-        assert_eq!((timing.text.as_str(), timing.jitter.as_deref()), ("10 1 * * *", Some("2h30m")));
-        assert_eq!(text("~ 4 * * *", Dialect::Cron), "0 4 * * *");
     }
 
     #[test]

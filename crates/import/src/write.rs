@@ -1,10 +1,13 @@
 //! The text of a file of declarations.
 
+use std::collections::BTreeMap;
+
 use stint_declare::{Source, read, toml_key, toml_string};
 
-use crate::Imported;
+use crate::options::Options;
 use crate::plan::{Action, Key, Keys, Part, Plan, Schedule, Value};
 use crate::shared::Shared;
+use crate::{Imported, Warning};
 
 /// In which order keys stand, whatever order the input had: what runs first, then as whom, then its limits.
 const ORDER: &[&str] = &[
@@ -26,6 +29,8 @@ const ORDER: &[&str] = &[
     "memory",
     "pids",
     "open_files",
+    "private_pids",
+    "wait_for_background",
     "deadline",
     "stop_timeout",
     "retries",
@@ -43,12 +48,15 @@ const ORDER: &[&str] = &[
 /// Characters of a line that people read without turning their heads.
 const WIDTH: usize = 100;
 
-pub(crate) fn imported(plan: &Plan, mail_server: Option<&str>) -> Imported {
+pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
+    let mail_server = options.mail_server.as_deref();
     let mut file = File { sends_mail: mail_server.is_some(), ..File::default() };
     for note in &plan.notes {
         file.sentence(note);
     }
-    file.share(Shared::of(plan), mail_server);
+    file.gap();
+    file.line(&format!("set = {}\nexclusive = true", toml_string(set)));
+    file.share(Shared::of(plan, options.host.as_deref()), mail_server);
     for part in &plan.parts {
         match part {
             Part::Comment(lines) => {
@@ -57,7 +65,7 @@ pub(crate) fn imported(plan: &Plan, mail_server: Option<&str>) -> Imported {
             }
             Part::Remark(remark) => {
                 file.gap();
-                file.remark(remark);
+                file.remark(None, remark);
             }
             Part::Action(action) => file.action(action),
         }
@@ -66,14 +74,22 @@ pub(crate) fn imported(plan: &Plan, mail_server: Option<&str>) -> Imported {
         file.refused();
     }
     let schedules = plan.actions().map(|action| action.schedules.len()).sum();
-    let File { text, remarks, .. } = file;
-    Imported { text, actions: plan.actions().count(), schedules, remarks }
+    let File { text, warnings, .. } = file;
+    Imported {
+        text,
+        actions: plan.actions().count(),
+        schedules,
+        notes: plan.notes.clone(),
+        warnings,
+    }
 }
 
 #[derive(Default)]
 struct File {
     text: String,
-    remarks: usize,
+    warnings: Vec<Warning>,
+    /// The position of each text in `warnings`.
+    positions: BTreeMap<String, usize>,
     shared: Shared,
     /// The mail server is known.
     sends_mail: bool,
@@ -84,7 +100,7 @@ impl File {
     fn share(&mut self, shared: Shared, mail_server: Option<&str>) {
         if !shared.notifiers.is_empty() {
             self.gap();
-            self.remark(if self.sends_mail {
+            self.remark(None, if self.sends_mail {
                 "Mail tells of failures and recoveries, not of every run or of all output: add `success` to \
                  `notify` for more. A server with a login needs `mail.password`."
             } else {
@@ -100,9 +116,7 @@ impl File {
         }
         for (file, name) in &shared.limits {
             self.gap();
-            self.sentence(&format!(
-                "What the lock on {file} does on one machine, for all of them."
-            ));
+            self.sentence(&format!("Actions that lock {file} run one at a time."));
             self.line(&format!("[limits.{name}]\nmax_running = 1"));
         }
         self.shared = shared;
@@ -127,7 +141,11 @@ impl File {
             self.gap();
         }
         for problem in problems {
-            self.remark(&format!("To be mended, line {}: {}.", problem.line, problem.message));
+            let (line, message) = (problem.line, problem.message);
+            self.remark(
+                None,
+                &format!("`stint apply` will refuse line {line} of the output: {message}."),
+            );
         }
     }
 
@@ -140,8 +158,16 @@ impl File {
         }
     }
 
-    fn remark(&mut self, remark: &str) {
-        self.remarks += 1;
+    fn remark(&mut self, action: Option<&str>, remark: &str) {
+        let at = *self.positions.entry(remark.to_owned()).or_insert(self.warnings.len());
+        if at == self.warnings.len() {
+            self.warnings.push(Warning { actions: Vec::new(), text: remark.to_owned() });
+        }
+        if let Some(warning) = self.warnings.get_mut(at)
+            && warning.actions.last().map(String::as_str) != action
+        {
+            warning.actions.extend(action.map(str::to_owned));
+        }
         self.sentence(remark);
     }
 
@@ -167,19 +193,19 @@ impl File {
         self.line(&format!("[actions.{name}]"));
         self.keys(&action.keys);
         for remark in &action.remarks {
-            self.remark(remark);
+            self.remark(Some(&action.name), remark);
         }
         for schedule in &action.schedules {
-            self.schedule(&name, schedule);
+            self.schedule(&action.name, schedule);
         }
     }
 
     fn schedule(&mut self, action: &str, schedule: &Schedule) {
         self.comment(&schedule.above);
-        self.line(&format!("[[actions.{action}.schedules]]"));
+        self.line(&format!("[[actions.{}.schedules]]", toml_key(action)));
         self.keys(&schedule.keys);
         for remark in &schedule.remarks {
-            self.remark(remark);
+            self.remark(Some(action), remark);
         }
     }
 
@@ -211,6 +237,7 @@ fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
         Value::Text(text) => toml_string(text),
         Value::Number(number) => number.to_string(),
         Value::True => "true".to_owned(),
+        Value::False => "false".to_owned(),
         Value::Lock(file) => format!("[\"{}\"]", shared.limits.get(file).expect("all have names")),
         Value::Mail(mail) => {
             let to = shared.notifiers.get(mail).expect("all have names");

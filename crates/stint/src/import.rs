@@ -1,80 +1,70 @@
-//! `stint import`: what another scheduler was told, as a file of actions with their schedules.
+//! `stint import`: converts the files of another scheduler to a file of actions with their schedules.
 
-use std::fs;
-use std::io::{self, IsTerminal as _};
-use std::path::{Path, PathBuf};
-
-use stint_import::{Imported, Source, Tool};
+use stint_import::{Imported, Tool, Warning};
 use stint_schedule::Zone;
 
 use crate::args::import::Command;
 use crate::exit::{Exit, Usage};
 use crate::print::{self, counted};
 
+mod host;
+mod input;
+
+/// Warnings that the summary shows. The output has all of them.
+const WARNINGS_MAX: usize = 50;
+
+/// Actions that the summary names for one warning.
+const ACTIONS_MAX: usize = 3;
+
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
-    let (tool, file, options) = command.read(Zone::here().name());
-    let sources = sources(tool, &file)?;
-    let wrong = |error| Usage(format!("{}: {error}", file.display()));
-    let Imported { text, actions, schedules, remarks } =
-        stint_import::import(tool, &sources, &options).map_err(wrong)?;
-    print::text(&text)?;
-    let count = format!("{} with {}", counted(actions, "action"), counted(schedules, "schedule"));
-    print::note(&match remarks {
-        0 => count,
-        1 => format!("{count}; 1 comment says what has no equal"),
-        _ => format!("{count}; {remarks} comments say what has no equal"),
-    });
+    let (tool, input, mut options) = command.read();
+    options.time_zone = input.time_zone;
+    options.host = input.host;
+    if matches!(tool, Tool::Crontab | Tool::Systemd) {
+        let here = host::name();
+        if options.host.is_none() || options.host == here {
+            host::add_settings(tool, &mut options);
+        }
+        if options.host.is_none() && !input.anywhere {
+            let unknown =
+                || Usage("this host has no name: use --host NAME or --anywhere".to_owned());
+            options.host = Some(here.ok_or_else(unknown)?);
+        }
+        options.time_zone = options.time_zone.or_else(|| Zone::here().name().map(str::to_owned));
+    }
+    let sources = input::read(tool, &input.file, &mut options)?;
+    let imported = stint_import::import(tool, &sources, &options).map_err(|error| {
+        for skipped in options.skipped.iter().take(WARNINGS_MAX) {
+            print::note(&print::plain(&format!("warning: {skipped}")));
+        }
+        Usage(format!("{}: {error}", input.file.display()))
+    })?;
+    print::text(&imported.text)?;
+    for line in summary(&imported) {
+        print::note(&print::plain(&line));
+    }
     Ok(Exit::Done)
 }
 
-/// What is read: one text, or all of a directory in the order of their names.
-fn sources(tool: Tool, file: &Path) -> Result<Vec<Source>, Usage> {
-    let unreadable =
-        |file: &Path, error: &dyn std::fmt::Display| Usage(format!("{}: {error}", file.display()));
-    if file == Path::new("-") {
-        if io::stdin().is_terminal() {
-            print::note("reading from this terminal; Ctrl-D ends it");
-        }
-        let text = stint_text::read_from(io::stdin()).map_err(|error| unreadable(file, &error))?;
-        return Ok(vec![Source { name: None, text }]);
-    }
-    let files = if file.is_dir() {
-        files_of(tool, file).map_err(|error| unreadable(file, &error))?
-    } else {
-        vec![file.to_owned()]
-    };
-    let is_one = files.len() == 1;
-    let read = |file: &PathBuf| {
-        let text = stint_text::read(file).map_err(|error| unreadable(file, &error))?;
-        // A unit is called as its file is, also where it is the only one.
-        let is_named = !is_one || tool == Tool::Systemd;
-        let name = file.file_name().filter(|_| is_named);
-        Ok(Source { name: name.map(|name| name.to_string_lossy().into_owned()), text })
-    };
-    files.iter().map(read).collect()
+/// Returns the lines for standard error: the assumptions, the differences, and the counts.
+fn summary(imported: &Imported) -> Vec<String> {
+    let Imported { actions, schedules, notes, warnings, .. } = imported;
+    let mut lines: Vec<_> = notes.iter().map(|note| format!("note: {note}")).collect();
+    lines.extend(warnings.iter().take(WARNINGS_MAX).map(warning));
+    let count = format!("{} with {}", counted(*actions, "action"), counted(*schedules, "schedule"));
+    lines.push(match warnings.len() {
+        0 => count,
+        all @ ..=WARNINGS_MAX => format!("{count}; {}", counted(all, "warning")),
+        all => format!("{count}; {all} warnings, of which the output has the rest as comments"),
+    });
+    lines
 }
 
-/// The files of a directory that are for this tool.
-fn files_of(tool: Tool, dir: &Path) -> io::Result<Vec<PathBuf>> {
-    let endings: &[&str] = match tool {
-        // cron itself leaves out what has a dot in its name.
-        Tool::Crontab => &[""],
-        Tool::Systemd => &["timer", "service"],
-        Tool::Kubernetes => &["yaml", "yml", "json"],
-        Tool::Dkron => &["json"],
-    };
-    let mut files = Vec::new();
-    for entry in fs::read_dir(dir)? {
-        let file = entry?.path();
-        let ending = file
-            .extension()
-            .map_or_else(String::new, |ending| ending.to_string_lossy().into_owned());
-        let is_hidden =
-            file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
-        if file.is_file() && !is_hidden && endings.contains(&ending.as_str()) {
-            files.push(file);
-        }
+fn warning(Warning { actions, text }: &Warning) -> String {
+    let named = actions.get(..ACTIONS_MAX).unwrap_or(actions).join(", ");
+    match actions.len() {
+        0 => format!("warning: {text}"),
+        1..=ACTIONS_MAX => format!("warning: {named}: {text}"),
+        all => format!("warning: {named} and {} more: {text}", all - ACTIONS_MAX),
     }
-    files.sort();
-    Ok(files)
 }

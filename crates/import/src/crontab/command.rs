@@ -1,145 +1,116 @@
-//! The command of an entry as a script.
+//! The command of an entry as the keys of an action.
 
 use std::collections::BTreeSet;
 
 use crate::duration;
-use crate::plan::{Keys, Value};
-use crate::shell::{self, Token};
+use crate::options::Cron;
+use crate::plan::{Keys, USUAL_SHELL, Value, interpreter};
+use crate::shell;
 
 use super::line;
 use super::prefix::{self, Prefix};
 use super::variables::Variables;
 
-/// What an entry runs, and what stood before it.
+/// The circumstances of an entry.
+pub(super) struct Context<'a> {
+    pub(super) cron: Cron,
+    pub(super) user: Option<&'a str>,
+    pub(super) variables: &'a Variables,
+    /// Lock files that more than one command takes.
+    pub(super) shared_locks: &'a BTreeSet<String>,
+    pub(super) is_tied_to_host: bool,
+    pub(super) place: &'a str,
+}
+
+/// An imported command.
+#[derive(Default)]
 pub(super) struct Command {
-    pub(super) script: String,
-    pub(super) overlap: Option<&'static str>,
-    /// The limits of its action.
     pub(super) keys: Keys,
-    pub(super) deadline: Option<String>,
-    pub(super) stop_timeout: Option<String>,
+    /// Whether a run is skipped while the previous one is unfinished.
+    pub(super) skips_overlap: bool,
     pub(super) remarks: Vec<String>,
 }
 
-/// Reads a command. `shared` are locks that others take as well.
-pub(super) fn of(
-    text: &str,
-    variables: &Variables,
-    shared: &BTreeSet<String>,
-    place: &str,
-) -> Command {
-    let (mut script, input) = line::percents(text);
-    let mut command = Command {
-        script: String::new(),
-        overlap: None,
-        keys: Keys::default(),
-        deadline: None,
-        stop_timeout: None,
-        remarks: Vec::new(),
-    };
-    while let Some((prefix, rest)) = prefix::take(&script) {
-        match prefix {
-            Prefix::Lock { file, gives_up: true } if !shared.contains(&file) => {
-                command.overlap = Some("skip");
-                // Overlap knows neither other schedules nor jobs that somebody submits.
-                command.keys.set("max_running", 1);
-            }
-            Prefix::Lock { file, gives_up } => {
-                if gives_up {
-                    command.overlap = Some("skip");
-                    command.remarks.push(format!(
-                        "{place}: while another command has {file}, this one now waits for its turn; it used to \
-                         give up."
-                    ));
-                }
-                // The lock stays too: what is not imported may take it as well.
-                command.keys.set("uses", Value::Lock(file));
-                break;
-            }
-            Prefix::Deadline { .. } if command.deadline.is_some() => break,
-            Prefix::Deadline { seconds, until_kill } => {
-                command.deadline = Some(duration::written(seconds));
-                command.stop_timeout = until_kill.map(duration::written);
-            }
+/// Reads the command of an entry.
+pub(super) fn of(text: &str, context: &Context<'_>) -> Command {
+    let mut command = Command::default();
+    let (mut line, input) = line::percents(text, context.cron);
+    if let Some((Prefix::Deadline { seconds, until_kill }, rest)) = prefix::take(&line) {
+        command.keys.set("deadline", duration::written(seconds));
+        if let Some(seconds) = until_kill {
+            command.keys.set("stop_timeout", duration::written(seconds));
         }
-        script = rest;
+        line = rest;
     }
-    let waits =
-        shell::tokens(&script).first().is_some_and(|token| shell::base_name(token.text) == "flock");
-    if waits && command.keys.get("uses").is_none() {
-        command.remarks.push(format!(
-            "{place}: only processes of the same machine see this lock; `max_running` is for all of them."
-        ));
+    command.lock(&line, context);
+    command.script(line, input.as_deref(), context);
+    let keys = &mut command.keys;
+    match context.user {
+        Some(user) => keys.set("user", user),
+        None => command.remarks.push(
+            "Runs as the worker's user, in that user's home. Import with --user NAME to keep the \
+             crontab's owner."
+                .to_owned(),
+        ),
     }
-    // Cron starts commands at home, and stint in the root directory.
-    if !variables.has_home() && is_relative(&script) {
-        script = format!("cd && {script}");
-    }
-    command.script = match input {
-        Some(input) => line::with_input(&script, &input),
-        None => script,
-    };
+    keys.set("umask", "022");
+    keys.set("private_pids", Value::False);
+    keys.set("wait_for_background", Value::True);
     command
 }
 
-/// Whether a command seems to name files by where it starts.
-fn is_relative(command: &str) -> bool {
-    let tokens = shell::tokens(command);
-    let is_cd = |token: &Token<'_>| matches!(token.text, "cd" | "pushd");
-    if tokens.first().is_some_and(is_cd)
-        && tokens.get(1).is_some_and(|to| to.text.starts_with(['/', '~', '$', '"']))
-    {
-        return false;
+impl Command {
+    /// Adds a limit for a leading `flock`. The `flock` stays, because other programs may take the same lock.
+    fn lock(&mut self, line: &str, context: &Context<'_>) {
+        let place = context.place;
+        let Some((Prefix::Lock { file, gives_up }, _)) = prefix::take(line) else {
+            let is_flock = |token: &shell::Token<'_>| shell::base_name(token.text) == "flock";
+            if !context.is_tied_to_host && shell::tokens(line).iter().any(is_flock) {
+                self.remarks.push(format!(
+                    "{place}: `flock` works on one host only; `max_running` limits the whole cluster."
+                ));
+            }
+            return;
+        };
+        self.skips_overlap = gives_up;
+        if gives_up && !context.shared_locks.contains(&file) {
+            // `overlap` does not count jobs of other schedules or jobs submitted by hand.
+            self.keys.set("max_running", 1);
+            return;
+        }
+        if gives_up {
+            self.remarks.push(format!(
+                "{place}: while another action holds {file}, this one waits for its turn; under cron it \
+                 gave up."
+            ));
+        }
+        self.keys.set("uses", Value::Lock(file));
     }
-    let mut is_target = false;
-    for token in &tokens {
-        if token.is_operator {
-            is_target = token.text.contains('>');
-            continue;
-        }
-        let text = token.text.trim_matches(['"', '\'']);
-        let is_elsewhere = text.starts_with(['/', '~', '$', '-', '+', '&', '`', '(', '{', '@']);
-        let is_file =
-            text.starts_with("./") || text.starts_with("../") || is_target || has_ending(text);
-        if !is_elsewhere
-            && is_file
-            && !text.contains([':', '=', ' '])
-            && text.parse::<u64>().is_err()
-        {
-            return true;
-        }
-        is_target = false;
-    }
-    false
-}
 
-/// Whether it is called like a script or a file.
-fn has_ending(text: &str) -> bool {
-    const ENDINGS: &[&str] = &[
-        "sh", "bash", "py", "pl", "rb", "php", "js", "jar", "sql", "txt", "log", "json", "yml",
-        "yaml", "conf",
-    ];
-    text.rsplit_once('.')
-        .is_some_and(|(stem, ending)| !stem.is_empty() && ENDINGS.contains(&ending))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_command_that_names_files_from_home_starts_there() {
-        for (command, is_so) in [
-            ("./a.sh", true),
-            ("python report.py", true),
-            ("/bin/a > out.log", true),
-            ("/bin/a > /dev/null 2>&1", false),
-            ("cd /srv && ./a.sh", false),
-            ("curl https://example.org/a.php", false),
-            ("$HOME/a.sh", false),
-            ("certbot renew", false),
-        ] {
-            assert_eq!(is_relative(command), is_so, "{command}");
+    fn script(&mut self, mut line: String, input: Option<&str>, context: &Context<'_>) {
+        let shell = context.variables.shell();
+        match interpreter(shell) {
+            Some(USUAL_SHELL) => {}
+            Some(interpreter) => self.keys.set("interpreter", interpreter),
+            // It may not understand the lines that are put before the command.
+            None => line = format!("exec {} -c {}", shell::quoted(shell), shell::quoted(&line)),
         }
+        let home = context.variables.home();
+        let cd = if let Some(home) = home {
+            self.keys.set("working_dir", home);
+            None
+        } else if context.cron == Cron::Debian && context.user.is_some_and(|user| user != "root") {
+            // For a user without a home, such as nobody, Debian cron stays in its own directory.
+            Some("cd 2>/dev/null || cd /var/spool/cron || exit")
+        } else {
+            Some("cd || exit")
+        };
+        let script = match (cd, input) {
+            (Some(cd), Some(input)) => format!("{cd}\n{}", line::with_input(&line, input)),
+            (None, Some(input)) => line::with_input(&line, input),
+            (Some(cd), None) => format!("{cd}; {line}"),
+            (None, None) => line,
+        };
+        self.keys.set("shell", script);
     }
 }

@@ -124,13 +124,19 @@ enum Word {
     Either,
 }
 
-/// What to say of entries that were taken to begin with users, of which none is a well-known one.
-pub(super) fn doubt(rests: &[&str]) -> Option<String> {
-    let mut users = rests.iter().filter_map(|rest| rest.split_whitespace().next());
-    let first = users.clone().next()?;
-    (!users.any(|user| USERS.contains(&user))).then(|| {
-        format!("{first} was read as a user; if it is the program, import with --user NAME.")
-    })
+/// Returns a warning if the entries could also have the other form.
+pub(super) fn doubt(rests: &[&str], is_system: bool) -> Option<String> {
+    let mut words = rests.iter().filter_map(|rest| rest.split_whitespace().next());
+    let first = words.clone().next()?;
+    if is_system {
+        return (!words.any(|user| USERS.contains(&user))).then(|| {
+            format!("{first} was read as a user; if it is the program, import with --user NAME.")
+        });
+    }
+    rests
+        .iter()
+        .all(|rest| word(rest) == Word::Either)
+        .then(|| format!("{first} was read as a program; if it is a user, import with --system."))
 }
 
 /// Whether all entries have a user before their command. `rests` are their texts behind the schedule.
@@ -169,9 +175,7 @@ fn word(rest: &str) -> Word {
     match (COMMANDS.contains(&first), is_command(second)) {
         (true, false) => Word::Command,
         (false, true) => Word::User,
-        (false, false) if next.starts_with(['-', '"', '\'', '>', '|', '&', ';', '$']) => {
-            Word::Command
-        }
+        (false, false) if next.starts_with(['-', '>', '<', '|', '&', ';']) => Word::Command,
         (true, true) | (false, false) => Word::Either,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::shell;
+use crate::options::Cron;
 
 /// What a line is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +34,13 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
     if let Some((name, value)) = variable(line) {
         return Parsed::Variable(name, value);
     }
+    if is_of_anacron(line) {
+        return Parsed::Wrong(format!(
+            "`{}` is an anacrontab entry, which has no fixed time. Leave it to anacron, or write it as a \
+             crontab entry with a time and set `missed = \"one\"` in the imported schedule",
+            shown(line)
+        ));
+    }
     // cronie keeps an entry that begins with a hyphen out of its log.
     let line = line.strip_prefix('-').unwrap_or(line);
     let count = match line.split_whitespace().next() {
@@ -55,6 +62,25 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
         ));
     }
     Parsed::Entry(Entry { schedule, rest })
+}
+
+/// Detects `PERIOD DELAY IDENTIFIER COMMAND`.
+fn is_of_anacron(line: &str) -> bool {
+    let words: Vec<_> = line.split_whitespace().take(4).collect();
+    let [period, delay, identifier, program] = words.as_slice() else { return false };
+    let is_number = |word: &str| word.chars().all(|c| c.is_ascii_digit());
+    (is_number(period) || period.starts_with('@') && *period != "@every")
+        && is_number(delay)
+        && identifier.contains(char::is_alphabetic)
+        && !program.starts_with(|c: char| c.is_ascii_digit() || c == '*')
+}
+
+/// Removes cronie's option `-n` from the start of a command, and returns whether it was there.
+pub(super) fn without_option(command: &str) -> (&str, bool) {
+    match command.strip_prefix("-n").filter(|rest| rest.starts_with([' ', '\t'])) {
+        Some(rest) => (rest.trim_start(), true),
+        None => (command, false),
+    }
 }
 
 /// The beginning of a line, for messages.
@@ -119,38 +145,35 @@ pub(super) fn schedule_name(text: &str) -> Option<String> {
 }
 
 /// The command of an entry, and what it reads: `%` ends a line, and the first one the command.
-pub(super) fn percents(text: &str) -> (String, Option<String>) {
-    let mut parts = vec![String::new()];
-    let mut chars = text.chars().peekable();
+pub(super) fn percents(text: &str, cron: Cron) -> (String, Option<String>) {
+    let (mut command, mut input) = (String::new(), String::new());
+    let mut is_input = false;
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
-        if c == '%' {
-            parts.push(String::new());
-            continue;
-        }
-        // Of `\%` only the percent sign is left.
-        let is_escape = c == '\\' && chars.peek() == Some(&'%');
-        let c = if is_escape { chars.next().unwrap_or(c) } else { c };
-        if let Some(part) = parts.last_mut() {
-            part.push(c);
+        let part = if is_input { &mut input } else { &mut command };
+        match c {
+            '%' if is_input => part.push('\n'),
+            '%' => is_input = true,
+            '\\' => match chars.next() {
+                Some('%') => part.push('%'),
+                // Only Debian cron turns two backslashes into one, and only in the command.
+                Some('\\') if cron == Cron::Debian && !is_input => part.push('\\'),
+                next => part.extend([c].into_iter().chain(next)),
+            },
+            _ => part.push(c),
         }
     }
-    let input = parts.split_off(1);
-    let command = parts.pop().unwrap_or_default();
-    (command.trim_end().to_owned(), (!input.is_empty()).then(|| input.join("\n")))
+    if !input.is_empty() && !input.ends_with('\n') {
+        input.push('\n');
+    }
+    (command.trim_end().to_owned(), (!input.is_empty()).then_some(input))
 }
 
-/// A command that reads a text, as a shell writes it.
+/// Returns a script that runs `command` with `input`, which ends with a newline, as its standard input.
 pub(super) fn with_input(command: &str, input: &str) -> String {
-    let mut end = "END".to_owned();
-    while input.lines().any(|line| line == end) {
-        end.push('_');
-    }
-    let is_one = !shell::tokens(command).iter().any(|token| token.is_operator);
-    if is_one {
-        format!("{command} <<'{end}'\n{input}\n{end}\n")
-    } else {
-        format!("{{\n{command}\n}} <<'{end}'\n{input}\n{end}\n")
-    }
+    let longest = input.lines().filter(|line| line.starts_with("END")).map(str::len).max();
+    let end = format!("END{}", "_".repeat(longest.map_or(0, |bytes| bytes - 2)));
+    format!("exec <<'{end}'\n{input}{end}\n{command}\n")
 }
 
 #[cfg(test)]
@@ -175,11 +198,18 @@ mod tests {
 
     #[test]
     fn percent_signs_are_what_a_command_reads() {
-        assert_eq!(percents(r"date +\%F"), ("date +%F".to_owned(), None));
-        let (command, input) = percents("mail joe%Joe,%%Where?");
-        assert_eq!((command.as_str(), input.as_deref()), ("mail joe", Some("Joe,\n\nWhere?")));
-        assert_eq!(with_input("cat", "END"), "cat <<'END_'\nEND\nEND_\n");
-        assert_eq!(with_input("a | b", "c"), "{\na | b\n} <<'END'\nc\nEND\n");
+        for (text, cron, command, input) in [
+            (r"date +\%F", Cron::Debian, "date +%F", None),
+            ("mail joe%Joe,%%Where?", Cron::Debian, "mail joe", Some("Joe,\n\nWhere?\n")),
+            ("cat%a%", Cron::Debian, "cat", Some("a\n")),
+            ("cat%", Cron::Debian, "cat", None),
+            (r"a \\ \n\\%\\ \%", Cron::Debian, r"a \ \n\", Some("\\\\ %\n")),
+            (r"a \\ \n", Cron::Cronie, r"a \\ \n", None),
+        ] {
+            let (found, read) = percents(text, cron);
+            assert_eq!((found.as_str(), read.as_deref()), (command, input), "{text}");
+        }
+        assert_eq!(with_input("cat # a", "END\n"), "exec <<'END_'\nEND\nEND_\ncat # a\n");
     }
 
     #[test]

@@ -31,25 +31,20 @@ pub(super) fn take(command: &str) -> Option<(Prefix, String)> {
     };
     match shell::base_name(tokens.first()?.text) {
         "flock" if spares(&["|", "&&"]) => lock(command, &tokens),
-        "timeout" if spares(&["|"]) => deadline(command, &tokens),
+        "timeout" if spares(&[]) => deadline(command, &tokens),
         _ => None,
     }
-}
-
-/// A command without any, by which it is called.
-pub(super) fn without(command: &str) -> String {
-    let mut rest = command.to_owned();
-    while let Some((_, next)) = take(&rest) {
-        rest = next;
-    }
-    rest
 }
 
 /// Locks that more than one command takes.
 pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for command in commands {
-        if let Some((Prefix::Lock { file, .. }, rest)) = take(command) {
+        let inner = match take(command) {
+            Some((Prefix::Deadline { .. }, rest)) => take(&rest),
+            other => other,
+        };
+        if let Some((Prefix::Lock { file, .. }, rest)) = inner {
             all.entry(file).or_default().insert(rest);
         }
     }
@@ -140,17 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_called_by_itself_and_not_by_its_lock() {
-        assert_eq!(without("flock -n /tmp/a.lock timeout 5m /opt/sync.sh now"), "/opt/sync.sh now");
-    }
-
-    #[test]
     fn a_limit_of_time_is_taken_off() {
         for (command, expected) in [
             ("timeout 5m a b", Some((300, None))),
             ("timeout -k 10 --foreground 1h a", Some((3_600, Some(10)))),
             ("timeout --signal=KILL 30 a", Some((30, Some(0)))),
             ("timeout 5m a && b", None),
+            ("timeout 5m a | gzip", None),
             ("timeout -s INT 5m a", None),
         ] {
             let taken = take(command).map(|(prefix, _)| prefix);

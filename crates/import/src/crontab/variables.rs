@@ -1,115 +1,125 @@
 //! Variables of a crontab, which hold for the entries below them.
 
+use std::collections::BTreeMap;
+
 use crate::duration;
-use crate::plan::{Keys, USUAL_SHELL, Value, interpreter};
+use crate::options::Cron;
+use crate::plan::{Keys, USUAL_SHELL, Value};
 use crate::shared::Mail;
 
-/// What has been set so far.
-#[derive(Debug, Default)]
-pub(super) struct Variables(Vec<Variable>);
+/// The variables that have been set so far.
+#[derive(Debug)]
+pub(super) struct Variables {
+    cron: Cron,
+    all: BTreeMap<String, Variable>,
+}
 
 #[derive(Debug)]
 struct Variable {
-    name: String,
     value: String,
-    place: String,
-    /// An entry has come below it.
-    is_used: bool,
+    /// Where it was set, until an entry uses it.
+    unused_at: Option<String>,
 }
 
 impl Variable {
-    /// What is said of one that no entry has got.
-    fn unused(&self) -> Option<String> {
-        let Self { name, value, place, is_used } = self;
-        (!is_used).then(|| {
-            format!("{place}: {name}={value}: no entry that could have it stands below it.")
-        })
+    fn unused(&self, name: &str) -> Option<String> {
+        let place = self.unused_at.as_ref()?;
+        Some(format!("{place}: {name}={}: no imported entry uses this value.", self.value))
     }
 }
 
-/// Those that cron itself reads, and commands do not see.
-const OF_CRON: [&str; 6] = ["MAILTO", "MAILFROM", "SHELL", "HOME", "CRON_TZ", "RANDOM_DELAY"];
-
 impl Variables {
-    /// Sets one, and says what there is to know of it.
-    pub(super) fn set(&mut self, name: &str, value: &str, place: &str) -> Vec<String> {
-        let why = match name {
-            "MAILTO" if value.is_empty() => "output is kept, and `stint job logs` prints it",
-            "MAILTO" if Mail::new(value, None).is_none() => {
-                "nobody is told of failures, since a cluster knows no users of one machine: write whole mail \
-                 addresses, and import again"
-            }
-            "MAILFROM" if value.contains('@') => "it is the sender wherever MAILTO has addresses",
-            "MAILFROM" => "a sender has to be a whole mail address",
-            "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING" => "mail is always plain text in UTF-8",
-            "TZ" => {
-                "commands see it, and schedules go by the clock of the machine, as in cron; only CRON_TZ is for \
-                 them"
-            }
-            _ if name.starts_with("STINT_") => "names that begin with STINT_ are set by the worker",
-            _ => "",
+    /// Starts with the variables that cron gives every command. Those of the host come after its `PATH`.
+    pub(super) fn new(cron: Cron, of_host: &[(String, String)]) -> Self {
+        let path = match cron {
+            Cron::Debian => "/usr/bin:/bin",
+            Cron::Cronie => "/usr/bin:/bin:/usr/sbin:/sbin",
         };
-        let remark = (!why.is_empty()).then(|| format!("{place}: {name}={value}: {why}."));
-        if remark.is_some() && !matches!(name, "TZ" | "MAILTO" | "MAILFROM") {
-            return remark.into_iter().collect();
-        }
-        let former: Vec<_> = self.0.extract_if(.., |other| other.name == name).collect();
-        let (name, value, place) = (name.to_owned(), value.to_owned(), place.to_owned());
-        self.0.push(Variable { name, value, place, is_used: false });
-        former.iter().filter_map(Variable::unused).chain(remark).collect()
+        let of_host = of_host.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let of_host = of_host.filter(|(name, _)| !["HOME", "LOGNAME"].contains(name));
+        let all = [("PATH", path)].into_iter().chain(of_host).chain([("SHELL", USUAL_SHELL)]);
+        let variable = |value: &str| Variable { value: value.to_owned(), unused_at: None };
+        Self { cron, all: all.map(|(name, value)| (name.to_owned(), variable(value))).collect() }
     }
 
-    /// What is said at the end of the crontab.
+    /// Sets a variable and returns the remarks about it.
+    pub(super) fn set(&mut self, name: &str, value: &str, place: &str) -> Vec<String> {
+        let remark = |why: &str| format!("{place}: {name}={value}: {why}.");
+        if name.starts_with("STINT_") {
+            return vec![remark("left out, because the worker sets names that begin with STINT_")];
+        }
+        if name == "LOGNAME" || name == "USER" && self.cron == Cron::Cronie {
+            return vec![remark("left out, because cron always sets it to the user's name")];
+        }
+        let why = match name {
+            "MAILTO" if !value.is_empty() && Mail::new(value, None).is_none() => Some(
+                "failures are not mailed, because a cluster cannot deliver to local users; write full \
+                 addresses and import again",
+            ),
+            "MAILFROM" if !value.contains('@') => Some("the sender must be a full mail address"),
+            "CONTENT_TYPE" | "CONTENT_TRANSFER_ENCODING" => Some("mail is always plain UTF-8 text"),
+            "TZ" => Some("commands see it, but schedules use the host's time zone, as in cron"),
+            "CRON_TZ" | "RANDOM_DELAY" if self.cron == Cron::Debian => Some(
+                "Debian cron ignores it, so it does not change the schedules; import with --cron cronie \
+                 to apply it",
+            ),
+            "CRON_TZ" => Some(
+                "the schedules below use this zone, as in cronie; Debian cron ignores the variable",
+            ),
+            _ => None,
+        };
+        let variable = Variable { value: value.to_owned(), unused_at: Some(place.to_owned()) };
+        let previous = self.all.insert(name.to_owned(), variable);
+        let unused = previous.and_then(|previous| previous.unused(name));
+        unused.into_iter().chain(why.map(remark)).collect()
+    }
+
+    /// Returns remarks about variables that no entry has used.
     pub(super) fn unused(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(Variable::unused)
+        self.all.iter().filter_map(|(name, variable)| variable.unused(name))
     }
 
     fn get(&self, name: &str) -> Option<&str> {
-        let found = self.0.iter().find(|variable| variable.name == name);
-        found.map(|variable| variable.value.as_str()).filter(|value| !value.is_empty())
+        self.all.get(name).map(|variable| variable.value.as_str()).filter(|value| !value.is_empty())
     }
 
-    /// The time zone of schedules.
+    fn get_of_cronie(&self, name: &str) -> Option<&str> {
+        self.get(name).filter(|_| self.cron == Cron::Cronie)
+    }
+
+    /// Returns the time zone of schedules, if the crontab sets one.
     pub(super) fn time_zone(&self) -> Option<&str> {
-        self.get("CRON_TZ")
+        self.get_of_cronie("CRON_TZ")
     }
 
-    /// By how much each entry is put off at most.
+    /// Returns the longest random delay of an entry.
     pub(super) fn jitter(&self) -> Option<String> {
-        let minutes =
-            self.get("RANDOM_DELAY")?.parse::<u64>().ok().filter(|minutes| *minutes > 0)?;
-        Some(duration::written(minutes.saturating_mul(60)))
+        let minutes = self.get_of_cronie("RANDOM_DELAY")?.parse::<u64>().ok();
+        Some(duration::written(minutes.filter(|minutes| *minutes > 0)?.saturating_mul(60)))
     }
 
-    /// Whether commands start in another directory than the home of their user.
-    pub(super) fn has_home(&self) -> bool {
-        self.get("HOME").is_some()
+    /// Returns the directory that commands start in, if the crontab names it.
+    pub(super) fn home(&self) -> Option<&str> {
+        self.get("HOME").filter(|home| home.starts_with('/'))
     }
 
-    /// Gives an entry what it has of them.
-    pub(super) fn put(&mut self, keys: &mut Keys) {
-        for variable in &mut self.0 {
-            variable.is_used = true;
-        }
-        if let Some(shell) = self.get("SHELL") {
-            let shell = interpreter(shell).unwrap_or(shell);
-            if shell != USUAL_SHELL {
-                keys.set("interpreter", shell);
-            }
-        }
-        if let Some(home) = self.get("HOME") {
-            keys.set("working_dir", home);
-        }
+    /// Returns the shell that reads commands.
+    pub(super) fn shell(&self) -> &str {
+        self.get("SHELL").unwrap_or(USUAL_SHELL)
+    }
+
+    /// Adds the environment and the notifier to an action. Returns the memory that the environment takes.
+    pub(super) fn put(&mut self, keys: &mut Keys) -> usize {
         if let Some(mail) = self.get("MAILTO").and_then(|to| Mail::new(to, self.get("MAILFROM"))) {
             keys.set("notify", Value::Mail(mail));
         }
-        let is_seen = |variable: &&Variable| {
-            variable.name == "HOME" || !OF_CRON.contains(&variable.name.as_str())
-        };
-        let seen = self.0.iter().filter(is_seen);
-        let pairs: Vec<_> = seen.map(|one| (one.name.clone(), one.value.clone())).collect();
-        if !pairs.is_empty() {
-            keys.set("environment", Value::Pairs(pairs));
+        let (mut pairs, mut bytes) = (Vec::new(), 0);
+        for (name, variable) in &mut self.all {
+            variable.unused_at = None;
+            bytes += name.len() + variable.value.len() + size_of::<(String, String)>();
+            pairs.push((name.clone(), variable.value.clone()));
         }
+        keys.set("environment", Value::Pairs(pairs));
+        bytes
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::node::Node;
 use crate::plan::{Action, Keys, LeftOut, Value};
-use crate::{duration, selector};
+use crate::{duration, selector, shell};
 
 use super::Reader;
+use super::expansion::Expansion;
 
 /// What docker itself would take from its environment, so that a container's own value cannot stand there.
 const OF_DOCKER: &[&str] =
@@ -34,8 +35,10 @@ impl Reader<'_> {
         let (first, last) = (pod.first, pod.last);
         let containers = pod.take("containers").map(Node::into_list).unwrap_or_default();
         let mut containers = containers.into_iter();
-        let container = containers.next().ok_or_else(|| self.lacks(first, last, "container"))?;
-        self.container(container, &mut action.keys, left)?;
+        let mut container =
+            containers.next().ok_or_else(|| self.lacks(first, last, "container"))?;
+        let account = account(pod, &mut container);
+        self.container(container, &account, &mut action.keys, left)?;
         for other in containers {
             let place = self.source.lines(other.first, other.last);
             left.add(
@@ -49,6 +52,7 @@ impl Reader<'_> {
     fn container(
         &mut self,
         mut container: Node,
+        account: &[String],
         keys: &mut Keys,
         left: &mut LeftOut,
     ) -> Result<(), String> {
@@ -60,24 +64,32 @@ impl Reader<'_> {
         let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
         // A `command` replaces the entry point of the image, and only the image knows which that is.
         let is_by_docker = command.is_empty() && !arguments.is_empty();
-        let variables = self.environment(&mut container, is_by_docker, keys, left);
-        let words = command.iter().chain(&arguments).map(|word| filled(word, &variables));
+        let place = self.source.lines(first, last);
+        let mut expansion = Expansion::default();
+        let variables =
+            self.environment(&mut container, is_by_docker, &mut expansion, keys, left)?;
+        let words = command.iter().chain(&arguments).map(|word| expansion.expand(word));
+        let words: Vec<_> =
+            words.collect::<Result<_, _>>().map_err(|what| format!("{place}: {what}"))?;
+        let pull = pull_policy(&mut container, &image);
         let dir = container.take_text("workingDir").map(|(dir, _)| dir);
         if is_by_docker {
-            keys.run(docker_run(image, &variables, dir).into_iter().chain(words).collect());
+            let user = (!account.is_empty()).then(|| account.join(":"));
+            let options = [("--workdir", dir), ("--pull", pull), ("--user", user)];
+            keys.run(docker_run(image, &variables, options).into_iter().chain(words).collect());
             left.add(
-                format!("args without a command ({})", self.source.lines(first, last)),
+                format!("args without a command ({place})"),
                 "`docker run` starts it, which needs docker on the workers. For `container`, begin \
                  `command` with the entry point of the image",
             );
         } else {
             let mut pairs = vec![("image".to_owned(), image), ("network".into(), "bridge".into())];
-            let pull = container.take_text("imagePullPolicy").map(|(text, _)| text.to_lowercase());
-            pairs.extend(
-                pull.filter(|pull| pull != "ifnotpresent").map(|pull| ("pull".into(), pull)),
-            );
+            pairs.extend(pull.map(|pull| ("pull".into(), pull)));
+            for (key, id) in ["user", "group"].into_iter().zip(account) {
+                keys.set(key, id.as_str());
+            }
             keys.set("container", Value::Pairs(pairs));
-            run_inside(keys, &words.collect::<Vec<_>>());
+            run_inside(keys, &words);
             if let Some(dir) = dir {
                 keys.set("working_dir", dir);
             }
@@ -91,19 +103,22 @@ impl Reader<'_> {
         &mut self,
         container: &mut Node,
         is_by_docker: bool,
+        expansion: &mut Expansion,
         keys: &mut Keys,
         left: &mut LeftOut,
-    ) -> Vec<Variable> {
+    ) -> Result<Vec<Variable>, String> {
         let mut variables: Vec<Variable> = Vec::new();
-        let Some(list) = container.take("env") else { return variables };
+        let Some(list) = container.take("env") else { return Ok(variables) };
         let (begin, end) = (list.first, list.last);
         for mut one in list.into_list() {
             let place = self.source.lines(one.first, one.last);
             let Some((name, _)) = one.take_text("name") else { continue };
-            let value = one.take_text("value").map(|(value, _)| filled(&value, &variables));
+            let (value, _) = one.take_text("value").unwrap_or_default();
+            let value = expansion.expand(&value).map_err(|what| format!("{place}: {what}"))?;
             if let Some(from) = one.take("valueFrom") {
                 let what = format!("{name} ({place}{})", origin(from));
                 left.add(what, "Kubernetes had the values; put them into `environment`");
+                expansion.values.remove(&name);
                 variables.push(Variable { name, value: None, is_given: false });
                 continue;
             }
@@ -111,20 +126,43 @@ impl Reader<'_> {
                 || !OF_DOCKER.contains(&name.as_str())
                     && !name.starts_with("DOCKER_")
                     && !name.starts_with("STINT_");
-            variables.push(Variable { name, value: Some(value.unwrap_or_default()), is_given });
+            expansion.values.insert(name.clone(), value.clone());
+            variables.push(Variable { name, value: Some(value), is_given });
         }
         let given = variables.iter().filter(|variable| variable.is_given);
         let pairs: Vec<_> =
             given.filter_map(|one| Some((one.name.clone(), one.value.clone()?))).collect();
         if !pairs.is_empty() {
-            keys.set("environment", Value::Pairs(pairs));
+            keys.environment(pairs);
             let above = self.comments.take(begin, end);
             if let Some(key) = keys.0.last_mut() {
                 key.above = above;
             }
         }
-        variables
+        Ok(variables)
     }
+}
+
+/// Takes out the user ID, and the group ID if there is a user. The container's override the pod's.
+fn account(pod: &mut Node, container: &mut Node) -> Vec<String> {
+    let mut take = |name: &str| {
+        let [of_pod, own] = [&mut *pod, &mut *container]
+            .map(|node| Some(node.get_mut("securityContext")?.take_text(name)?.0));
+        own.or(of_pod)
+    };
+    let Some(user) = take("runAsUser") else { return Vec::new() };
+    [user].into_iter().chain(take("runAsGroup")).collect()
+}
+
+/// Takes out the pull policy; `None` is to pull a missing image. By default Kubernetes always pulls an image
+/// with the tag `latest`, or with neither a tag nor a digest.
+fn pull_policy(container: &mut Node, image: &str) -> Option<String> {
+    if let Some((policy, _)) = container.take_text("imagePullPolicy") {
+        return Some(policy.to_lowercase()).filter(|policy| policy != "ifnotpresent");
+    }
+    let name = image.split('@').next().unwrap_or(image);
+    let tag = shell::base_name(name).split_once(':').map(|(_, tag)| tag);
+    tag.map_or(name == image, |tag| tag == "latest").then(|| "always".to_owned())
 }
 
 /// A label of a node, by the name and value that workers give themselves.
@@ -153,7 +191,11 @@ fn run_inside(keys: &mut Keys, words: &[String]) {
 }
 
 /// The command line of docker, up to the arguments.
-fn docker_run(image: String, variables: &[Variable], dir: Option<String>) -> Vec<String> {
+fn docker_run(
+    image: String,
+    variables: &[Variable],
+    options: [(&str, Option<String>); 3],
+) -> Vec<String> {
     let mut words: Vec<String> = ["docker", "run", "--rm"].map(str::to_owned).to_vec();
     for Variable { name, value, is_given } in variables {
         words.push("--env".to_owned());
@@ -162,8 +204,8 @@ fn docker_run(image: String, variables: &[Variable], dir: Option<String>) -> Vec
             Some(_) | None => name.clone(),
         });
     }
-    if let Some(dir) = dir {
-        words.extend(["--workdir".to_owned(), dir]);
+    for (option, value) in options {
+        words.extend(value.into_iter().flat_map(|value| [option.to_owned(), value]));
     }
     words.push(image);
     words
@@ -195,15 +237,4 @@ fn origin(from: Node) -> String {
         }
     }
     String::new()
-}
-
-/// Puts values in the place of `$(NAME)`, as Kubernetes does. What it does not know stays.
-fn filled(text: &str, variables: &[Variable]) -> String {
-    let mut filled = text.to_owned();
-    for Variable { name, value, .. } in variables {
-        if let Some(value) = value {
-            filled = filled.replace(&format!("$({name})"), value);
-        }
-    }
-    filled
 }

@@ -1,174 +1,301 @@
-//! What a service starts, as a command or a script.
+//! The commands of a service, with their user, directory and environment.
 
-use crate::plan::{Action, LeftOut, Value};
+use std::collections::BTreeMap;
+
+use crate::limits::EXPANSION_BYTES_MAX;
+use crate::options::Options;
+use crate::plan::{Keys, LeftOut};
 use crate::shell;
 
+use super::manager::Manager;
 use super::unit::{Entry, Unit};
+use super::words::{self, Argument, Piece};
+
+/// The `PATH` of services. Debian 12 has the last two directories; elsewhere they are links to the others.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// One command of a service.
 struct Command {
-    words: Vec<String>,
-    /// systemd puts variables into it.
-    has_variables: bool,
-    /// Its failure counts for nothing.
-    may_fail: bool,
+    arguments: Vec<Argument>,
+    /// The shell syntax that handles its failure, if that does not fail the job.
+    on_failure: &'static str,
 }
 
-/// Sets what the action runs, where, and with which variables.
+/// Reads one service.
+struct Reader<'a> {
+    name: Option<String>,
+    manager: &'a Manager,
+    left: &'a mut LeftOut,
+    environment: BTreeMap<String, String>,
+    /// Whether an `EnvironmentFile` may set any variable.
+    has_files: bool,
+    /// Whether systemd set `HOME`, `USER`, `LOGNAME` and `SHELL`.
+    has_login: bool,
+    is_root: bool,
+    /// Lines of the script that come before the commands.
+    prologue: Vec<String>,
+    expanded_bytes: usize,
+}
+
+/// Sets what the action runs, as which user, in which directory and with which variables.
 pub(super) fn run(
     service: &mut Unit,
-    action: &mut Action,
+    (manager, options): (&Manager, &Options),
+    keys: &mut Keys,
     left: &mut LeftOut,
 ) -> Result<(), String> {
+    let mut reader = Reader {
+        name: service.name.clone(),
+        manager,
+        left,
+        environment: options.host_variables.iter().cloned().collect(),
+        has_files: false,
+        has_login: manager.is_of_user,
+        is_root: false,
+        prologue: Vec::new(),
+        expanded_bytes: 0,
+    };
+    reader.user(service, keys);
+    reader.directory(service, keys);
+    reader.environment(service);
     let mut commands = Vec::new();
-    for key in ["ExecStartPre", "ExecStart", "ExecStartPost"] {
+    for key in ["ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost"] {
         for entry in service.all("Service", key) {
-            commands.push(command(&entry, left));
+            commands.extend(reader.commands(&entry)?);
         }
     }
-    let keys = &mut action.keys;
-    match <[Command; 1]>::try_from(commands) {
-        Ok([one]) if !one.may_fail && (!one.has_variables || is_script(&one.words)) => {
-            keys.run(one.words);
+    let Reader { environment, prologue: mut lines, .. } = reader;
+    keys.environment(environment);
+    match commands.as_slice() {
+        [] => return Err(format!("{}: the service has no ExecStart", service.place)),
+        [one] if lines.is_empty() && one.is_plain() => {
+            keys.run(one.arguments.iter().map(|argument| argument.text.clone()).collect());
         }
-        Ok([one]) => keys.set("shell", one.line()),
-        Err(commands) if commands.is_empty() => {
-            return Err(format!("{}: the service has no ExecStart", service.place));
+        _ => {
+            // systemd stops at the first failure, and never expands file name patterns.
+            lines.insert(0, "set -ef".to_owned());
+            lines.extend(commands.iter().map(Command::line));
+            keys.set("shell", format!("{}\n", lines.join("\n")));
         }
-        Err(commands) => {
-            let lines: Vec<_> = commands.iter().map(Command::line).collect();
-            keys.set("shell", format!("set -e\n{}\n", lines.join("\n")));
-        }
-    }
-    if let Some(entry) = service.last("Service", "WorkingDirectory") {
-        note_specifiers(&entry, left);
-        // A missing directory is no failure with a `-`.
-        match entry.value.trim_start_matches('-') {
-            "~" => left.add(entry.shown(), "begin the command with `cd` for the home of its user"),
-            dir => keys.set("working_dir", dir),
-        }
-    }
-    let settings = service.all("Service", "Environment");
-    for entry in &settings {
-        note_specifiers(entry, left);
-    }
-    let words = settings.iter().flat_map(|entry| words(&entry.value));
-    let pairs: Vec<_> = words
-        .filter_map(|word| {
-            word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()))
-        })
-        .collect();
-    if !pairs.is_empty() {
-        keys.set("environment", Value::Pairs(pairs));
     }
     Ok(())
 }
 
-fn is_script(words: &[String]) -> bool {
-    matches!(words, [program, flag, _] if flag == "-c" && shell::base_name(program).ends_with("sh"))
-}
+impl Reader<'_> {
+    /// Fills in the specifiers of `text`, which is all or part of the value of `entry`.
+    fn expand(&mut self, text: &str, entry: &Entry, home: Option<&str>) -> String {
+        self.manager.expand(text, self.name.as_deref(), home).unwrap_or_else(|partly| {
+            let why = "the value of a % specifier is not known; write it in its place";
+            self.left.add_and_pause(entry.shown(), why);
+            partly
+        })
+    }
 
-/// Reads a command with the marks that can stand before it.
-fn command(entry: &Entry, left: &mut LeftOut) -> Command {
-    let line = entry.value.trim_start_matches(['-', '@', ':', '+', '!', '|']);
-    let marks = entry.value.strip_suffix(line).unwrap_or_default();
-    let mut words = words(line);
-    if marks.contains('@') && words.len() > 1 {
-        // The second word is only what the program is told to be called.
-        words.remove(1);
+    fn user(&mut self, service: &mut Unit, keys: &mut Keys) {
+        let named = service.last("Service", "User");
+        let mut user = named.map(|entry| self.expand(&entry.value, &entry, None));
+        self.has_login |= user.is_some();
+        if let Some(entry) = service.last("Service", "DynamicUser").filter(Entry::is_true) {
+            let why = "there are no temporary users; the job runs as `user`, which must exist";
+            self.left.add(entry.shown(), why);
+            user.get_or_insert_with(|| "nobody".to_owned());
+        }
+        match user.or_else(|| self.manager.user.clone()) {
+            Some(user) => {
+                self.is_root = user == "root" || user == "0";
+                keys.set("user", user);
+            }
+            None => self.left.add_and_pause(
+                format!("A user unit ({})", service.place),
+                "its user is not known; import with --user NAME, or set `user`",
+            ),
+        }
+        if let Some(entry) = service.last("Service", "Group") {
+            keys.set("group", self.expand(&entry.value, &entry, None));
+        }
     }
-    if marks.contains(['+', '!']) {
-        left.add(
-            entry.shown(),
-            "systemd ran it with all rights; here it runs as `user`, like the rest",
-        );
-    }
-    let has_variables =
-        !marks.contains(':') && words.iter().any(|word| word.replace("$$", "").contains('$'));
-    if !marks.contains(':') && !has_variables || is_script(&words) {
-        words = words.iter().map(|word| word.replace("$$", "$")).collect();
-    }
-    note_specifiers(entry, left);
-    let words = words.iter().map(|word| word.replace("%%", "%")).collect();
-    Command { words, has_variables, may_fail: marks.contains('-') }
-}
 
-fn note_specifiers(entry: &Entry, left: &mut LeftOut) {
-    let rest = entry.value.replace("%%", "");
-    if rest.split('%').skip(1).any(|after| after.starts_with(|c: char| c.is_ascii_alphabetic())) {
-        left.add(
-            entry.shown(),
-            "a letter behind % stood for something of systemd: write what it was",
-        );
+    fn directory(&mut self, service: &mut Unit, keys: &mut Keys) {
+        let entry = service.last("Service", "WorkingDirectory");
+        let value = match &entry {
+            Some(entry) => self.expand(&entry.value, entry, Some("~")),
+            None if self.manager.is_of_user => self.manager.home.clone().unwrap_or("~".to_owned()),
+            None => return,
+        };
+        // With a `-`, a missing directory is not a failure.
+        let optional = value.strip_prefix('-');
+        let path = optional.unwrap_or(&value);
+        let target = match path.strip_prefix('~') {
+            Some("") => "~".to_owned(),
+            Some(below) => format!("~/{}", shell::quoted(below.trim_start_matches('/'))),
+            None if optional.is_some() => shell::quoted(path),
+            None => return keys.set("working_dir", path),
+        };
+        let fallback = if optional.is_some() { " 2>/dev/null || cd /" } else { "" };
+        self.prologue.push(format!("cd {target}{fallback}"));
+    }
+
+    fn environment(&mut self, service: &mut Unit) {
+        self.environment.insert("PATH".to_owned(), PATH.to_owned());
+        for entry in service.all("Service", "Environment") {
+            let Some(words) = words::split(&entry.value) else {
+                self.left.add(entry.shown(), "it is left out, because its quotes are not closed");
+                continue;
+            };
+            if words.unknown_escape.is_some() {
+                let why = "systemd ignored this line from the word with an unknown escape onwards";
+                self.left.add(entry.shown(), why);
+            }
+            for word in
+                words.commands.iter().flatten().take(words.unknown_escape.unwrap_or(usize::MAX))
+            {
+                let word = self.expand(word, &entry, None);
+                match word.split_once('=').filter(|(name, _)| shell::is_name(name)) {
+                    Some((name, value)) => drop(self.environment.insert(name.into(), value.into())),
+                    None => self
+                        .left
+                        .add(entry.shown(), "systemd ignored words that are not NAME=VALUE"),
+                }
+            }
+        }
+        for entry in service.all("Service", "EnvironmentFile") {
+            self.has_files = true;
+            let value = self.expand(&entry.value, &entry, None);
+            let optional = value.strip_prefix('-');
+            let file = shell::quoted(optional.unwrap_or(&value));
+            let guard = optional.map(|_| format!("[ ! -e {file} ] || ")).unwrap_or_default();
+            self.prologue.push(format!("set -a; {guard}. {file}; set +a"));
+            if value.contains(['*', '?']) {
+                self.left
+                    .add_and_pause(entry.shown(), "patterns are not supported; name each file");
+            }
+            self.left.add(
+                entry.shown(),
+                "the shell now reads this file, as the job's user; check that the user may read it and \
+                 that values with spaces, `$` or other shell syntax are in single quotes",
+            );
+        }
+    }
+
+    /// Reads the commands of one `Exec` setting.
+    fn commands(&mut self, entry: &Entry) -> Result<Vec<Command>, String> {
+        let invalid = |why: &str| format!("{}: {why}", entry.shown());
+        let words = words::split(&entry.value)
+            .ok_or_else(|| invalid("a quote is not closed, or an escape is not UTF-8"))?;
+        let mut commands = Vec::new();
+        for words in &words.commands {
+            let Some((first, mut rest)) = words.split_first() else { continue };
+            let program = first.trim_start_matches(['-', '@', ':', '+', '!', '|']);
+            let prefixes = first.strip_suffix(program).unwrap_or_default();
+            self.check(entry, prefixes, program);
+            if prefixes.contains('@') {
+                rest = rest.get(1..).unwrap_or_default();
+            }
+            let mut arguments = Vec::new();
+            for word in [program].into_iter().chain(rest.iter().map(String::as_str)) {
+                if prefixes.contains(':') {
+                    arguments.push(Argument::of_text(self.expand(word, entry, None)));
+                } else {
+                    let word = self.expand(word, entry, Some("${HOME}"));
+                    arguments.extend(self.substitute(&word, entry));
+                }
+            }
+            if self.expanded_bytes > EXPANSION_BYTES_MAX {
+                let limit = EXPANSION_BYTES_MAX >> 20;
+                let place = &entry.place;
+                return Err(format!(
+                    "{place}: variables expand to more than the limit of {limit} MiB"
+                ));
+            }
+            let on_failure = match entry.key.as_str() {
+                _ if prefixes.contains('-') => " || true",
+                "ExecCondition" => " || exit $(($? == 255))",
+                _ => "",
+            };
+            commands.push(Command { arguments, on_failure });
+        }
+        Ok(commands)
+    }
+
+    /// Warns of the prefixes and program names whose effect is not reproduced.
+    fn check(&mut self, entry: &Entry, prefixes: &str, program: &str) {
+        let has_own_path = self.environment.get("PATH").is_some_and(|path| path != PATH);
+        for (applies, why) in [
+            (prefixes.contains('@'), "the program gets its path as its name (argv[0])"),
+            (prefixes.contains('|'), "the user's login shell does not read this command"),
+            (
+                prefixes.contains(['+', '!']) && !self.is_root,
+                "systemd ran this command as root; it now runs as `user`",
+            ),
+            (
+                has_own_path && !program.contains(['/', '%']),
+                "the program is now looked up in the unit's PATH, not in systemd's",
+            ),
+        ] {
+            if applies {
+                self.left.add(entry.shown(), why);
+            }
+        }
+    }
+
+    /// Fills in the variables of one word, which may become any number of arguments.
+    fn substitute(&mut self, word: &str, entry: &Entry) -> Vec<Argument> {
+        if let Some(name) = words::split_variable(word) {
+            let Some(value) = self.value(name, entry) else {
+                return vec![Argument { dynamic: format!("${name}"), text: String::new() }];
+            };
+            // The value is split at spaces and quotes, and a backslash only protects the next character.
+            return shell::split(&value).into_iter().map(Argument::of_text).collect();
+        }
+        let mut argument = Argument::default();
+        for piece in words::pieces(word) {
+            match piece {
+                Piece::Text(text) => argument.text.push_str(text),
+                Piece::Variable(name) => match self.value(name, entry) {
+                    Some(value) => argument.text.push_str(&value),
+                    None => argument.push_variable(name),
+                },
+            }
+        }
+        vec![argument]
+    }
+
+    /// Returns the value of a variable, or `None` if only the running job knows it.
+    fn value(&mut self, name: &str, entry: &Entry) -> Option<String> {
+        if self.expanded_bytes > EXPANSION_BYTES_MAX {
+            return Some(String::new());
+        }
+        let known = self.environment.get(name);
+        if known.is_none() && (name.ends_with("_DIRECTORY") || name.starts_with("XDG_")) {
+            let why = format!("systemd may have set {name}; add it to `environment`");
+            self.left.add_and_pause(&entry.place, &why);
+            return (!shell::is_name(name)).then(String::new);
+        }
+        let is_of_login = self.has_login && ["HOME", "USER", "LOGNAME", "SHELL"].contains(&name);
+        if self.has_files && shell::is_name(name) || is_of_login && known.is_none() {
+            return None;
+        }
+        if known.is_none() {
+            let why = format!("the unit does not set `{name}`, so it is empty, as under systemd");
+            self.left.add(&entry.place, &why);
+        }
+        self.expanded_bytes += known.map_or(0, String::len);
+        Some(known.cloned().unwrap_or_default())
     }
 }
 
 impl Command {
-    /// It as a line of a script.
+    /// Returns whether it can run without a shell.
+    fn is_plain(&self) -> bool {
+        self.on_failure.is_empty() && self.arguments.iter().all(|one| one.dynamic.is_empty())
+    }
+
+    /// Returns it as a line of a script.
     fn line(&self) -> String {
-        let has_variables = self.has_variables && !is_script(&self.words);
-        let word =
-            |word: &String| if has_variables { with_variables(word) } else { shell::quoted(word) };
-        let line = self.words.iter().map(word).collect::<Vec<_>>().join(" ");
-        if self.may_fail { format!("{line} || true") } else { line }
-    }
-}
-
-/// A word in which a shell puts the variables that systemd would: `$NAME` alone may become several words, and
-/// `${NAME}` none but this one.
-fn with_variables(word: &str) -> String {
-    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    if word.strip_prefix('$').is_some_and(is_name) {
-        return word.to_owned();
-    }
-    if !word.contains("${") {
-        return shell::quoted(&word.replace("$$", "$"));
-    }
-    let escaped =
-        word.replace('\\', "\\\\").replace('"', "\\\"").replace('`', "\\`").replace("$$", "\\$");
-    format!("\"{escaped}\"")
-}
-
-/// Splits a line as systemd does: quotes go around whole words, and a backslash begins an escape.
-fn words(line: &str) -> Vec<String> {
-    let mut words = Vec::new();
-    let mut word: Option<String> = None;
-    let mut quote = None;
-    let mut chars = line.chars();
-    while let Some(c) = chars.next() {
-        match (quote, c) {
-            (Some(open), _) if open == c => quote = None,
-            (None, '"' | '\'') => {
-                quote = Some(c);
-                word.get_or_insert_default();
-            }
-            (None, ' ' | '\t') => words.extend(word.take()),
-            (_, '\\') => {
-                let escaped = match chars.next() {
-                    Some('n') => '\n',
-                    Some('t') => '\t',
-                    Some('s') => ' ',
-                    Some(other) => other,
-                    None => '\\',
-                };
-                word.get_or_insert_default().push(escaped);
-            }
-            (_, _) => word.get_or_insert_default().push(c),
-        }
-    }
-    words.extend(word);
-    words
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_line_is_split_as_systemd_does_it() {
-        assert_eq!(words(r#"a "b c" 'd "e"' f\ g ''"#), ["a", "b c", "d \"e\"", "f g", ""]);
-        assert_eq!(with_variables("$OPTIONS"), "$OPTIONS");
-        assert_eq!(with_variables("--a=${B} c"), "\"--a=${B} c\"");
-        assert_eq!(with_variables("a b"), "'a b'");
+        let words: Vec<_> = self.arguments.iter().map(Argument::for_shell).collect();
+        // The shell's own `echo` and `kill` differ from the programs.
+        let is_built_in =
+            words.first().is_some_and(|program| program == "echo" || program == "kill");
+        format!("{}{}{}", if is_built_in { "env " } else { "" }, words.join(" "), self.on_failure)
     }
 }

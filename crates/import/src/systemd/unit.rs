@@ -1,12 +1,20 @@
 //! Units as texts: which lines belong to which, and what they set.
 
+use std::collections::BTreeSet;
+
 use crate::options::Source;
+
+use super::manager;
 
 /// One unit.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unit {
     /// As `backup.timer`, if anything says it.
     pub(super) name: Option<String>,
+    /// The path of its file, if that is in a directory of user units.
+    pub(super) user_path: Option<String>,
+    /// For a drop-in: the name of its directory without `.d`, and the name of its file.
+    pub(super) drop_in: Option<(String, String)>,
     pub(super) entries: Vec<Entry>,
     pub(super) comments: Vec<String>,
     /// Where it stands, for messages.
@@ -21,7 +29,7 @@ pub(super) struct Entry {
     pub(super) section: String,
     pub(super) key: String,
     pub(super) value: String,
-    place: String,
+    pub(super) place: String,
 }
 
 impl Entry {
@@ -61,87 +69,115 @@ impl Unit {
         self.all(section, key).pop()
     }
 
-    /// Puts the instance of a template into what it says.
-    pub(super) fn fill(&mut self, instance: &str) {
-        self.name = self.name.take().map(|name| name.replace("@.", &format!("@{instance}.")));
-        for entry in &mut self.entries {
-            entry.value = entry.value.replace("%i", instance).replace("%I", instance);
+    /// Takes out the settings that an empty `OnCalendar=`, `OnBootSec=` and so on resets. Each resets all.
+    pub(super) fn reset_triggers(&mut self) {
+        let is_trigger = |entry: &Entry| {
+            let key = entry.key.as_str();
+            entry.section == "Timer"
+                && (key == "OnCalendar" || key.starts_with("On") && key.ends_with("Sec"))
+        };
+        let is_reset = |entry: &Entry| is_trigger(entry) && entry.value.is_empty();
+        if let Some(at) = self.entries.iter().rposition(is_reset) {
+            self.entries.extract_if(..=at, |entry| is_trigger(entry)).for_each(drop);
         }
+    }
+
+    /// Returns an empty unit or drop-in for the file at `path`, or `None` if the path names neither.
+    fn of_file(path: &str) -> Option<Self> {
+        let mut names = path.rsplit('/');
+        let file = names.next()?;
+        let user_path = manager::is_user_path(path).then(|| path.to_owned());
+        if is_unit(file) {
+            return Some(Self { name: Some(file.to_owned()), user_path, ..Self::default() });
+        }
+        let target = names.next()?.strip_suffix(".d").filter(|_| suffix(file) == Some("conf"))?;
+        let drop_in = Some((target.to_owned(), file.to_owned()));
+        (is_unit(target) || ["timer", "service"].contains(&target))
+            .then(|| Self { drop_in, ..Self::default() })
     }
 }
 
-/// The units of a text. A comment with the name of a file begins one, as `systemctl cat` prints it, and so
-/// does a section that the one before has already.
+/// The units and drop-ins of a text. A comment with the name of a file begins one, as `systemctl cat` prints it.
+/// Without such comments, a section that the unit has already begins the next one.
 pub(super) fn units(source: &Source, problems: &mut Vec<String>) -> Vec<Unit> {
     let text = source.text.as_str();
-    let of_file = source.name.as_deref().filter(|name| is_unit(name)).map(str::to_owned);
-    let mut units: Vec<(usize, Unit)> = vec![(1, Unit { name: of_file, ..Unit::default() })];
-    let mut section = String::new();
-    let mut sections: Vec<String> = Vec::new();
-    let mut lines = (1..).zip(text.lines()).peekable();
+    let of_file = source.path.as_deref().or(source.name.as_deref()).and_then(Unit::of_file);
+    let mut units: Vec<(usize, Unit)> = vec![(1, of_file.unwrap_or_default())];
+    let mut section = "";
+    let mut sections = BTreeSet::new();
+    let mut lines = (1..).zip(text.lines());
     while let Some((number, line)) = lines.next() {
         let line = line.trim();
-        if let Some(name) = file_name(line) {
-            // A drop-in changes the unit before it.
-            if is_unit(&name) {
-                units.push((number, Unit { name: Some(name), ..Unit::default() }));
+        let Some((_, unit)) = units.last_mut() else { break };
+        let is_named = unit.name.is_some() || unit.drop_in.is_some();
+        if let Some(next) = header(line).and_then(Unit::of_file) {
+            // A unit without a name can only be matched with the drop-in that follows it.
+            if is_named || next.drop_in.is_none() || unit.entries.is_empty() {
+                units.push((number, next));
             }
             sections.clear();
-            continue;
-        }
-        if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-            let is_other = |other: &String| {
-                other == name
-                    || matches!((other.as_str(), name), ("Timer", "Service") | ("Service", "Timer"))
+        } else if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
+            let is_other_kind = match name {
+                "Timer" => sections.contains("Service"),
+                "Service" => sections.contains("Timer"),
+                _ => false,
             };
-            if sections.iter().any(is_other) {
+            if is_other_kind || !is_named && sections.contains(name) {
                 units.push((number, Unit::default()));
                 sections.clear();
             }
-            name.clone_into(&mut section);
-            sections.push(section.clone());
-            continue;
-        }
-        let Some((_, unit)) = units.last_mut() else { continue };
-        if line.is_empty() {
-            continue;
-        }
-        if line.starts_with(['#', ';']) {
-            unit.comments.push(format!("#{}", line.get(1..).unwrap_or_default()));
-            continue;
-        }
-        let mut whole = line.to_owned();
-        let mut last = number;
-        while let Some(start) = whole.strip_suffix('\\') {
-            whole = start.trim_end().to_owned();
-            let Some((number, more)) = lines.next() else { break };
-            last = number;
-            if more.trim_start().starts_with(['#', ';']) {
-                whole.push('\\');
-            } else {
-                whole = format!("{whole} {}", more.trim());
+            section = name;
+            sections.insert(name);
+        } else if let Some(comment) = line.strip_prefix(['#', ';']) {
+            unit.comments.push(format!("#{comment}"));
+        } else if !line.is_empty() {
+            let (whole, last) = continued(line, number, &mut lines);
+            match entry(section, &whole, source.lines(number, last)) {
+                Ok(entry) => unit.entries.push(entry),
+                Err(problem) => problems.push(problem),
             }
-        }
-        let place = source.lines(number, last);
-        match whole.split_once('=') {
-            Some((key, value)) if !section.is_empty() => unit.entries.push(Entry {
-                section: section.clone(),
-                key: key.trim().to_owned(),
-                value: value.trim().to_owned(),
-                place,
-            }),
-            Some(_) => problems.push(format!("{place}: it stands in no section, such as [Timer]")),
-            None => problems
-                .push(format!("{place}: `{whole}` sets nothing: write KEY=VALUE, or # before it")),
         }
     }
     let ends: Vec<_> = units.iter().skip(1).map(|(first, _)| first - 1).collect();
     let ends = ends.into_iter().chain([text.lines().count().max(1)]);
+    let user_path = source.path.as_ref().filter(|path| manager::is_user_path(path));
     let placed = units.into_iter().zip(ends).map(|((first, mut unit), last)| {
         unit.place = source.lines(first, last.max(first));
+        unit.user_path = user_path.cloned().or(unit.user_path);
         unit
     });
     placed.filter(|unit| !unit.entries.is_empty()).collect()
+}
+
+/// Joins `line` with those that a trailing backslash continues it on. Returns the number of the last one.
+fn continued<'a>(
+    line: &str,
+    mut last: usize,
+    lines: &mut impl Iterator<Item = (usize, &'a str)>,
+) -> (String, usize) {
+    let mut whole = line.to_owned();
+    while whole.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
+        whole.pop();
+        whole.push(' ');
+        let is_setting = |(_, line): &(usize, &str)| !line.trim_start().starts_with(['#', ';']);
+        let Some((number, more)) = lines.find(is_setting) else { break };
+        last = number;
+        whole.push_str(more.trim_end());
+    }
+    (whole, last)
+}
+
+fn entry(section: &str, line: &str, place: String) -> Result<Entry, String> {
+    match line.split_once('=') {
+        Some((key, value)) if !section.is_empty() => Ok(Entry {
+            section: section.to_owned(),
+            key: key.trim().to_owned(),
+            value: value.trim().to_owned(),
+            place,
+        }),
+        Some(_) => Err(format!("{place}: it stands in no section, such as [Timer]")),
+        None => Err(format!("{place}: `{line}` sets nothing: write KEY=VALUE, or # before it")),
+    }
 }
 
 /// What stands behind the last point of a name. Units of other cases are none.
@@ -154,11 +190,9 @@ fn is_unit(name: &str) -> bool {
 }
 
 /// The file that a line names and nothing else: `# /etc/systemd/system/backup.timer`, `==> backup.timer <==`.
-fn file_name(line: &str) -> Option<String> {
+fn header(line: &str) -> Option<&str> {
     let is_mark = line.starts_with('#') || line.starts_with("==>");
     let path = line.trim_matches(['#', '=', '>', '<', '-', ':', ' ']);
-    let is_path = is_unit(path) || path.starts_with('/') && suffix(path) == Some("conf");
-    let name = path.rsplit('/').next()?;
     // `#OnFailure=mail@%n.service` is a setting that is switched off.
-    (is_mark && is_path && !path.contains('=')).then(|| name.to_owned())
+    (is_mark && !path.contains(['=', ' '])).then_some(path)
 }

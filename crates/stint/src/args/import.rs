@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-use stint_import::{Form, Options, Tool};
+use clap::{Args, Subcommand, ValueEnum};
+use stint_import::{Cron, Form, Options, Tool};
 
 /// `stint import ...`.
 #[derive(Debug, Subcommand)]
@@ -11,7 +11,7 @@ pub(crate) enum Command {
     /// Crontabs, of users as `crontab -l` prints them, or of systems as /etc/crontab.
     Crontab(Crontab),
     /// Timers with their services, as `systemctl cat NAME.timer NAME.service` prints them.
-    Systemd(Input),
+    Systemd(Systemd),
     /// Manifests of cron jobs, as `kubectl get cronjobs -o yaml` prints them.
     Kubernetes(Input),
     /// Jobs as `curl DKRON:8080/v1/jobs` prints them.
@@ -25,9 +25,16 @@ pub(crate) struct Input {
     #[arg(value_name = "FILE", default_value = "-")]
     pub(crate) file: PathBuf,
     /// The time zone of schedules that name none, such as Europe/Berlin [default: that of this machine for
-    /// crontabs and systemd, UTC for the others].
+    /// crontabs and systemd, UTC for Kubernetes, and for Dkron the offset that the next runs show].
     #[arg(long, value_name = "ZONE")]
     pub(crate) time_zone: Option<String>,
+    /// Run the jobs only on workers with this `host` label, and begin all names with it [default: this machine
+    /// for crontabs and systemd, none for the others].
+    #[arg(long, value_name = "NAME", value_parser = host_name)]
+    pub(crate) host: Option<String>,
+    /// Do not tie the jobs to a host.
+    #[arg(long, conflicts_with = "host")]
+    pub(crate) anywhere: bool,
 }
 
 /// What is read from a tool that sends mail.
@@ -51,33 +58,65 @@ pub(crate) struct Crontab {
     /// It is this user's crontab: its commands run as that user, and its lines name none.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
+    /// The cron that ran it [default: the one installed on this machine; for another host, debian unless the
+    /// crontab uses cronie's syntax].
+    #[arg(long, value_name = "NAME")]
+    cron: Option<CronName>,
+}
+
+/// A cron implementation.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum CronName {
+    /// The cron of Debian and Ubuntu.
+    Debian,
+    /// The cron of Fedora, RHEL, SUSE and Arch.
+    Cronie,
+}
+
+/// `stint import systemd`.
+#[derive(Debug, Args)]
+pub(crate) struct Systemd {
+    #[command(flatten)]
+    input: Input,
+    /// They are this user's units, as `systemctl --user` runs them [default: by the paths of their files].
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
 }
 
 impl Command {
-    /// Whose text it is, where that stands, and what it means. `here` is the time zone of this machine.
-    pub(crate) fn read(self, here: Option<&str>) -> (Tool, PathBuf, Options) {
-        let here = here.map(str::to_owned);
+    /// Returns the tool, the arguments that all tools have, and the options from the other arguments.
+    pub(crate) fn read(self) -> (Tool, Input, Options) {
+        let none = Options::default();
         match self {
-            Self::Crontab(Crontab { input: WithMail { input, mail_server }, system, user }) => {
+            Self::Crontab(Crontab {
+                input: WithMail { input, mail_server },
+                system,
+                user,
+                cron,
+            }) => {
                 let user = user.map(|user| Form::User(Some(user)));
                 let form = if system { Some(Form::System) } else { user };
-                (
-                    Tool::Crontab,
-                    input.file,
-                    Options { form, time_zone: input.time_zone.or(here), mail_server },
-                )
+                let cron = cron.map(|name| match name {
+                    CronName::Debian => Cron::Debian,
+                    CronName::Cronie => Cron::Cronie,
+                });
+                (Tool::Crontab, input, Options { form, mail_server, cron, ..none })
             }
-            Self::Systemd(Input { file, time_zone }) => (
-                Tool::Systemd,
-                file,
-                Options { time_zone: time_zone.or(here), ..Options::default() },
-            ),
-            Self::Kubernetes(Input { file, time_zone }) => {
-                (Tool::Kubernetes, file, Options { time_zone, ..Options::default() })
+            Self::Systemd(Systemd { input, user }) => {
+                (Tool::Systemd, input, Options { unit_user: user, ..none })
             }
-            Self::Dkron(WithMail { input: Input { file, time_zone }, mail_server }) => {
-                (Tool::Dkron, file, Options { form: None, time_zone, mail_server })
+            Self::Kubernetes(input) => (Tool::Kubernetes, input, none),
+            Self::Dkron(WithMail { input, mail_server }) => {
+                (Tool::Dkron, input, Options { mail_server, ..none })
             }
         }
     }
+}
+
+fn host_name(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("use letters, digits, \".\", \"_\" and \"-\", as `hostname` prints them")
 }

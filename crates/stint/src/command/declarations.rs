@@ -15,6 +15,7 @@ use crate::limits::APPLY_READ_FIRST_BYTES_MAX;
 use crate::print::{self, counted};
 
 mod calendars;
+mod duplicates;
 mod older;
 
 pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit> {
@@ -41,6 +42,7 @@ async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let Apply { file, dry_run, yes, prune, take_over, set } = args;
     let texts = Texts::load(&file).map_err(|problems| refused(&problems))?;
     let set = set.unwrap_or_default();
+    duplicates::warn(caller, &texts.sent, prune.then_some(set.as_str())).await;
     // Whoever has written it here has said it already, and the terminal is read to its end.
     let is_asked = !dry_run && !yes && file != Path::new("-") && is_somebody_there();
     let text = texts.sent.text.clone();

@@ -1,0 +1,186 @@
+//! Dkron's `shell` and `http` executors.
+
+use crate::node::{self, Node};
+use crate::options::Source;
+use crate::plan::{Action, LeftOut, Value};
+use crate::shell;
+
+/// The options of every request: no `.curlrc`, the URL as it is written, and redirects as Go follows them.
+const CURL: [&str; 10] = [
+    "curl",
+    "--disable",
+    "--silent",
+    "--show-error",
+    "--globoff",
+    "--proto",
+    "=http,https",
+    "--location",
+    "--max-redirs",
+    "9",
+];
+
+/// Sets what the job `name` runs.
+pub(super) fn run(
+    (job, name): (&mut Node, &str),
+    action: &mut Action,
+    left: &mut LeftOut,
+    source: &Source,
+) -> Result<(), String> {
+    let executor = text(job, "executor");
+    let mut config = job.take("executor_config").unwrap_or_default();
+    if executor.as_deref() == Some("http") {
+        request(&mut config, action, left)?;
+    } else {
+        command((job, name), &mut config, action)?;
+    }
+    for (name, value) in config.into_pairs() {
+        if value.is_something() {
+            let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
+            left.add(
+                format!("{}{shown} ({})", name.text, source.lines(name.line, value.last)),
+                "not supported; the job runs without it",
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Takes out a text that is not empty.
+fn text(node: &mut Node, name: &str) -> Option<String> {
+    node.take_text(name).map(|(text, _)| text).filter(|text| !text.is_empty())
+}
+
+/// Takes out a flag, in any spelling that Go's `ParseBool` reads as true.
+fn flag(node: &mut Node, name: &str) -> bool {
+    text(node, name).is_some_and(|text| ["1", "t", "T", "true", "True", "TRUE"].contains(&&*text))
+}
+
+fn command(
+    (job, name): (&mut Node, &str),
+    config: &mut Node,
+    action: &mut Action,
+) -> Result<(), String> {
+    // Before there were executors, a job had its command itself.
+    let older = text(job, "command");
+    let command = text(config, "command").or(older).ok_or("has no command")?;
+    let keys = &mut action.keys;
+    if flag(config, "shell") | flag(job, "shell") {
+        keys.set("shell", command.trim());
+    } else {
+        let (words, rest) = shell::split_until_operator(&command);
+        keys.run(words);
+        if !rest.is_empty() {
+            action.remarks.push(format!(
+                "`{rest}` is left out: without \"shell\": \"true\", Dkron ignored this part of the command."
+            ));
+        }
+    }
+    let lists = [config.take("env"), job.take("environment_variables")];
+    let texts: Vec<_> = lists.into_iter().flatten().flat_map(Node::into_texts).collect();
+    let pairs =
+        texts.iter().flat_map(|text| text.split(',')).filter_map(|pair| pair.split_once('='));
+    let pairs = pairs.chain([("ENV_JOB_NAME", name)]);
+    keys.environment(pairs.map(|(name, value)| (name.trim().to_owned(), value.to_owned())));
+    if let Some(su) = text(config, "su") {
+        let mut names = su.split(':');
+        for (key, name) in ["user", "group"].into_iter().zip(&mut names) {
+            keys.set(key, name);
+        }
+    }
+    if let Some(dir) = text(config, "cwd") {
+        keys.set("working_dir", dir);
+    }
+    if let Some(timeout) = text(config, "timeout") {
+        keys.set("deadline", timeout);
+        // Dkron sends SIGKILL without a warning.
+        keys.set("stop_timeout", "0s");
+    }
+    keys.set("private_pids", Value::False);
+    keys.set("wait_for_background", Value::True);
+    Ok(())
+}
+
+/// Turns a request into a call of curl. No value reaches an option that would read it as `@FILE`.
+fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result<(), String> {
+    let url = text(config, "url").ok_or("has no url")?;
+    let mut words = CURL.map(str::to_owned).to_vec();
+    let mut add = |all: &[&str]| words.extend(all.iter().map(|word| (*word).to_owned()));
+    add(&["--max-time", text(config, "timeout").as_deref().unwrap_or("30")]);
+    let method = text(config, "method").unwrap_or_else(|| "GET".to_owned());
+    let body = text(config, "body").or_else(|| (method == "POST").then(String::new));
+    match (method.as_str(), &body) {
+        // With `--request`, curl would repeat a POST after a 301 or 302. Go changes to GET.
+        ("GET", None) | ("POST", _) => {}
+        ("HEAD", None) => add(&["--head"]),
+        _ => add(&["--request", &method]),
+    }
+    let headers = headers(config, left);
+    for header in &headers {
+        add(&["--header", header]);
+    }
+    if let Some(body) = &body {
+        // curl would add the content type of a form.
+        if !headers.iter().any(|header| header.to_ascii_lowercase().starts_with("content-type:")) {
+            add(&["--header", "Content-Type:"]);
+        }
+        add(&["--data-raw", body]);
+    }
+    if flag(config, "tlsNoVerifyPeer") {
+        add(&["--insecure"]);
+    }
+    for (name, option) in [
+        ("tlsRootCAsFile", "--cacert"),
+        ("tlsCertificateFile", "--cert"),
+        ("tlsCertificateKeyFile", "--key"),
+    ] {
+        if let Some(file) = text(config, name) {
+            add(&[option, &file]);
+        }
+    }
+    if let Some(body) = text(config, "expectBody") {
+        left.add(format!("expectBody: {body}"), "the response body is not checked");
+    }
+    if let Some(codes) = text(config, "expectCode") {
+        add(&["--write-out", "\\n%{http_code}", "--url", &url]);
+        let patterns: Vec<_> = codes
+            .split(',')
+            .map(str::trim)
+            .filter(|code| !code.is_empty())
+            .map(shell::quoted)
+            .collect();
+        let script = format!(
+            "response=$({}) || exit\nprintf '%s\\n' \"$response\"\ncase $response in *{}) ;; *) exit 1 ;; esac\n",
+            shell::joined(&words),
+            patterns.join(" | *")
+        );
+        action.keys.set("shell", script);
+    } else {
+        add(&["--fail", "--url", &url]);
+        action.keys.run(words);
+        action.remarks.push(
+            "A status of 400 or above fails the job. Without expectCode, Dkron accepted every status; \
+             remove --fail to do the same."
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
+/// Takes out the headers, which are a JSON list inside a text.
+fn headers(config: &mut Node, left: &mut LeftOut) -> Vec<String> {
+    let Some(list) = text(config, "headers") else { return Vec::new() };
+    let Some((documents, _)) =
+        node::documents(&list).ok().filter(|_| list.trim_start().starts_with('['))
+    else {
+        left.add("headers", "left out, because Dkron reads only a JSON list of texts");
+        return Vec::new();
+    };
+    let mut headers: Vec<_> = documents.into_iter().flat_map(Node::into_texts).collect();
+    let is_invalid = |header: &mut String| {
+        header.starts_with('@') || !header.contains(':') || header.contains(['\r', '\n'])
+    };
+    for header in headers.extract_if(.., is_invalid).filter(|header| !header.is_empty()) {
+        left.add(header, "left out, because it is not a header of the form NAME: VALUE");
+    }
+    headers
+}

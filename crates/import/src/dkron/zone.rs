@@ -1,0 +1,78 @@
+//! The time zone of a Dkron server.
+//!
+//! A job without `timezone` runs by the server's clock, whose zone is not in the API. The job's `next` run
+//! shows the zone's current offset.
+
+use chrono::DateTime;
+use stint_core::Timestamp;
+use stint_schedule::Schedule;
+
+use crate::limits::ZONE_SAMPLES_MAX;
+use crate::node::Node;
+use crate::timing::{self, Dialect};
+
+/// Zones whose offset is not a whole number of hours.
+const FRACTIONAL: [&str; 8] = [
+    "Asia/Kolkata",
+    "Asia/Tehran",
+    "Asia/Kabul",
+    "Asia/Kathmandu",
+    "Asia/Yangon",
+    "Australia/Darwin",
+    "Australia/Adelaide",
+    "America/St_Johns",
+];
+
+/// A schedule that uses the server's zone, and its next run as the server computed it.
+pub(super) struct Sample {
+    schedule: String,
+    next_ms: u64,
+    /// The offset that `next` was written with.
+    offset_hours: i32,
+}
+
+impl Sample {
+    pub(super) fn of(job: &Node) -> Option<Self> {
+        let has = |name| job.text_of(name).is_some_and(|text| !text.is_empty());
+        let schedule = super::with_hash(job.text_of("schedule")?, job.text_of("name")?);
+        if has("timezone") || has("parent_job") || !uses_a_zone(&schedule) {
+            return None;
+        }
+        let next = DateTime::parse_from_rfc3339(job.text_of("next")?).ok()?;
+        Some(Self {
+            schedule: timing::of(&schedule, Dialect::Go, None).ok()?.text,
+            next_ms: u64::try_from(next.timestamp_millis()).ok()?,
+            offset_hours: next.offset().local_minus_utc() / 3_600,
+        })
+    }
+
+    /// Returns whether the schedule has a run at `next` in this zone.
+    pub(super) fn fits(&self, zone: Option<&str>) -> bool {
+        let before = Timestamp::from_ms(self.next_ms.saturating_sub(1_000));
+        let schedule = Schedule::parse(&self.schedule, zone).ok();
+        let next = schedule.and_then(|schedule| schedule.next_after(before, before));
+        next == Some(Timestamp::from_ms(self.next_ms))
+    }
+}
+
+/// Returns whether a schedule depends on a time zone that it does not name itself.
+pub(super) fn uses_a_zone(schedule: &str) -> bool {
+    !schedule.starts_with("@every") && !schedule.contains("TZ=")
+}
+
+/// Returns the zone that fits the most jobs, or `None` for UTC. In a tie the smaller offset wins.
+pub(super) fn infer<'a>(jobs: impl Iterator<Item = &'a Node>) -> Option<String> {
+    let samples: Vec<_> = jobs.filter_map(Sample::of).take(ZONE_SAMPLES_MAX).collect();
+    let written = samples.first()?.offset_hours;
+    let hours = [written].into_iter().chain((0..=14).flat_map(|hours| [hours, -hours]));
+    // The sign in these names is the opposite of the offset's.
+    let whole = hours.map(|hours| (hours != 0).then(|| format!("Etc/GMT{:+}", -hours)));
+    let mut best = (0, None);
+    for zone in whole.chain(FRACTIONAL.map(|zone| Some(zone.to_owned()))) {
+        let count = samples.iter().filter(|sample| sample.fits(zone.as_deref())).count();
+        if count > best.0 {
+            best = (count, zone);
+        }
+    }
+    best.1
+}

@@ -1,0 +1,42 @@
+//! Keeps imported variables literal.
+//!
+//! A worker replaces `{secret:NAME}` in `environment`, and there is no escape for it. Scripts and arguments can
+//! hold the text, so such a variable moves there.
+
+use crate::plan::{Action, Value};
+use crate::shell;
+
+/// Moves variables that look like a reference to a secret out of `environment`.
+pub(crate) fn protect(action: &mut Action) {
+    let is_reference = |(_, value): &(String, String)| value.contains("{secret:");
+    let keys = &mut action.keys;
+    let Some(Value::Pairs(pairs)) = keys.get_mut("environment") else { return };
+    let moved: Vec<_> = pairs.extract_if(.., |pair| is_reference(pair)).collect();
+    if moved.is_empty() {
+        return;
+    }
+    if pairs.is_empty() {
+        keys.remove("environment");
+    }
+    // An image may have no `env` program.
+    let has_env = keys.get("container").is_none();
+    let has_script = keys.get("shell").is_some();
+    let (moved, lost): (Vec<_>, Vec<_>) =
+        moved.into_iter().partition(|(name, _)| shell::is_name(name) && (has_script || has_env));
+    for (name, _) in lost {
+        action.remarks.push(format!(
+            "The variable {name} is left out: a worker would replace the `secret:` placeholder in its value."
+        ));
+    }
+    if let Some(Value::Text(script)) = keys.get_mut("shell") {
+        let export = |(name, value): &(String, String)| {
+            ["export ", name, "=", &shell::quoted(value), "\n"].concat()
+        };
+        script.insert_str(0, &moved.iter().map(export).collect::<String>());
+    } else if let Some(Value::Words(words)) = keys.get_mut("command").filter(|_| !moved.is_empty())
+    {
+        let settings = moved.iter().map(|(name, value)| format!("{name}={value}"));
+        let settings = settings.map(|text| text.replace('{', "{{").replace('}', "}}"));
+        words.splice(0..0, std::iter::once("/usr/bin/env".to_owned()).chain(settings));
+    }
+}

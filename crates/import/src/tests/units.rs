@@ -1,0 +1,117 @@
+//! Imported services do what they did under systemd.
+
+use super::*;
+
+fn service(settings: &str) -> Applied {
+    let text =
+        format!("# a.timer\n[Timer]\nOnCalendar=daily\n# a.service\n[Service]\n{settings}\n");
+    Applied::of(Tool::Systemd, &text)
+}
+
+#[test]
+fn a_system_unit_runs_as_root_with_sbin_in_its_path() {
+    let applied = service("ExecStart=ldconfig");
+    assert_eq!(applied.action().confinement.user.as_deref(), Some("root"));
+    assert!(applied.action().environment["PATH"].contains(":/usr/sbin:"));
+    assert_eq!(applied.imported.warnings, []);
+    let applied = service("DynamicUser=yes\nExecStart=/bin/a");
+    assert_eq!(applied.action().confinement.user.as_deref(), Some("nobody"));
+}
+
+#[test]
+fn a_user_unit_runs_as_its_user_at_home() {
+    let units = |dir: &str| {
+        format!(
+            "# {dir}/systemd/user/a.timer\n[Timer]\nOnCalendar=daily\n\
+             # {dir}/systemd/user/a.service\n[Service]\nExecStart=/bin/sh -c 'pwd; echo %h/a'\n"
+        )
+    };
+    let applied = Applied::of(Tool::Systemd, &units("/home/kim/.config"));
+    assert_eq!(applied.action().confinement.user.as_deref(), Some("kim"));
+    assert_eq!(applied.action().working_dir.as_deref(), Some("/home/kim".as_ref()));
+    assert_eq!(applied.words()[2], "pwd; echo /home/kim/a");
+
+    let of_package = units("/usr/lib");
+    assert!(Applied::of(Tool::Systemd, &of_package).is_paused(), "its user is not known");
+    let options = Options { unit_user: Some("kim".to_owned()), ..Options::default() };
+    let applied = Applied::of_files(Tool::Systemd, &[("/units", &of_package)], options);
+    assert_eq!((applied.names(), applied.is_paused()), (vec!["web1-kim-a"], false));
+    assert_eq!(applied.run("/usr"), "/usr\n/usr/a\n");
+}
+
+#[test]
+fn drop_ins_apply_in_the_order_of_their_names() {
+    let files = [
+        ("/s/db-dump@.service", "[Service]\nExecStart=/opt/dump --all\nNice=1"),
+        ("/s/db-dump@.service.d/20.conf", "[Service]\nExecStart=\nExecStart=/opt/dump %i\nNice=3"),
+        ("/s/db-.service.d/10.conf", "[Service]\nUser=nobody\n[Service]\nNice=2"),
+        ("/s/service.d/20.conf", "[Service]\nUser=hidden"),
+        ("/s/db-dump@shop.timer", "[Timer]\nOnCalendar=daily"),
+        ("/s/db-dump@shop.timer.d/a.conf", "[Timer]\nOnCalendar=\nOnCalendar=Mon 06:00"),
+        ("/s/other.timer.d/a.conf", "[Timer]\nOnCalendar=hourly"),
+    ];
+    let applied = Applied::of_files(Tool::Systemd, &files, Options::default());
+    assert_eq!(applied.words(), ["/opt/dump", "shop"]);
+    assert_eq!(applied.schedules(), ["0 6 * * MON"]);
+    let confinement = &applied.action().confinement;
+    assert_eq!((confinement.user.as_deref(), confinement.nice), (Some("nobody"), Some(3)));
+    applied.assert_warns("other.timer.d");
+}
+
+#[test]
+fn an_empty_trigger_resets_all_triggers() {
+    let text = "# /lib/a.timer\n[Timer]\nOnBootSec=5min\nOnUnitActiveSec=15min\n\
+                # /etc/a.timer.d/b.conf\n[Timer]\nOnCalendar=\nOnCalendar=Sun 04:00\nRandomizedDelaySec=0.5h\n\
+                # /lib/a.service\n[Service]\nType=oneshot\nTimeoutStartSec=1.5h\nExecStart=/bin/a\n";
+    let applied = Applied::of(Tool::Systemd, text);
+    assert_eq!(applied.schedules(), ["0 4 * * SUN"]);
+    for key in ["deadline = \"1h30m\"", "jitter = \"30m\""] {
+        assert!(applied.imported.text.contains(key), "{}", applied.imported.text);
+    }
+}
+
+#[test]
+fn arguments_are_those_that_systemd_passed() {
+    let variables = "Environment=A=old \"B=x 'y z'\" F=%%Y\nEnvironment=A=* S={secret:a}";
+    for (arguments, printed) in [
+        (r"'.*\.tmp' 'a\x2db' %%h %N", r"[.*\.tmp][a-b][%h][a]"),
+        ("$A ${B} $B ${F}", "[*][x 'y z'][x][y z][%Y]"),
+        ("$$A a$A ${A:-b} ${UNSET} $UNSET ${S}", "[$A][a$A][${A:-b}][][{secret:a}]"),
+        (r"a \; ; -/bin/false ; printenv S", "[a][;]{secret:a}\n"),
+        ("a ; /bin/false ; printenv S", "[a]"),
+    ] {
+        let applied = service(&format!("{variables}\nExecStart=/usr/bin/printf [%%s] {arguments}"));
+        assert_eq!(applied.run("/"), printed, "{}", applied.imported.text);
+    }
+}
+
+#[test]
+fn a_condition_can_skip_the_command() {
+    for (condition, printed) in [("true", "a\n"), ("false", "")] {
+        let applied = service(&format!("ExecStart=echo a\nExecCondition=/bin/{condition}"));
+        assert_eq!(applied.run("/"), printed);
+    }
+}
+
+#[test]
+fn an_environment_file_is_read_at_each_run() {
+    let applied = service(
+        "Environment=ID=none\nEnvironmentFile=-/no/such/file\nEnvironmentFile=/etc/os-release\n\
+         ExecStart=/usr/bin/test ${ID} != none ; printenv PATH",
+    );
+    assert!(applied.run("/").contains("sbin"));
+    applied.assert_warns("the shell now reads this file");
+}
+
+#[test]
+fn a_job_with_an_unknown_path_is_paused() {
+    for settings in [
+        "ExecStart=/bin/rm -r /var/log/%m/",
+        "RuntimeDirectory=a\nExecStart=/bin/rm -r ${RUNTIME_DIRECTORY}/",
+        "RootDirectory=/srv/jail\nExecStart=/bin/rm -r /tmp",
+    ] {
+        let applied = service(settings);
+        assert!(applied.is_paused(), "{settings}");
+        applied.assert_warns("paused");
+    }
+}

@@ -1,0 +1,44 @@
+//! Warns before an imported job runs beside an earlier import of the same job.
+
+use stint_declare::{File, Source};
+
+use crate::command::Caller;
+use crate::print;
+
+/// Pairs of actions that are named. The rest are counted.
+const PAIRS_MAX: usize = 20;
+
+/// Prints a warning for each scheduled action of an exclusive file that the cluster seems to run under another
+/// name. `pruned` is the `--set` argument if the apply prunes, where an empty one means the file's own set.
+pub(super) async fn warn(caller: &Caller, sent: &Source, pruned: Option<&str>) {
+    // Importers write this key. Other files, which may be large, are not read again.
+    if !sent.text.lines().any(|line| line.starts_with("exclusive")) {
+        return;
+    }
+    let Ok(file) = stint_declare::read(std::slice::from_ref(sent)) else { return };
+    if file.exclusive != Some(true) || file.schedules.is_empty() {
+        return;
+    }
+    // If the cluster cannot be read, the apply that follows says why.
+    let Some(existing) = exported(caller, "").await else { return };
+    let mut pairs = stint_import::duplicates(&file, &existing);
+    if let Some(set) = pruned.filter(|_| !pairs.is_empty())
+        && let Some(own) = exported(caller, if set.is_empty() { &file.set } else { set }).await
+    {
+        pairs.retain(|(_, old)| !own.actions.contains_key(*old));
+    }
+    for (new, old) in pairs.iter().take(PAIRS_MAX) {
+        print::note(&print::plain(&format!(
+            "WARNING: {new} looks like the same job as {old}, which is already scheduled, and both will \
+             run. If {old} is an earlier import, remove it from its file and apply that with --prune."
+        )));
+    }
+    if pairs.len() > PAIRS_MAX {
+        print::note(&format!("WARNING: the same holds for {} more.", pairs.len() - PAIRS_MAX));
+    }
+}
+
+async fn exported(caller: &Caller, set: &str) -> Option<File> {
+    let text = caller.client.declarations(set).await.ok()?;
+    stint_declare::read(&[Source::of_text("", &text)]).ok()
+}
