@@ -25,6 +25,7 @@ mod reply;
 mod rule;
 #[cfg(test)]
 pub(crate) mod samples;
+mod saturation;
 mod state;
 mod token;
 mod work;

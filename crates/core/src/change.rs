@@ -28,6 +28,7 @@ mod offer;
 mod pause;
 mod refound;
 mod rule;
+mod saturation;
 mod settings;
 mod submit;
 mod token;
@@ -69,6 +70,9 @@ impl State {
             Command::Resume { worker } => lease::resume(self, t, worker),
             Command::Register(registration) => lease::register(self, t, registration),
             Command::Offer(new) => offer::offer(self, t, *new),
+            Command::ReportSaturation { worker, epoch, report } => {
+                saturation::report(self, t, worker, epoch, report)
+            }
             Command::Confirm { worker, epoch } => lease::confirm(self, t, worker, epoch),
             Command::Heartbeat { worker, epoch } => lease::heartbeat(self, worker, epoch),
             Command::Renew(workers) => lease::renew(self, workers),

@@ -24,6 +24,7 @@ mod bounds {
     mod results;
     mod room;
     mod rules;
+    mod saturated;
     mod throttled;
     mod tokens;
     mod told;

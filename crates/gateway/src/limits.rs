@@ -401,3 +401,6 @@ pub(crate) const MACHINE_BYTES_MAX: u64 = 16 * 1024;
 
 /// Threads that are described.
 pub(crate) const THREADS_SHOWN: usize = 256;
+
+/// A worker that has been saturated for this long is listed as needing attention. Shorter bursts are normal.
+pub(crate) const SATURATED_LISTED_AFTER: Span = Span::from_ms(15_000);

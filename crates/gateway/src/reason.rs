@@ -16,12 +16,13 @@ pub(crate) const ENDS: [&str; 7] = [
 ];
 
 /// All reasons to wait, by their names.
-pub(crate) const WAITS: [&str; 12] = [
+pub(crate) const WAITS: [&str; 13] = [
     "not_due",
     "no_worker_offers",
     "no_worker_has",
     "capacity_in_use",
     "draining",
+    "saturated",
     "paused",
     "limit",
     "concurrency_key",
@@ -82,6 +83,7 @@ pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
         WaitReason::NoWorkerHas(_) => "no_worker_has",
         WaitReason::CapacityInUse { .. } => "capacity_in_use",
         WaitReason::Draining(_) => "draining",
+        WaitReason::Saturated { .. } => "saturated",
         WaitReason::Paused(_) => "paused",
         WaitReason::Limit { .. } => "limit",
         WaitReason::Key { .. } => "concurrency_key",

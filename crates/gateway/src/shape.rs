@@ -204,7 +204,7 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
             job_ids: by.iter().map(ToString::to_string).collect(),
             ..detail
         },
-        WaitReason::Draining(workers) => v0::WaitDetail {
+        WaitReason::Draining(workers) | WaitReason::Saturated { workers, .. } => v0::WaitDetail {
             worker_ids: workers.iter().map(ToString::to_string).collect(),
             ..detail
         },

@@ -190,6 +190,7 @@ fn of_worker(worker: &Worker) -> usize {
         renewal: _,
         heartbeat_expiration: _,
         draining: _,
+        saturated,
         profile,
         machine,
     } = worker;
@@ -212,6 +213,7 @@ fn of_worker(worker: &Worker) -> usize {
         + of_capacity(capacity_in_use)
         + runs.len() * ELEMENT_BYTES
         + refused
+        + saturated.as_ref().map_or(0, |saturated| of_strings(&saturated.report.oversized))
         + profile
         + machine
 }

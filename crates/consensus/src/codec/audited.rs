@@ -89,6 +89,7 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Confirm { worker, .. } => ("Confirm", worker.to_string()),
         Command::Heartbeat { worker, .. } => ("Heartbeat", worker.to_string()),
         Command::Renew(_) => ("Renew", String::new()),
+        Command::ReportSaturation { worker, .. } => ("ReportSaturation", worker.to_string()),
         Command::Claim { worker, .. } => ("Claim", worker.to_string()),
         Command::AppendLines { job, .. } => ("AppendLines", job.to_string()),
         Command::Finish { worker, .. } => ("Finish", worker.to_string()),

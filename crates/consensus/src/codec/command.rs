@@ -138,6 +138,9 @@ fn to_wire(command: &Command) -> Wire {
         Command::Confirm { worker, epoch } => Wire::Confirm(worker_ref(*worker, *epoch)),
         Command::Heartbeat { worker, epoch } => Wire::Heartbeat(worker_ref(*worker, *epoch)),
         Command::Renew(workers) => work::renew(workers),
+        Command::ReportSaturation { worker, epoch, report } => {
+            super::saturation::command(*worker, *epoch, report.as_ref())
+        }
         Command::Claim { worker, epoch, max } => {
             Wire::Claim(pb::Claim { worker: worker.get(), epoch: epoch.0, max: *max })
         }
@@ -217,6 +220,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
         Wire::Heartbeat(of) => {
             by(&of).map(|(worker, epoch)| Command::Heartbeat { worker, epoch })?
         }
+        Wire::ReportSaturation(report) => super::saturation::command_of(report)?,
         Wire::Renew(all) => Command::Renew(all.workers.iter().map(by).collect::<Decoded<_>>()?),
         Wire::Claim(claim) => work::claim_of(claim)?,
         Wire::AppendLines(append) => work::append_lines_of(append)?,

@@ -316,6 +316,7 @@ fn worker_to_wire(worker: &Worker) -> pb::Worker {
         ttl_ms: worker.ttl.as_ms(),
         profile: worker.profile.as_deref().map(machines::profile),
         machine: worker.machine.as_deref().map(machines::machine),
+        saturated: worker.saturated.as_deref().map(super::saturation::saturated),
         renewal: worker.renewal,
         heartbeat_expiration_ms: worker.heartbeat_expiration.as_ms(),
         draining: worker.draining.map(|draining| pb::Draining {
@@ -352,6 +353,7 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
         ttl: Span::from_ms(worker.ttl_ms),
         profile: worker.profile.map(machines::profile_of),
         machine: worker.machine.map(machines::machine_of).transpose()?,
+        saturated: worker.saturated.map(super::saturation::saturated_of).transpose()?,
         renewal: worker.renewal,
         heartbeat_expiration: at(worker.heartbeat_expiration_ms),
         draining: worker.draining.map(|draining| Draining {

@@ -76,6 +76,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::Confirm { .. }
         | Command::Heartbeat { .. }
         | Command::Renew(_)
+        | Command::ReportSaturation { .. }
         | Command::AppendLines { .. }
         | Command::Finish { .. }
         | Command::Leave { .. }

@@ -63,6 +63,7 @@ impl Need {
             | Command::Confirm { .. }
             | Command::Heartbeat { .. }
             | Command::Renew(_)
+            | Command::ReportSaturation { .. }
             | Command::Claim { .. }
             | Command::Finish { .. }
             | Command::Leave { .. }

@@ -81,6 +81,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         renewal: former.as_ref().map_or(0, |worker| worker.renewal),
         heartbeat_expiration: state.now,
         draining: former.as_ref().and_then(|worker| worker.draining),
+        saturated: None,
         profile,
         machine: former.as_ref().and_then(|worker| worker.machine.clone()),
     };

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::record::{
     ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer, Epoch,
     Firing, Former, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, Line, MachinesChange,
-    MembersChange, NewCron, NewToken, Parent, Policy, Profile, Report, SettingsChange, Span,
-    Timestamp, TokenHash, TokenId, WorkerId,
+    MembersChange, NewCron, NewToken, Parent, Policy, Profile, Report, Saturation, SettingsChange,
+    Span, Timestamp, TokenHash, TokenId, WorkerId,
 };
 
 mod level;
@@ -132,6 +132,15 @@ pub enum Command {
         epoch: Epoch,
         /// The runs.
         runs: Vec<Finished>,
+    },
+    /// A worker reports that its machine cannot take more jobs, or that it can again.
+    ReportSaturation {
+        /// The worker.
+        worker: WorkerId,
+        /// Its current epoch.
+        epoch: Epoch,
+        /// The reason; `None` withdraws the last report.
+        report: Option<Saturation>,
     },
     /// A worker says goodbye: what it still has may be claimed by others.
     Leave {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionOffer, CapacityMap, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId, Machine,
-    Span, Timestamp, WorkerId,
+    Saturated, Span, Timestamp, WorkerId,
 };
 
 /// Whether a worker can be relied upon.
@@ -65,6 +65,8 @@ pub struct Worker {
     pub heartbeat_expiration: Timestamp,
     /// Since when it takes no more jobs, if an operator wants that; in its next life, too.
     pub draining: Option<Draining>,
+    /// Its last report that it cannot take more jobs, which may have expired.
+    pub saturated: Option<Arc<Saturated>>,
     /// What else it says of itself; nothing below the fifth level.
     pub profile: Option<Arc<Profile>>,
     /// Its identity, if it is no replica's worker.
@@ -116,6 +118,7 @@ impl Worker {
             renewal: 0,
             heartbeat_expiration: machine.joined_at,
             draining: None,
+            saturated: None,
             profile: None,
             machine: Some(Arc::new(machine)),
         }
@@ -148,6 +151,12 @@ impl Worker {
     pub(crate) fn has_room(&self) -> bool {
         let runs = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
         self.profile.as_ref().is_none_or(|profile| runs < profile.runs_max)
+    }
+
+    /// Returns its report that it cannot take more jobs, if one holds at `now`.
+    pub fn saturated_at(&self, now: Timestamp) -> Option<&Saturated> {
+        let is_running = self.status == WorkerStatus::Running;
+        self.saturated.as_deref().filter(|saturated| is_running && now < saturated.until)
     }
 
     /// What it has.

@@ -37,6 +37,7 @@ impl State {
                 && other.is_ready()
                 && other.draining.is_none()
                 && other.has_room()
+                && other.saturated_at(self.now).is_none()
                 && other.fits(&shape.need)
                 && shape.selects(other)
                 && self.may_run(other, action)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::{
-    CapacityMap, Job, JobId, RuleKey, Selector, Timestamp, Worker, WorkerId, limits,
+    Bottleneck, CapacityMap, Job, JobId, RuleKey, Selector, Timestamp, Worker, WorkerId, limits,
 };
 use crate::state::gates::Passed;
 use crate::state::{ListKey, Shape, State};
@@ -38,6 +38,13 @@ pub enum WaitReason {
     },
     /// The workers that could run it take no more jobs: at most [`limits::WAIT_NAMES_MAX`] of them.
     Draining(Vec<WorkerId>),
+    /// The workers that could run it have no CPU, memory or disk bandwidth to spare.
+    Saturated {
+        /// The bottleneck of the first of them.
+        bottleneck: Bottleneck,
+        /// At most [`limits::WAIT_NAMES_MAX`] of them.
+        workers: Vec<WorkerId>,
+    },
     /// As many jobs run as its action allows, or a limit that this shares with others.
     Limit {
         /// The action or the shared limit.
@@ -83,6 +90,9 @@ impl fmt::Display for WaitReason {
             Self::NoWorkerHas(need) => write!(f, "no live worker has the capacity {}", Sum(need)),
             Self::CapacityInUse { need, .. } => write!(f, "the capacity {} is in use", Sum(need)),
             Self::Draining(_) => f.write_str("the workers that could run it are draining"),
+            Self::Saturated { bottleneck, .. } => {
+                write!(f, "the workers that could run it are saturated ({bottleneck})")
+            }
             Self::Limit { of, max_running } => {
                 write!(f, "{of} is at its max_running of {max_running}")
             }
@@ -140,7 +150,10 @@ impl<'a> Waits<'a> {
             .entry(kind)
             .or_insert_with_key(|(action, shape)| state.why_due(action, shape));
         // That no worker could run it matters more than that it would have to wait anyway.
-        let has_workers = matches!(reason, WaitReason::Soon | WaitReason::CapacityInUse { .. });
+        let has_workers = matches!(
+            reason,
+            WaitReason::Soon | WaitReason::CapacityInUse { .. } | WaitReason::Saturated { .. }
+        );
         Some(
             has_workers.then(|| state.why_limited(job)).flatten().unwrap_or_else(|| reason.clone()),
         )
@@ -215,12 +228,22 @@ impl State {
         narrowed(&allowed, shape.selector(), |worker| shape.selects(worker))
     }
 
+    /// Returns the reason to wait if every one of these workers is saturated.
+    fn all_saturated(&self, workers: &[&Worker]) -> Option<WaitReason> {
+        let bottleneck = workers.first()?.saturated_at(self.now)?.report.bottleneck;
+        workers.iter().all(|worker| worker.saturated_at(self.now).is_some()).then(|| {
+            let workers = workers.iter().map(|worker| worker.id).take(limits::WAIT_NAMES_MAX);
+            WaitReason::Saturated { bottleneck, workers: workers.collect() }
+        })
+    }
+
     /// Why a job of this action and this shape waits although it is due.
     fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
         // Each submission asks this, and mostly one of the first workers could take it.
         let could_take = |worker: &Worker| {
             worker.is_ready()
                 && worker.draining.is_none()
+                && worker.saturated_at(self.now).is_none()
                 && self.may_run(worker, action)
                 && shape.selects(worker)
                 && worker.capacity().fits(&CapacityMap::default(), &shape.need)
@@ -245,8 +268,10 @@ impl State {
             let workers = draining.into_iter().map(|worker| worker.id);
             return WaitReason::Draining(workers.take(limits::WAIT_NAMES_MAX).collect());
         }
-        if open.iter().any(|worker| worker.fits(need)) {
-            return WaitReason::Soon;
+        let fitting: Vec<&Worker> =
+            open.iter().copied().filter(|worker| worker.fits(need)).collect();
+        if !fitting.is_empty() {
+            return self.all_saturated(&fitting).unwrap_or(WaitReason::Soon);
         }
         let takes = |job: &JobId| {
             let held = self.expect_job(*job).need();

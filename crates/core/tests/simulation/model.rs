@@ -101,6 +101,7 @@ impl Model {
             Command::Notch => unreachable!("it is in no history"),
             Command::SubmitAll(_)
             | Command::Renew(_)
+            | Command::ReportSaturation { .. }
             | Command::Machines(_)
             | Command::Report { .. }
             | Command::SetCheckSecret { .. }

@@ -15,6 +15,7 @@ pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
         Command::Confirm { worker, .. }
         | Command::Heartbeat { worker, .. }
         | Command::Claim { worker, .. }
+        | Command::ReportSaturation { worker, .. }
         | Command::AppendLines { worker, .. }
         | Command::GiveToken { worker, .. }
         | Command::Finish { worker, .. }

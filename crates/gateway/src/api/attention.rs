@@ -15,7 +15,7 @@ use stint_core::{
 
 use super::warnings::workers;
 use super::{Api, ApiError, Caller, ClusterView, health, issues, notifiers, warnings};
-use crate::limits::{ATTENTION_EACH_MAX, SHAPES_LOOKED_AT};
+use crate::limits::{ATTENTION_EACH_MAX, SATURATED_LISTED_AFTER, SHAPES_LOOKED_AT};
 use crate::offers::{self, Offers};
 use crate::overdue::{Group, Overdue};
 
@@ -38,6 +38,7 @@ pub(crate) enum Trouble {
     Late,
     Slow,
     Dead,
+    Saturated,
     Warning,
     Paused,
     Draining,
@@ -217,6 +218,14 @@ impl Attention {
                 let says = "is draining and takes no jobs";
                 self.add(Trouble::Draining, || item(says, Some(drain.since)));
             }
+            if let Some(saturated) = worker.saturated_at(state.now())
+                && saturated.since.plus(SATURATED_LISTED_AFTER) <= state.now()
+                && (!saturated.report.oversized.is_empty() || state.has_work_for(id))
+            {
+                let bottleneck = saturated.report.bottleneck;
+                let says = format!("is saturated ({bottleneck}) and holds back new jobs");
+                self.add(Trouble::Saturated, || item(&says, Some(saturated.since)));
+            }
             if let Some(says) = workers::complaint(worker) {
                 // The replicas' own warnings come later, and must find room.
                 self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, || item(&says, None));
@@ -286,6 +295,7 @@ impl Trouble {
             Self::Late => "late",
             Self::Slow => "slow",
             Self::Dead => "dead",
+            Self::Saturated => "saturated",
             Self::Warning => "warning",
             Self::Paused => "paused",
             Self::Draining => "draining",

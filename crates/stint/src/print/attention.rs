@@ -138,7 +138,7 @@ fn commands(item: &v0::AttentionItem) -> Vec<String> {
         ("paused", _) | (_, "notifier") => Vec::new(),
         ("stuck", _) => vec![format!("job list --action {action}"), "worker list".to_owned()],
         ("draining", _) => vec![format!("worker resume {worker}")],
-        ("warning", "worker") => vec!["worker list".to_owned()],
+        ("warning" | "saturated", "worker") => vec!["worker list".to_owned()],
         (_, "worker") => vec!["worker list".to_owned(), "cluster status".to_owned()],
         (_, "action" | "schedule") => vec![format!("job list --action {action}")],
         (_, _) => vec!["cluster status".to_owned()],

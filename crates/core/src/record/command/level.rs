@@ -9,6 +9,7 @@ impl Command {
     /// only lower ones would not know it, or would understand it otherwise.
     pub fn needs_level(&self) -> Level {
         match self {
+            Self::ReportSaturation { .. } => Level::SIXTH,
             Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,

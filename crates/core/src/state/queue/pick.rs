@@ -36,10 +36,11 @@ impl State {
         max: usize,
     ) -> Vec<JobId> {
         let (capacity, mut in_use) = (worker.capacity(), worker.capacity_in_use.clone());
+        let oversized = worker.saturated_at(self.now).map(|saturated| &saturated.report.oversized);
         let mut heads = BTreeMap::new();
         for action in actions.filter(|action| !self.paused.contains_key(*action)) {
             let Some(lines) = self.queue.shapes.get(action) else { continue };
-            if !self.may_run(worker, action) {
+            if !self.may_run(worker, action) || oversized.is_some_and(|all| all.contains(action)) {
                 continue;
             }
             // Within one line no key has more jobs than room.

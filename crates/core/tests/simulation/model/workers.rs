@@ -66,6 +66,7 @@ impl Model {
             actions: new.actions.clone().into(),
             declared: None,
             offer_number: 0,
+            saturated: None,
             capacity_declared: new.capacity.clone(),
             capacity_set: former.as_ref().and_then(|former| former.capacity_set.clone()),
             capacity_in_use: CapacityMap::default(),

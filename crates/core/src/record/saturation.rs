@@ -1,0 +1,60 @@
+//! A worker's report that its machine cannot take more jobs.
+//!
+//! The report is soft state: it expires unless the worker repeats it, so a lost or reordered report
+//! corrects itself.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::record::{Span, Timestamp};
+
+/// How long a report holds. A saturated worker repeats it several times within this.
+pub const SATURATION_TTL: Span = Span::from_ms(15_000);
+
+/// Actions that one report can name. A machine has memory for few large jobs at once.
+pub const SATURATED_ACTIONS_MAX: usize = 64;
+
+/// The reason why a worker takes no more jobs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bottleneck {
+    /// Its runs or other processes keep the CPUs busy.
+    Cpu,
+    /// Another run might not fit into memory.
+    Memory,
+    /// Processes wait for the disk.
+    Io,
+    /// Its lease renewals are slow, or it is ramping up after a lost lease.
+    Renewals,
+}
+
+impl fmt::Display for Bottleneck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Cpu => "busy CPUs",
+            Self::Memory => "low memory",
+            Self::Io => "a busy disk",
+            Self::Renewals => "slow or failed lease renewals",
+        })
+    }
+}
+
+/// A saturated worker's report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Saturation {
+    /// The reason.
+    pub bottleneck: Bottleneck,
+    /// Actions whose runs need more memory than the worker has left. Its claims skip them, so that
+    /// smaller jobs behind them in the queue can start.
+    pub oversized: BTreeSet<String>,
+}
+
+/// A report as the state keeps it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Saturated {
+    /// The latest report.
+    pub report: Saturation,
+    /// The time of the first report in an unbroken series.
+    pub since: Timestamp,
+    /// The time at which the latest report expires.
+    pub until: Timestamp,
+}
