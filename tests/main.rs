@@ -34,6 +34,7 @@ mod members;
 mod nemesis;
 mod notifications;
 mod operations;
+mod overload;
 mod placement;
 mod policies;
 mod power;

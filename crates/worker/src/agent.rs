@@ -26,6 +26,7 @@ mod answers;
 mod declared;
 mod farewell;
 mod life;
+mod load;
 mod offer;
 mod profile;
 mod work;
@@ -34,6 +35,7 @@ use answers::Answer;
 use declared::{Declared, Looked};
 use farewell::Farewell;
 use life::{Arrival, Life, Renewal};
+use load::{Load, LoadEvent};
 use offer::Untold;
 use profile::{Findings, Inspected};
 
@@ -60,6 +62,7 @@ pub(crate) struct Agent {
     arrival: Option<Arrival>,
     renewal: Renewal,
     inventory: Inventory,
+    load: Load,
     runs: JoinSet<Option<Exit>>,
     /// The largest lease that it has heard of. Numbers only grow: what is not above is known.
     last_lease: LeaseId,
@@ -127,6 +130,7 @@ enum Wake {
     Searched(Searched),
     Looked(Option<Looked>),
     Inspected(Inspected),
+    Load(LoadEvent),
     LeaseLapsed,
     ShutdownAsked,
     Reconfigured,
@@ -148,6 +152,7 @@ impl Agent {
             declared: Declared::unseen(),
             untold: Untold::default(),
             findings: Findings::new(&config, context.cluster.host().is_none()),
+            load: Load::new(&config),
             config,
             configs,
             heard,
@@ -213,6 +218,7 @@ impl Agent {
             searched = next(&mut self.searches) => Wake::Searched(searched),
             looked = next(self.declared.looks()) => Wake::Looked(looked),
             inspected = next(&mut self.findings.inspections) => Wake::Inspected(inspected),
+            event = next(&mut self.load.tasks) => Wake::Load(event),
             _ = &mut self.shutdown, if self.farewell.is_none() => Wake::ShutdownAsked,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = sleep_until(timer) => Wake::TimerDue,
@@ -228,6 +234,7 @@ impl Agent {
             Wake::Searched(searched) => self.hear_search(searched),
             Wake::Looked(looked) => self.hear_look(looked),
             Wake::Inspected(inspected) => self.hear_inspection(inspected),
+            Wake::Load(event) => self.load.handle(event),
             Wake::LeaseLapsed => self.check_lease(),
             Wake::ShutdownAsked => self.begin_farewell(),
             Wake::Reconfigured => self.reconfigure(),
@@ -255,7 +262,8 @@ impl Agent {
         self.look(now);
         self.inspect(now);
         self.offer();
-        self.claim();
+        self.watch_load(now);
+        self.claim(now);
         self.leave(now);
     }
 
@@ -264,6 +272,7 @@ impl Agent {
         [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
             .into_iter()
             .chain([self.drained_at, self.declared.look_due(), self.findings.inspection_due()])
+            .chain([self.load.due()])
             .flatten()
             .min()
     }

@@ -7,6 +7,8 @@
 //! itself to `replica` in that directory: version 2 gives controllers only to cgroups whose parent
 //! holds no process. Without the permission for any of this there are no cgroups, and what depends
 //! on them is done as well as it can be without.
+//!
+//! Cgroups also keep runs from starving the worker and its guardians (`priority`).
 
 use std::fs;
 use std::io;
@@ -18,9 +20,11 @@ use stint_declare::Confinement;
 mod group;
 mod memory;
 mod mounts;
+mod priority;
 
 pub(crate) use group::{Group, Member};
 pub use memory::memory_limit;
+pub(crate) use memory::{MemoryCgroups, Space};
 use mounts::Mounts;
 
 /// The cgroups of one worker.
@@ -32,6 +36,8 @@ pub(crate) struct Cgroups {
     memory: Option<Tree>,
     /// Where the number of processes can.
     pids: Option<Tree>,
+    /// The hierarchy that shares out CPU time.
+    cpu: Option<Tree>,
 }
 
 /// The directory of one worker in one hierarchy.
@@ -66,8 +72,8 @@ impl Cgroups {
                 mounts.controller(controller).and_then(|own| Tree::prepare(&own, key, false))
             })
         };
-        let (memory, pids) = (limits("memory"), limits("pids"));
-        let cgroups = Self { all: unified.into_iter().chain(freezer).collect(), memory, pids };
+        let (memory, pids, cpu) = (limits("memory"), limits("pids"), limits("cpu"));
+        let cgroups = Self { all: unified.into_iter().chain(freezer).collect(), memory, pids, cpu };
         tracing::debug!(?cgroups, "cgroups");
         cgroups
     }
@@ -78,6 +84,15 @@ impl Cgroups {
             memory: confinement.memory_bytes.is_some() && self.memory.is_none(),
             pids: confinement.pids.is_some() && self.pids.is_none(),
         }
+    }
+
+    /// Returns whether cgroups keep runs from taking the worker's CPU time.
+    pub(crate) fn weighs_cpu(&self) -> bool {
+        self.cpu.is_some()
+    }
+
+    fn trees(&self) -> impl Iterator<Item = &Tree> {
+        self.all.iter().chain(&self.memory).chain(&self.pids).chain(&self.cpu)
     }
 
     /// No more than where a guardian is.
@@ -97,13 +112,18 @@ impl Cgroups {
         if let (Some(tree), Some(count)) = (&self.pids, confinement.pids) {
             group.limit_pids(tree.run(lease), count);
         }
+        if let Some(tree) = &self.cpu {
+            let member = tree.run(lease);
+            group.settings.extend(confinement.nice.map(|nice| priority::of_run(&member, nice)));
+            group.add(member);
+        }
         group
     }
 
     /// All that there may be of one run, whatever its limits were.
     fn whole(&self, lease: LeaseId) -> Group {
         let mut group = Group::default();
-        for tree in self.all.iter().chain(&self.memory).chain(&self.pids) {
+        for tree in self.trees() {
             group.add(tree.run(lease));
         }
         group
@@ -127,7 +147,7 @@ impl Cgroups {
     /// The runs that have a cgroup.
     pub(crate) fn runs(&self) -> io::Result<Vec<LeaseId>> {
         let mut leases = Vec::new();
-        for tree in self.all.iter().chain(&self.memory).chain(&self.pids) {
+        for tree in self.trees() {
             let entries = match fs::read_dir(&tree.dir) {
                 // Somebody has tidied up. No cgroup can be removed that holds a process.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -145,7 +165,7 @@ impl Cgroups {
 
     /// Removes what is empty of the worker's own directories: it works no more.
     pub(crate) fn close(&self) {
-        for tree in self.all.iter().chain(&self.memory).chain(&self.pids) {
+        for tree in self.trees() {
             // What is in use, by this very process for example, stays.
             fs::remove_dir(tree.guardians()).ok();
             fs::remove_dir(&tree.dir).ok();
@@ -173,6 +193,7 @@ impl Tree {
         }
         if is_unified {
             tree.take_controllers(own);
+            priority::protect(own, &tree.dir.join(mounts::REPLICA), &tree.guardians());
         }
         Some(tree)
     }
@@ -186,7 +207,7 @@ impl Tree {
 
     /// Asks for the controllers that limit runs. Those that are not given are not used.
     fn take_controllers(&self, own: &Path) {
-        for controller in ["+memory", "+pids"] {
+        for controller in ["+memory", "+pids", "+cpu", "+io"] {
             for dir in [own, &self.dir] {
                 if let Err(error) = fs::write(dir.join("cgroup.subtree_control"), controller) {
                     let dir = dir.display();
@@ -228,8 +249,11 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let tree = |name| Tree { dir: root.path().join(name), is_unified: false };
         fs::create_dir_all(tree("pids").run(LeaseId(7)).dir).unwrap();
-        let cgroups =
-            Cgroups { all: Vec::new(), memory: Some(tree("removed")), pids: Some(tree("pids")) };
+        let cgroups = Cgroups {
+            memory: Some(tree("removed")),
+            pids: Some(tree("pids")),
+            ..Cgroups::default()
+        };
         assert_eq!(cgroups.runs().unwrap(), [LeaseId(7)]);
     }
 }

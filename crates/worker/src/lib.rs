@@ -9,6 +9,7 @@
 mod accepts;
 mod access;
 mod account;
+mod admission;
 mod agent;
 mod builtin;
 mod cgroup;

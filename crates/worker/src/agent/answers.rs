@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stint_core::{Command, Epoch, Finished, Refusal, Reply};
 use stint_failpoint::Injected;
-use stint_work::{Error, Host};
+use stint_work::{Error, Host, renewal_wait};
 use tokio::time::Instant;
 
 use crate::clock::Boottime;
@@ -91,6 +91,8 @@ impl Agent {
                 }
             }
             Ask::Renew { sent } => {
+                let latency = self.context.lease.now().since(sent);
+                self.load.admission.renewed(latency, renewal_wait(self.config.ttl));
                 self.renewed(sent);
                 self.fall_into_step();
             }

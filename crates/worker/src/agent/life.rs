@@ -84,6 +84,7 @@ impl Agent {
             self.last_epoch = Some(epoch);
             let runs = self.inventory.running().len();
             tracing::warn!(%epoch, runs, why, "the worker's life is over: it ends what it runs");
+            self.load.admission.lost_lease();
         }
         self.context.lease.end();
         self.context.cool();

@@ -25,7 +25,7 @@ use super::life::Life;
 
 impl Agent {
     /// Claims what it has been offered, or says what it has room for.
-    pub(super) fn claim(&mut self) {
+    pub(super) fn claim(&mut self, now: Instant) {
         let offered = self.offered.take();
         let Life::Living(epoch) = self.life else { return };
         let is_held_back =
@@ -33,7 +33,9 @@ impl Agent {
         if is_held_back || !self.context.lease.is_valid() {
             return;
         }
-        let room = u32::try_from(self.inventory.room(self.config.runs_max)).unwrap_or(u32::MAX);
+        let slots = self.load.admission.slots(now).unwrap_or(0);
+        let room = self.inventory.room(self.config.runs_max).min(slots);
+        let room = u32::try_from(room).unwrap_or(u32::MAX);
         let want = if room > 0 { Want::Jobs } else { Want::Notifications };
         if let Some(max) = offered.map(|share| share.min(room)) {
             self.in_flight.is_claim = true;
@@ -95,6 +97,8 @@ impl Agent {
         // A run that the guardian has killed may be heard of before that its lease ran out: the
         // signal that ended it is not its own result.
         self.check_lease();
+        self.load.admission.ended(ended.mark.lease, Instant::now());
+        self.context.roots.remove(ended.mark.lease);
         if self.life == Life::Settling {
             // All that is left of its runs is searched for when the last one has ended.
             return;
@@ -128,6 +132,7 @@ impl Agent {
             return;
         }
         if let Some(exit) = builtin::instant(&job.spec.action) {
+            self.load.admission.started_built_in(true, Instant::now());
             self.inventory.report(mark, exit, None);
             return;
         }
@@ -162,6 +167,11 @@ impl Agent {
             self.inventory.report(mark, run::could_not_start(reason), None);
             return;
         };
+        if has_process {
+            self.load.admission.started(mark.lease, name, Instant::now());
+        } else {
+            self.load.admission.started_built_in(false, Instant::now());
+        }
         self.inventory.begin(mark, sender, task.id(), has_process);
     }
 

@@ -1,9 +1,11 @@
 //! How much memory the cgroups of this process leave it.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::mounts::Mounts;
+
+const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 
 /// The least that any cgroup allows in which this process is, jobs and all others in it included; `None`
 /// where none of them limits it, or it cannot be told.
@@ -13,16 +15,80 @@ pub fn memory_limit() -> Option<u64> {
     all.into_iter().flatten().filter_map(|own| least(&own)).min()
 }
 
+/// An amount of memory, and the part of it that is free or can be reclaimed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Space {
+    pub(crate) total_bytes: u64,
+    pub(crate) free_bytes: u64,
+}
+
+/// The cgroups whose memory limits hold for a worker and its runs together.
+#[derive(Debug)]
+pub(crate) struct MemoryCgroups(Vec<PathBuf>);
+
+impl MemoryCgroups {
+    pub(crate) fn find() -> Self {
+        let own = Mounts::read().map(|mounts| [mounts.unified(), mounts.controller("memory")]);
+        let own: Vec<_> = own.into_iter().flatten().flatten().collect();
+        let all = own.iter().flat_map(|own| own.ancestors());
+        Self(all.filter(|dir| dir.join("memory.stat").exists()).map(Path::to_owned).collect())
+    }
+
+    /// Returns the machine's memory, or a cgroup's if that has less of it free.
+    pub(crate) fn narrow(&self, machine: Space) -> Space {
+        let limited = self.0.iter().filter_map(|dir| space_of(dir, machine.total_bytes));
+        limited.chain([machine]).min_by_key(|space| space.free_bytes).unwrap_or(machine)
+    }
+}
+
+/// Returns the memory of a cgroup whose limit is below `machine_bytes`. Its page cache counts as free.
+fn space_of(dir: &Path, machine_bytes: u64) -> Option<Space> {
+    let number = |file: &str| fs::read_to_string(dir.join(file)).ok()?.trim().parse::<u64>().ok();
+    let limit = LIMIT_FILES.into_iter().filter_map(number).min();
+    let total_bytes = limit.filter(|limit| *limit < machine_bytes)?;
+    let used = number("memory.current").or_else(|| number("memory.usage_in_bytes"))?;
+    let stat = fs::read_to_string(dir.join("memory.stat")).ok()?;
+    // Version 1 counts the cgroups below this one only in the lines that begin with `total_`.
+    let bytes = |name: &str| {
+        let value = |key: &str| stat.lines().find_map(|line| line.strip_prefix(key));
+        value(&format!("total_{name}")).or_else(|| value(name))?.trim().parse::<u64>().ok()
+    };
+    let cache = bytes("active_file ")? + bytes("inactive_file ")?;
+    Some(Space { total_bytes, free_bytes: total_bytes.saturating_sub(used.saturating_sub(cache)) })
+}
+
 /// Of a cgroup and those around it. Further up there are other files, or none.
 fn least(own: &Path) -> Option<u64> {
-    const FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
-    let all = own.ancestors().flat_map(|dir| FILES.map(|file| dir.join(file)));
+    let all = own.ancestors().flat_map(|dir| LIMIT_FILES.map(|file| dir.join(file)));
     all.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_page_cache_of_a_cgroup_counts_as_free() {
+        let version_1 =
+            "active_file 1\ninactive_file 1\ntotal_active_file 100\ntotal_inactive_file 200\n";
+        let version_2 = "inactive_file 200\nactive_file 100\n";
+        for (limit, usage, stat) in [
+            ("memory.limit_in_bytes", "memory.usage_in_bytes", version_1),
+            ("memory.max", "memory.current", version_2),
+        ] {
+            let dir = tempfile::tempdir().expect("a directory");
+            for (file, text) in [(limit, "1000\n"), (usage, "900\n"), ("memory.stat", stat)] {
+                fs::write(dir.path().join(file), text).expect("a file");
+            }
+            let cgroups = MemoryCgroups(vec![dir.path().to_owned()]);
+            let machine = |free_bytes| Space { total_bytes: 5_000, free_bytes };
+            assert_eq!(
+                cgroups.narrow(machine(4_000)),
+                Space { total_bytes: 1_000, free_bytes: 400 }
+            );
+            assert_eq!(cgroups.narrow(machine(300)), machine(300));
+        }
+    }
 
     #[test]
     fn the_least_of_all_cgroups_around_a_process_counts() {

@@ -10,6 +10,7 @@ use stint_work::Cluster;
 use super::pool::Pool;
 use super::start::Guardian;
 use super::warm::{self, Warm};
+use crate::admission::Roots;
 use crate::config::Config;
 use crate::container::{Containers, Tidy};
 use crate::guardian::program::Program;
@@ -34,6 +35,8 @@ pub(crate) struct Context {
     pub(crate) secrets: Secrets,
     pub(crate) containers: Arc<Containers>,
     pub(crate) tidy: Arc<Tidy>,
+    /// Where admission control finds the processes of each run.
+    pub(crate) roots: Arc<Roots>,
     /// Where large results are kept.
     pub(super) results_dir: Option<Arc<Path>>,
     /// Guardians that wait for another run.
@@ -64,6 +67,7 @@ impl Context {
             results_dir: config.results_dir.as_deref().map(Arc::from),
             spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
             warm: Pool::new(WARM_MAX, WARM_IDLE_MAX, warm::end),
+            roots: Arc::default(),
             results: Arc::default(),
         }
     }

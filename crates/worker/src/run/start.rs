@@ -14,6 +14,13 @@ use crate::proc::Mark;
 use crate::process::{Pipes, Process};
 use crate::result::{self, Slot};
 
+/// Without a CPU cgroup, runs beyond this many start at the lowest priority. Otherwise they could starve
+/// the worker if they all began to compute at once.
+const NORMAL_PRIORITY_RUNS_MAX: usize = 32;
+
+/// The lowest CPU priority.
+const NICE_MAX: i32 = 19;
+
 /// A guardian that hears of the worker's lease.
 pub(crate) struct Guardian {
     pub(crate) process: Process,
@@ -55,7 +62,7 @@ impl From<String> for NotStarted {
 
 /// Gives the job to a warm process, or to a new one.
 pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
-    let Context { lease, notes, program, .. } = &run.context;
+    let Context { lease, notes, program, roots, .. } = &run.context;
     let mut invocation = run.invocation()?;
     let slot = Slot::for_process(&notes.dir, run.attempt.lease, invocation.account.as_ref())?;
     invocation.environment.insert(result::VARIABLE.to_owned(), slot.path());
@@ -66,6 +73,7 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     if is_reused {
         invocation.environment.insert(warm::VARIABLE.to_owned(), "1".to_owned());
         if let Some((guardian, warm, pipes)) = warm::resume(run, &invocation) {
+            roots.insert(run.attempt.lease, guardian.process.guardian());
             return Ok(Started { guardian, pipes, warm: Some(warm), slot });
         }
     }
@@ -74,8 +82,13 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     let warm = is_reused.then(|| Warm::new(run, &invocation, &pipes));
     let (warm, input) = warm.transpose().map_err(no_files)?.unzip();
     let files: Vec<_> = ends.into_iter().chain(input).collect();
+    if !notes.cgroups.weighs_cpu() && roots.count() >= NORMAL_PRIORITY_RUNS_MAX {
+        invocation.confinement.nice.get_or_insert(NICE_MAX);
+    }
     let launch = Launch::new(invocation, run.attempt.lease, (&notes.cgroups, program))?;
-    Ok(Started { guardian: guard(run, launch, &files)?, pipes, warm, slot })
+    let guardian = guard(run, launch, &files)?;
+    roots.insert(run.attempt.lease, guardian.process.guardian());
+    Ok(Started { guardian, pipes, warm, slot })
 }
 
 /// Notes the run, and hands it to a guardian with its standard files.

@@ -1,0 +1,88 @@
+//! The constants of admission control, each with its reason. `docs/load.md` quotes them.
+
+use std::time::Duration;
+
+/// Busy runs that are allowed under any pressure, and at the start of a ramp.
+pub(super) const BUSY_MIN: usize = 2;
+
+/// The most busy runs per core. A run counts as busy from a quarter of a core on.
+pub(super) const BUSY_PER_CORE: usize = 4;
+
+/// The period over which pressure is measured and the limit is adjusted.
+pub(super) const ADJUST_PERIOD: Duration = Duration::from_millis(250);
+
+/// Percent of a period in which tasks waited for a CPU. Three busy tasks on two cores give 50.
+pub(super) const CPU_PRESSURE_PERCENT: u32 = 60;
+
+/// Percent of a period in which tasks waited for I/O.
+pub(super) const IO_PRESSURE_PERCENT: u32 = 50;
+
+/// Percent of a period in which tasks waited for memory. A healthy machine has almost none.
+pub(super) const MEMORY_PRESSURE_PERCENT: u32 = 20;
+
+/// A renewal is slow if it takes this much longer than the fastest one.
+pub(super) const SLOW_RENEWAL: Duration = Duration::from_millis(500);
+
+/// A run that uses this much CPU time before it first sleeps is heavy. Starting a shell takes far less.
+pub(super) const HEAVY_CPU: Duration = Duration::from_millis(50);
+
+/// A run that has not slept by this age is heavy too: it waits for the disk or for a CPU.
+pub(super) const HEAVY_AGE: Duration = Duration::from_secs(1);
+
+/// Extra slots that light runs can earn. They let short jobs share log entries, and they are also the
+/// most heavy jobs by which a worker can be surprised.
+pub(super) const BONUS_MAX: usize = 16;
+
+/// Further slots for jobs that end at once and use nothing: a full claim.
+pub(super) const INSTANT_BONUS_MAX: usize = 256;
+
+/// Extra slots lapse after this long without a light run.
+pub(super) const BONUS_LIFETIME: Duration = Duration::from_secs(1);
+
+/// At the limit, one more job starts when no busy run is younger than this. The pause grows with the
+/// square of the overload, up to [`PROBE_PAUSE_MAX`].
+pub(super) const PROBE_PAUSE: Duration = Duration::from_secs(2);
+
+/// The longest that busy runs can delay the next job.
+pub(super) const PROBE_PAUSE_MAX: Duration = Duration::from_mins(1);
+
+/// The longest that low memory can delay the next job of an action that is not oversized.
+pub(super) const MEMORY_PROBE_PAUSE: Duration = Duration::from_secs(10);
+
+/// A run whose processes cannot be seen counts as busy for this long.
+pub(super) const UNSEEN_START: Duration = Duration::from_secs(1);
+
+/// The shortest pause between samples. A sleeping job has started by then.
+pub(super) const SAMPLE_PAUSE_MIN: Duration = Duration::from_millis(10);
+
+/// The longest pause between samples of one run, unless there are very many.
+pub(super) const SAMPLE_PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// That pause is at least this much per run, so that thousands of idle runs cost little to watch.
+pub(super) const SAMPLE_PAUSE_PER_RUN: Duration = Duration::from_millis(4);
+
+/// Processes and threads of one run that a sample reads.
+pub(super) const SAMPLE_TASKS_MAX: usize = 512;
+
+/// The memory expected of any run: a guardian, a shell and a small program.
+pub(super) const RUN_BYTES_MIN: u64 = 8 << 20;
+
+/// The part of all memory that is left free for the replica and the page cache.
+pub(super) const RESERVE_PART: u64 = 10;
+
+/// The largest such reserve.
+pub(super) const RESERVE_BYTES_MAX: u64 = 4 << 30;
+
+/// The reserve is at most this many times a run, so that small jobs still start on a full host.
+pub(super) const RESERVE_RUNS_MAX: u64 = 16;
+
+/// A run is expected to grow to its action's usual size within this time.
+pub(super) const GROWTH_TIME: Duration = Duration::from_mins(1);
+
+/// An action's size is remembered for this long after its last run. An action that never fits is tried
+/// again then.
+pub(super) const SIZE_LIFETIME: Duration = Duration::from_secs(10);
+
+/// The last run that fits starts only after this long without a start: other workers on the machine
+/// may count on the same memory.
+pub(super) const LAST_FIT_PAUSE: Duration = Duration::from_secs(2);

@@ -1,0 +1,51 @@
+//! Gives the worker and its guardians CPU, memory and I/O before its runs.
+//!
+//! With version 2 they are siblings of the runs and get the highest weights. With version 1 they stay
+//! outside the worker's directory, so that all runs together weigh as much as one process.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::Member;
+
+/// The highest weights. A run has 100, so the worker keeps over a quarter of the machine against 256.
+const WEIGHTS: [(&str, &str); 3] =
+    [("cpu.weight", "10000"), ("io.weight", "default 10000"), ("io.bfq.weight", "1000")];
+
+/// Memory of the worker, and of its guardians, that is reclaimed only after that of the runs.
+const MEMORY_LOW: &str = "256M";
+
+/// The weight of nice 0 in version 1. Each step of nice changes it by a factor of 5/4.
+const DEFAULT_SHARES: u64 = 1_024;
+
+/// Protects two sibling cgroups of version 2. The worker also gets the `memory.min` of `own`, the
+/// cgroup that it was started in. Files of controllers that were not delegated are missing.
+pub(super) fn protect(own: &Path, worker: &Path, guardians: &Path) {
+    let set = |dir: &Path, file: &str, value: &str| {
+        if let Err(error) = fs::write(dir.join(file), value) {
+            tracing::debug!(dir = %dir.display(), file, %error, "cannot set a cgroup priority");
+        }
+    };
+    for dir in [worker, guardians] {
+        for (file, weight) in WEIGHTS {
+            set(dir, file, weight);
+        }
+        set(dir, "memory.low", MEMORY_LOW);
+    }
+    // A cgroup has no more protection than its parent.
+    let Some(parent) = worker.parent() else { return };
+    set(parent, "memory.low", MEMORY_LOW);
+    if let Ok(granted) = fs::read_to_string(own.join("memory.min")) {
+        set(parent, "memory.min", &granted);
+        set(worker, "memory.min", &granted);
+    }
+}
+
+/// Returns the setting that makes an action's `nice` count between the cgroups of runs.
+pub(super) fn of_run(member: &Member, nice: i32) -> (PathBuf, String) {
+    if member.is_unified {
+        return (member.dir.join("cpu.weight.nice"), nice.to_string());
+    }
+    let step = |shares: u64, _| if nice > 0 { shares * 4 / 5 } else { shares * 5 / 4 };
+    (member.dir.join("cpu.shares"), (0..nice.abs()).fold(DEFAULT_SHARES, step).to_string())
+}
