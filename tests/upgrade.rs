@@ -1,6 +1,8 @@
 //! A cluster gets another version, one replica after the other, while clients go on.
 
 mod formats;
+mod in_place;
+pub(crate) mod installation;
 mod load;
 mod released;
 mod rolling;

@@ -8,6 +8,7 @@ use crate::actions::scripts::{Over, begin, over, run};
 use crate::fencing::beats::index_of;
 use crate::harness::guardians::{guardians, signal};
 use crate::harness::{Cluster, Options, wait_for};
+use crate::upgrade::installation::upgrade;
 
 const ACTIONS: &str = r#"
 [actions.sh]
@@ -139,4 +140,27 @@ fn without_an_engine_a_job_fails_with_what_to_do() {
     let engine = Engine { socket: format!("{}/none.sock", dir.path().display()), image: "a" };
     run(&engine.cluster(dir.path(), &options), "plain", "")
         .failed("no container engine answers at");
+}
+
+#[test]
+#[ignore = "needs root and a container engine"]
+fn containers_keep_running_through_an_upgrade() {
+    let (engine, dir) = (Engine::shared("stint-test-upgrade"), tempfile::tempdir().unwrap());
+    let cluster = engine.cluster(dir.path(), &options());
+    let counting = "n=0; until [ -e /data/end ]; do seq $((n + 1)) $((n + 50)); n=$((n + 50)); sleep 0.02; done
+        printf $n > $STINT_RESULT";
+    let [counter, canceled] = [counting, "trap 'echo bye; exit' TERM; echo a; sleep 600 & wait"]
+        .map(|script| begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}})));
+    for _ in 0..2 {
+        let run = upgrade(cluster.pid(0));
+        assert!(run.code == Some(0) && run.out.contains("kept 2 runs"), "{run:?}");
+    }
+    cluster.tell(&["job", "cancel", &canceled]);
+    assert_eq!(over(&cluster, &canceled).out, ["a", "bye"]);
+    std::fs::write(dir.path().join("end"), "").unwrap();
+    let Over { job, out, .. } = over(&cluster, &counter);
+    assert!(job["status"] == "done" && job["attempt"] == 1, "{job}");
+    let count: usize = job["result"].as_str().unwrap().parse().unwrap();
+    assert!(out.iter().cloned().eq((1..=count).map(|n| n.to_string())), "{count}: {out:?}");
+    engine.wait_until_empty();
 }

@@ -18,6 +18,8 @@ pub(crate) struct Machine {
     /// What follows `stint worker run`. Paths start in its directory.
     pub(crate) args: Vec<String>,
     pub(crate) variables: Vec<(&'static str, String)>,
+    /// What it runs, unless it is on one of the cluster's hosts.
+    pub(crate) program: PathBuf,
     /// Which of the cluster's hosts it is on.
     pub(super) host: Option<usize>,
     child: Option<Child>,
@@ -29,7 +31,7 @@ impl Machine {
     pub(crate) fn told(args: &[impl ToString]) -> Self {
         let (args, dir) = (args.iter().map(ToString::to_string).collect(), TempDir::new());
         let dir = dir.expect("a temporary directory");
-        Self { args, variables: Vec::new(), host: None, child: None, dir }
+        Self { args, variables: Vec::new(), program: under_test(), host: None, child: None, dir }
     }
 
     /// One with this as `worker.toml`, and an invitation of its own.
@@ -57,7 +59,7 @@ impl Machine {
         let log = File::options().create(true).append(true).open(self.file("log"));
         let child = self
             .host
-            .map_or_else(|| Command::new(under_test()), |host| cluster.hosts().command(host))
+            .map_or_else(|| Command::new(&self.program), |host| cluster.hosts().command(host))
             .args(["worker", "run", "--stop-on-stdin-eof"])
             .args(&self.args)
             .current_dir(self.dir.path())

@@ -36,7 +36,7 @@ pub(crate) const ADDRESSES: [&str; 4] =
     ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
 
 /// The version, with the commit and its date.
-static LONG_VERSION: LazyLock<String> =
+pub(crate) static LONG_VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} ({})", stint_consensus::VERSION, env!("STINT_ORIGIN")));
 
 /// A distributed job scheduler: a cluster of replicas that keeps a queue of jobs and runs them.
@@ -112,6 +112,7 @@ impl Cli {
             && !matches!(
                 cli.command,
                 Command::Serve(_)
+                    | Command::Upgrade(_)
                     | Command::Init(_)
                     | Command::Dev(_)
                     | Command::Config(_)
@@ -160,6 +161,12 @@ pub(crate) enum Command {
     /// A second signal ends the process at once. The environment variable `STINT_LOG` chooses what is
     /// logged, as in `STINT_LOG=info,stint_consensus=debug`; it has precedence over `log.level`.
     Serve(Serve),
+    /// Switch a running replica or worker to the installed version without killing its jobs.
+    ///
+    /// The process checks the program at the path it was started from, executes it in place, and
+    /// keeps its process ID. If the check fails, the old program keeps running and the exit code is 1.
+    /// Run this on the same machine, as root or as the user of the process.
+    Upgrade(crate::upgrade::Upgrade),
     /// Prepare the data directory of a NEW replica of a NEW cluster.
     ///
     /// It is done once in the life of a replica. One that has lost its disk must not be prepared
@@ -329,6 +336,9 @@ pub(crate) struct Serve {
     /// Stop gracefully when standard input ends: the replica does not outlive whoever started it.
     #[arg(long, hide = true)]
     pub(crate) stop_on_stdin_eof: bool,
+    /// Only check that this program can take over from the running one. `stint upgrade` uses it.
+    #[arg(long, hide = true)]
+    pub(crate) check_upgrade: bool,
 }
 
 /// `stint init`.

@@ -40,6 +40,7 @@ mod serve;
 mod stops;
 mod supervisor;
 mod traces;
+mod upgrade;
 
 use std::process::ExitCode;
 
@@ -82,6 +83,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
     let caller = || command::Caller::new(&global);
     match command {
         Command::Serve(args) => serve::run(&args),
+        Command::Upgrade(args) => command::runtime()?.block_on(upgrade::run(&args)),
         Command::Init(args) => init::run(&args),
         Command::Config(args) => inspect::run(args),
         Command::Health(args) => command::runtime()?.block_on(health::run(&args)),

@@ -78,3 +78,34 @@ pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
 
 /// Wrong jobs of a file that are told; the rest is counted. Most files have one mistake on every line.
 pub(crate) const WRONG_JOBS_SHOWN: usize = 10;
+
+/// How long the new program of an upgrade has to check the configuration and, for a worker, the connection.
+pub(crate) const UPGRADE_CHECK_MAX: Duration = Duration::from_secs(30);
+
+/// How long the new program of a worker tries to reach a replica in that check: longer than an election.
+pub(crate) const UPGRADE_CONNECT_MAX: Duration = Duration::from_secs(15);
+
+/// How long an upgrade waits for jobs that cannot be handed over: twice the default timeout of a webhook.
+pub(crate) const UPGRADE_BUSY_MAX: Duration = Duration::from_mins(1);
+
+/// The pause between two attempts at a handover, in which the worker claims jobs as usual.
+pub(crate) const UPGRADE_RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// How long a connection to the upgrade socket may take to send its request. Others wait meanwhile.
+pub(crate) const UPGRADE_REQUEST_MAX: Duration = Duration::from_secs(5);
+
+/// How long `stint upgrade` waits for the next line of the answer: the check, and a slow start.
+pub(crate) const UPGRADE_ANSWER_MAX: Duration = Duration::from_mins(5);
+
+/// How long requests in progress have to finish in an upgrade. This and the next two limits leave the new program
+/// about half of the default lease in the worst case.
+pub(crate) const UPGRADE_GATEWAY_MAX: Duration = Duration::from_secs(1);
+
+/// How long a replica has to pass on leadership and close its disk in an upgrade. After that it is as after a crash.
+pub(crate) const UPGRADE_REPLICA_MAX: Duration = Duration::from_secs(2);
+
+/// How long the last traces may take to be sent in an upgrade.
+pub(crate) const UPGRADE_TRACES_MAX: Duration = Duration::from_millis(200);
+
+/// How long the last look for a signal before `exec` takes: one turn of a runtime.
+pub(crate) const UPGRADE_SIGNAL_WAIT: Duration = Duration::from_millis(1);

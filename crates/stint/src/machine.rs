@@ -11,14 +11,16 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use stint_work::Error::{Forgotten, Refused, Revoked};
+use stint_work::News;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 
 use crate::config::{self, Layers, LogFormat, Machine};
 use crate::exit::{Exit, Usage};
-use crate::limits::{MACHINE_LINGER, MACHINE_THREADS};
+use crate::limits::{MACHINE_LINGER, MACHINE_THREADS, UPGRADE_CONNECT_MAX};
 use crate::reload::Reload;
 use crate::stops::Reasons;
+use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
 use crate::{args, certificates, logging, supervisor};
 use entry::Entry;
 use home::{Home, Saved, Stage};
@@ -54,11 +56,20 @@ pub(crate) struct Run {
     /// Stop gracefully when standard input ends: the worker does not outlive whoever started it.
     #[arg(long, hide = true)]
     stop_on_stdin_eof: bool,
+    /// Only check that this program can take over from the running one. `stint upgrade` uses it.
+    #[arg(long, hide = true)]
+    check_upgrade: bool,
 }
 
 pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     let layers = args.layers()?;
     let config = Machine::load(&layers)?;
+    if args.check_upgrade {
+        logging::filter(&config.log)?;
+        check(&config)?;
+        crate::command::runtime()?.block_on(check_connection(&config))?;
+        return upgrade::accept(&Pinned::of_machine(&config));
+    }
     logging::start(&config.log, &Arc::default())?;
     match start(args, &layers, &config) {
         // Whoever reads the log as JSON reads only that.
@@ -85,12 +96,28 @@ pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
     })
 }
 
+/// Checks that the cluster accepts a connection from this version with this configuration.
+async fn check_connection(config: &Machine) -> anyhow::Result<()> {
+    let dir = &config.worker.data_dir;
+    let saved = Saved::read(dir)?;
+    let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
+    let mut link = stint_dispatch::connect(way::route(config, &saved.addresses), saved.identity);
+    match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.news.recv()).await {
+        Ok(Some(News::Stopped(error))) => bail!("the cluster refuses this worker: {error}"),
+        Ok(Some(_)) => Ok(()),
+        Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_MAX:?}"),
+    }
+}
+
 fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> {
+    let resumed = Resumed::inherit()?;
     for note in config::nearly_variables() {
         tracing::warn!("{note}");
     }
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
-    let given = args.invitation()?.map(|text| entry::parse("the invitation", &text)).transpose()?;
+    // The previous program has read standard input to its end.
+    let given = if resumed.is_some() && args.is_piped() { None } else { args.invitation()? };
+    let given = given.map(|text| entry::parse("the invitation", &text)).transpose()?;
     let home = Home::open(&config.worker.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(MACHINE_THREADS)
@@ -101,12 +128,12 @@ fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> 
     let outcome = runtime.block_on(async {
         let reasons = Reasons::listen(args.stop_on_stdin_eof)?;
         tokio::select! {
-            outcome = Box::pin(work(layers, &entry, &home, reasons)) => outcome,
+            outcome = Box::pin(work(layers, &entry, &home, reasons, resumed)) => outcome,
             never = supervisor::keep_alive() => match never {},
         }
     });
     runtime.shutdown_timeout(MACHINE_LINGER);
-    outcome
+    outcome?.finish()
 }
 
 /// Joins and works, and once more whenever the cluster has forgotten it.
@@ -115,16 +142,18 @@ async fn work(
     entry: &Entry<'_>,
     home: &Home,
     mut reasons: Reasons,
-) -> anyhow::Result<Exit> {
+    mut resumed: Option<Resumed>,
+) -> anyhow::Result<End> {
     let (config, fixed) = (entry.config, config::fixed(layers)?);
     let mut is_forgotten = false;
     loop {
         let hang_ups = certificates::hang_ups()?;
+        stint_worker::unblock_signals()?;
         let mut saved = tokio::select! {
             saved = entry.enter(home, is_forgotten) => saved?,
             why = reasons.next() => {
                 tracing::info!(why, "stopped before it has joined");
-                return Ok(Exit::Done);
+                return Ok(End::Exit(Exit::Done));
             }
         };
         let data_dir = config.worker.data_dir.clone();
@@ -137,17 +166,21 @@ async fn work(
         latest.page_url.get_or_insert_with(|| page_url.clone());
         let link = stint_dispatch::connect(route, saved.identity.clone());
         let cluster = Arc::clone(&link.cluster);
-        let worker = Worker::start(link, latest)?;
+        let (worker, requester) = Resumed::start_worker(resumed.take(), Some((link, latest)))?;
+        let worker = worker.expect("a configuration was given");
+        let upgrades = Upgrades::listen(Pinned::of_machine(config));
         supervisor::ready();
         let reload = Reload::of_machine(layers.clone(), fixed.clone(), worker.reloader(), page_url);
         let asked = tokio::select! {
             why = reasons.next() => Ok(why),
             error = worker.failed() => Err(error),
+            switch = upgrades.next(Some(&worker)) => return Ok(End::Upgrade(switch, reasons)),
+            never = Requester::answer(requester) => match never {},
             never = reload.on(hang_ups) => match never {},
             never = way::remember(&cluster, home, &mut saved) => match never {},
         };
         match asked {
-            Ok(why) => return stop(worker, why, reasons).await,
+            Ok(why) => return stop(worker, why, reasons).await.map(End::Exit),
             Err(Stopped(Forgotten)) => is_forgotten = true,
             Err(Stopped(Revoked)) => {
                 home.save(&Saved { stage: Stage::Revoked, ..saved })?;

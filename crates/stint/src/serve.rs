@@ -14,13 +14,16 @@ use stint_gateway::{Gateway, ProcessInfo};
 use stint_storage::Store;
 use stint_trace::Traces;
 use stint_worker::Worker;
+use tokio::time::timeout;
 
 use crate::args::Serve;
 use crate::certificates::{self, Certificates};
 use crate::config::{Config, LogFormat};
 use crate::exit::Exit;
+use crate::limits::{UPGRADE_GATEWAY_MAX, UPGRADE_REPLICA_MAX, UPGRADE_TRACES_MAX};
 use crate::reload::Reload;
 use crate::stops::Reasons;
+use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
 use crate::{config, first_token, init, logging, ownership, reset_admin, supervisor};
 
 /// How long tasks that nobody waits for have at the very end.
@@ -29,8 +32,18 @@ const LINGER: Duration = Duration::from_secs(1);
 /// How long a replica that has failed stays for those who wait for an answer. Others lead by then.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
+/// The pause between two attempts to reach a leader after an upgrade.
+const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
+
 pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
+    if args.check_upgrade {
+        logging::filter(&config.log)?;
+        is_prepared(&config, args)?;
+        Certificates::load(&config)?;
+        first_token::hash(&config)?;
+        return upgrade::accept(&Pinned::of_replica(&config));
+    }
     let process_info = Arc::default();
     logging::start(&config.log, &process_info)?;
     let format = config.log.format;
@@ -45,6 +58,7 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
 }
 
 fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> anyhow::Result<Exit> {
+    let resumed = Resumed::inherit()?;
     is_prepared(&config, args)?;
     let layers = args.layered.layers()?;
     let fixed = config::fixed(&layers)?;
@@ -67,26 +81,32 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         let mut reasons = Reasons::listen(args.stop_on_stdin_eof)?;
         let hang_ups = certificates::hang_ups()?;
         let more_hang_ups = certificates::hang_ups()?;
-        let parts = tokio::select! {
-            parts = start(config, certificates.clone(), clients, peers, store) => parts?,
+        let (pinned, is_resumed) = (Pinned::of_replica(&config), resumed.is_some());
+        stint_worker::unblock_signals()?;
+        let (parts, requester) = tokio::select! {
+            parts = start(config, certificates.clone(), (clients, peers), store, resumed) => parts?,
+            // After an upgrade the watchdog is running already.
+            never = supervisor::keep_alive(), if is_resumed => match never {},
             why = reasons.next() => {
                 tracing::info!(why, "stopped before everything was started");
-                return Ok(Exit::Done);
+                return Ok(End::Exit(Exit::Done));
             }
         };
+        let upgrades = Upgrades::listen(pinned);
         supervisor::ready();
         let worker = parts.worker.as_ref().map(Worker::reloader);
         let reload = Reload::new(layers, fixed, worker, parts.replica.clone(), process_info);
         let (replica, watched) = (parts.replica.clone(), parts.replica.clone());
         tokio::select! {
-            outcome = until_stopped(parts, reasons) => outcome,
+            outcome = until_stopped(parts, reasons, &upgrades) => outcome,
+            never = Requester::answer(requester) => match never {},
             never = reload.on(more_hang_ups) => match never {},
             never = supervisor::keep_watched(watched) => match never {},
             never = certificates::keep_fresh(certificates, replica, hang_ups) => match never {},
         }
     });
     runtime.shutdown_timeout(LINGER);
-    outcome
+    outcome?.finish()
 }
 
 /// The parts of a replica that runs.
@@ -129,10 +149,10 @@ impl Parts {
 async fn start(
     config: Config,
     certificates: Certificates,
-    clients: TcpListener,
-    peers: TcpListener,
+    (clients, peers): (TcpListener, TcpListener),
     store: Store,
-) -> anyhow::Result<Parts> {
+    resumed: Option<Resumed>,
+) -> anyhow::Result<(Parts, Option<Requester>)> {
     let first_token = first_token::hash(&config)?;
     let reset_token = reset_admin::waiting(&config.data_dir)?;
     let is_open = config.gateway.is_open && first_token.is_none();
@@ -167,16 +187,40 @@ async fn start(
     let served =
         stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.gateway };
     let gateway = Gateway::start(clients, replica.clone(), served, certificates.clients)?;
-    let worker =
-        config.worker.map(|worker| Worker::start(dispatcher.link(), worker)).transpose()?;
-    Ok(Parts { replica, gateway, worker, traces, first_token, reset_token, data_dir })
+    if resumed.is_some() {
+        catch_up(&replica).await?;
+    }
+    let worker = config.worker.map(|worker| (dispatcher.link(), worker));
+    let (worker, requester) = Resumed::start_worker(resumed, worker)?;
+    Ok((Parts { replica, gateway, worker, traces, first_token, reset_token, data_dir }, requester))
+}
+
+/// Waits until the replica's state is current. A worker kills the runs that an outdated state does not list.
+async fn catch_up(replica: &Replica) -> anyhow::Result<()> {
+    let current = async {
+        while replica.barrier().await.is_err() {
+            tokio::time::sleep(CATCH_UP_PAUSE).await;
+        }
+    };
+    tokio::select! {
+        () = current => Ok(()),
+        error = replica.failed() => Err(error.into()),
+    }
 }
 
 /// Runs until something says stop, and then stops, unless it is told so a second time.
-async fn until_stopped(parts: Parts, mut reasons: Reasons) -> anyhow::Result<Exit> {
+async fn until_stopped(
+    parts: Parts,
+    mut reasons: Reasons,
+    upgrades: &Upgrades,
+) -> anyhow::Result<End> {
     let asked = tokio::select! {
         why = reasons.next() => Ok(why),
         error = parts.failed() => Err(error),
+        switch = upgrades.next(parts.worker.as_ref()) => {
+            stop_for_upgrade(parts).await;
+            return Ok(End::Upgrade(switch, reasons));
+        }
     };
     let why = match asked {
         Ok(why) => why,
@@ -189,7 +233,7 @@ async fn until_stopped(parts: Parts, mut reasons: Reasons) -> anyhow::Result<Exi
     supervisor::stopping();
     tracing::info!(why, "stopping; a second signal ends the process at once");
     tokio::select! {
-        outcome = stop(parts) => outcome,
+        outcome = stop(parts) => outcome.map(End::Exit),
         signal = reasons.second_signal() => bail!("{signal} while stopping: ended at once"),
     }
 }
@@ -199,7 +243,7 @@ async fn until_stopped(parts: Parts, mut reasons: Reasons) -> anyhow::Result<Exi
 async fn break_off(parts: Parts) {
     let Parts { gateway, worker, .. } = parts;
     drop(worker);
-    if tokio::time::timeout(LAST_ANSWERS, gateway.shutdown()).await.is_err() {
+    if timeout(LAST_ANSWERS, gateway.shutdown()).await.is_err() {
         tracing::warn!("some requests have no answer");
     }
 }
@@ -216,6 +260,22 @@ async fn stop(parts: Parts) -> anyhow::Result<Exit> {
     tokio::task::spawn_blocking(move || traces.shutdown()).await?;
     tracing::info!("stopped");
     Ok(Exit::Done)
+}
+
+/// Stops like [`stop`], but within fixed times, because the lease of the runs is not renewed meanwhile.
+async fn stop_for_upgrade(parts: Parts) {
+    let Parts { replica, gateway, worker, traces, .. } = parts;
+    gateway.leave();
+    drop(worker);
+    if timeout(UPGRADE_GATEWAY_MAX, gateway.shutdown()).await.is_err() {
+        tracing::warn!("upgrade: closing connections with unfinished requests");
+    }
+    match timeout(UPGRADE_REPLICA_MAX, replica.shutdown()).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(%error, "upgrade: the replica did not stop cleanly"),
+        Err(_) => tracing::warn!("upgrade: the replica did not stop in time"),
+    }
+    timeout(UPGRADE_TRACES_MAX, tokio::task::spawn_blocking(move || traces.shutdown())).await.ok();
 }
 
 /// A directory is prepared once, by `stint init`. It is never made here: a replica whose disk was

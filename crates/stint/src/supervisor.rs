@@ -15,6 +15,11 @@ pub(crate) fn ready() {
     tell(&[NotifyState::Ready]);
 }
 
+/// Restarts the watchdog's timer.
+pub(crate) fn alive() {
+    tell(&[NotifyState::Watchdog]);
+}
+
 /// The replica stops, and that may take a while.
 pub(crate) fn stopping() {
     tell(&[NotifyState::Stopping]);
@@ -52,7 +57,7 @@ pub(crate) async fn keep_alive() -> Infallible {
     let mut signs = signs().await;
     loop {
         signs.tick().await;
-        tell(&[NotifyState::Watchdog]);
+        alive();
     }
 }
 

@@ -25,6 +25,7 @@ use crate::run::{Context, sleep_until};
 mod answers;
 mod declared;
 mod farewell;
+pub(crate) mod handover;
 mod life;
 mod load;
 mod offer;
@@ -34,6 +35,7 @@ mod work;
 use answers::Answer;
 use declared::{Declared, Looked};
 use farewell::Farewell;
+use handover::Upgrade;
 use life::{Arrival, Life, Renewal};
 use load::{Load, LoadEvent};
 use offer::Untold;
@@ -87,6 +89,7 @@ pub(crate) struct Agent {
     /// When it was last said that a search has found something, if nothing has been in between.
     search_told_at: Option<Instant>,
 
+    upgrade: Upgrade,
     farewell: Option<Farewell>,
     /// When what runs is to be stopped, because an operator has given this worker so long to drain.
     drained_at: Option<Instant>,
@@ -132,6 +135,7 @@ enum Wake {
     Inspected(Inspected),
     Load(LoadEvent),
     LeaseLapsed,
+    Handover(handover::Event),
     ShutdownAsked,
     Reconfigured,
     TimerDue,
@@ -176,6 +180,7 @@ impl Agent {
             search_at: Instant::now(),
             search_pause: LEFTOVER_PAUSE,
             search_told_at: None,
+            upgrade: Upgrade::new(),
             farewell: None,
             drained_at: None,
             stopped: None,
@@ -187,6 +192,10 @@ impl Agent {
         loop {
             self.act(Instant::now());
             if self.is_done(Instant::now()) {
+                break;
+            }
+            if let Some(outgoing) = self.hand_over(Instant::now()) {
+                self.release(outgoing).await;
                 break;
             }
             let wake = self.next_wake().await;
@@ -207,9 +216,10 @@ impl Agent {
     /// Waits for the next thing to hear. Nothing is lost if one is heard and others are ready.
     async fn next_wake(&mut self) -> Wake {
         let (timer, mut news) = (self.next_timer(), Vec::new());
+        let reads_news = self.stopped.is_none() && self.upgrade.knows_its_actions();
         tokio::select! {
             () = self.context.lease.lapsed() => Wake::LeaseLapsed,
-            _ = self.heard.recv_many(&mut news, ENDED_MAX), if self.stopped.is_none() => Wake::Heard(news),
+            _ = self.heard.recv_many(&mut news, ENDED_MAX), if reads_news => Wake::Heard(news),
             Some(ended) = self.runs.join_next_with_id() => match ended {
                 Ok((task, exit)) => Wake::RunEnded(task, Ok(exit)),
                 Err(error) => Wake::RunEnded(error.id(), Err(error)),
@@ -219,6 +229,7 @@ impl Agent {
             looked = next(self.declared.looks()) => Wake::Looked(looked),
             inspected = next(&mut self.findings.inspections) => Wake::Inspected(inspected),
             event = next(&mut self.load.tasks) => Wake::Load(event),
+            event = self.upgrade.next() => Wake::Handover(event),
             _ = &mut self.shutdown, if self.farewell.is_none() => Wake::ShutdownAsked,
             Ok(()) = self.configs.changed() => Wake::Reconfigured,
             () = sleep_until(timer) => Wake::TimerDue,
@@ -236,6 +247,7 @@ impl Agent {
             Wake::Inspected(inspected) => self.hear_inspection(inspected),
             Wake::Load(event) => self.load.handle(event),
             Wake::LeaseLapsed => self.check_lease(),
+            Wake::Handover(event) => self.hear_of_handover(event),
             Wake::ShutdownAsked => self.begin_farewell(),
             Wake::Reconfigured => self.reconfigure(),
             Wake::TimerDue => {}
@@ -261,6 +273,7 @@ impl Agent {
         self.report();
         self.look(now);
         self.inspect(now);
+        self.confirm_adoption();
         self.offer();
         self.watch_load(now);
         self.claim(now);

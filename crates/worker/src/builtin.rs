@@ -10,8 +10,10 @@ use stint_core::{
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::handover::{Parking, format};
 use crate::limits::{SLEEP_DEFAULT, STOP_TIMEOUT_DEFAULT};
 use crate::orders::{self, Orders};
+use crate::proc::Mark;
 use crate::run::{self, sleep_until};
 use crate::stop::Stop;
 use crate::webhook;
@@ -62,15 +64,42 @@ pub(crate) fn instant(action: &str) -> Option<Exit> {
 }
 
 /// Sleeps for as long as the parameter `seconds` says.
-pub(crate) async fn sleep(job: &Job, mut orders: watch::Receiver<Orders>) -> Option<Exit> {
+pub(crate) async fn sleep(
+    job: &Job,
+    mark: Mark,
+    parking: &Parking,
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
     let now = Instant::now();
     let end = match length(job) {
         Ok(length) => now.checked_add(length),
         Err(reason) => return Some(run::could_not_start(reason)),
     };
-    let mut stop = Stop::new(now, run::deadline(job), STOP_TIMEOUT_DEFAULT);
-    orders::until_stopped(sleep_until(end), &mut stop, &mut orders).await.ok()?;
-    Some(Exit { cause: stop.cause(), code: 0, signal: None })
+    let stop = Stop::new(now, run::deadline(job), STOP_TIMEOUT_DEFAULT);
+    sleep_until_end(mark, end, stop, parking, &mut orders).await
+}
+
+/// Sleeps until `end`, or forever without one. Returns `None` if the lease is lost or the run is handed over.
+pub(crate) async fn sleep_until_end(
+    mark: Mark,
+    end: Option<Instant>,
+    mut stop: Stop,
+    parking: &Parking,
+    orders: &mut watch::Receiver<Orders>,
+) -> Option<Exit> {
+    loop {
+        let ticket = tokio::select! {
+            biased;
+            slept = orders::until_stopped(sleep_until(end), &mut stop, orders) => {
+                return slept.ok().map(|_| Exit { cause: stop.cause(), code: 0, signal: None });
+            }
+            ticket = parking.asked() => ticket,
+        };
+        let work = format::Work::Sleep { end: end.map(Into::into) };
+        if ticket.park(mark, &stop, |_| Ok(work)).await {
+            return None;
+        }
+    }
 }
 
 fn length(job: &Job) -> Result<Duration, String> {
@@ -92,7 +121,9 @@ mod tests {
 
     async fn slept(seconds: &str, orders: Orders) -> Option<Exit> {
         let (_sender, receiver) = watch::channel(orders);
-        sleep(&job("sleep", &[("seconds", seconds)]), receiver).await
+        let job = job("sleep", &[("seconds", seconds)]);
+        let mark = Mark { lease: job.lease()?, job: job.id };
+        sleep(&job, mark, &Parking::default(), receiver).await
     }
 
     fn own(code: i32) -> Exit {

@@ -4,32 +4,39 @@
 //! the job is not over before that is done: its retry would run beside it.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 
 use stint_core::{Exit, ExitCause};
 use stint_declare::Container;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::guardian::launch::Launch;
 use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::handover::{Files, Ticket, format};
 use crate::limits::{ENGINE_LOOK_MAX, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, OBEY_MAX};
 use crate::orders::{self, Orders, unless_lost, until_stopped};
 use crate::output::Output;
+use crate::proc::Mark;
 use crate::process::{self, Pipes, Process, Told as _};
-use crate::pump::{Lost, pump};
-use crate::run::{self, Finish, Lines, NotStarted, Run, SIGKILL, SIGNALED, sleep_until};
+use crate::pump::{Lost, Pump};
+use crate::run::{
+    self, Context, Finish, Lines, NotStarted, Run, Running, SIGKILL, SIGNALED, sleep_until,
+};
 use crate::stop::{Due, Stop};
 
 mod allowed;
 mod api;
+mod attached;
 mod created;
 mod image;
 mod plan;
 mod tidy;
 
 pub use allowed::Containers;
+use attached::Attached;
 use created::{Created, Exited};
 use image::Progress;
 use plan::Plan;
@@ -61,30 +68,32 @@ pub(crate) async fn run(
     let unreadable = |error| format!("cannot read its output: {error}");
     let (pipes, ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
-    let (close, closed) = oneshot::channel();
-    let mut lines = Lines::new(pump(progress.channel, output, progress.line_count, closed));
+    let lines = Lines::new(Pump::new(progress.channel, output, progress.line_count));
     let launch = Launch::of_container(plan.named, &context.notes.cgroups);
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;
-    let mut watched =
-        Watched { run, created, process: &guardian.process, tasks: JoinSet::new(), said: None };
+    let running = Running { mark: run.mark(), guardian, lines, slot: plan.slot };
+    let mut watched = Watched { context, running, created, tasks: JoinSet::new(), said: None };
     let exited = match until_stopped(watched.start(ends), &mut stop, orders).await {
-        Ok(Some(Ok(()))) => watched.supervise(&mut stop, orders, &mut lines).await,
-        Ok(Some(Err(reason))) => Ok(Some(Err(reason))),
-        Ok(None) => Ok(None),
-        Err(Lost) => Err(Lost),
+        Ok(Some(Ok(attached))) => return Ok(watched.follow(attached, stop, orders).await),
+        Ok(Some(Err(reason))) => Some(Err(reason)),
+        Ok(None) => None,
+        Err(Lost) => return Ok(None),
     };
-    // Without a lease the guardian removes it, and the worker looks for what is left of its note.
-    let Ok(exited) = exited else { return Ok(None) };
-    let Ok(said) = unless_lost(lines.during(watched.remove()), orders).await else {
-        return Ok(None);
-    };
-    if said.is_lapsed(&context.lease) {
-        return Ok(None);
-    }
-    let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
-    let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
-    let exit = run::exit(finish(exited, said, &stop), &stop);
-    Ok(run.conclude((exit, note), plan.slot, (lines, close), orders).await)
+    Ok(watched.conclude(exited, &stop, orders).await)
+}
+
+/// Continues a container that the previous program has saved.
+pub(crate) async fn adopt(
+    context: &Context,
+    running: Running,
+    (saved, mut files): (format::Container, Files),
+    stop: Stop,
+    orders: &mut watch::Receiver<Orders>,
+) -> io::Result<Option<Exit>> {
+    let created = Created::restore(&saved);
+    let attached = Attached::restore(saved.attached, &mut files)?;
+    let watched = Watched { context, running, created, tasks: JoinSet::new(), said: None };
+    Ok(watched.follow(attached, stop, orders).await)
 }
 
 /// How it finished, by what the engine says, if that was waited for, and by what its guardian has `said`.
@@ -106,40 +115,76 @@ fn finish(exited: Option<Result<Exited, String>>, said: Finish, stop: &Stop) -> 
 
 /// A container that has a guardian.
 struct Watched<'a> {
-    run: &'a Arc<Run>,
+    context: &'a Context,
+    running: Running,
     created: Created,
-    process: &'a Process,
-    /// What copies its output, and what sends it SIGTERM.
+    /// The request that sends it SIGTERM, and at its end the copying of its remaining output.
     tasks: JoinSet<()>,
     /// What the guardian has said when it began to remove it.
     said: Option<Finish>,
 }
 
+/// Why supervising a container has stopped.
+enum Outcome {
+    /// The engine's report of its end, or `None` if it is to be killed or is being killed.
+    Ended(Option<Result<Exited, String>>),
+    Park(Ticket),
+    Lost,
+}
+
 impl Watched<'_> {
-    async fn start(&mut self, ends: [std::os::fd::OwnedFd; 2]) -> Result<(), String> {
-        match self.process.heard().await {
+    async fn start(&mut self, ends: [std::os::fd::OwnedFd; 2]) -> Result<Attached, String> {
+        let process = &self.running.guardian.process;
+        match process.heard().await {
             Some(Report::Started(_)) => {}
             Some(Report::Failed(reason)) => return Err(reason),
             Some(_) | None => return Err("its guardian is gone".to_owned()),
         }
-        let attached = self.created.attach(ends).await?;
-        let first = self.created.start().await?;
-        self.tasks.spawn(attached.copy(first));
-        if let Some(first) = first {
-            self.process.link().tell(&Order::Hold(first.pid, first.started));
+        let mut attached = self.created.attach(ends).await?;
+        if let Some(first) = self.created.start().await? {
+            attached.watch(first);
+            process.link().tell(&Order::Hold(first.pid, first.started));
             // Its name still tells whose it is.
-            self.run.context.notes.started(self.run.mark(), first.pid).ok();
+            self.context.notes.started(self.running.mark, first.pid).ok();
         }
-        Ok(())
+        Ok(attached)
     }
 
-    /// Waits for its end; nothing if it is to be killed before that, or is being killed.
+    /// Follows a started container to its end. Returns `None` if the lease is lost or the run is handed over.
+    async fn follow(
+        mut self,
+        mut attached: Attached,
+        mut stop: Stop,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let exited = loop {
+            let ticket = match self.supervise(&mut attached, &mut stop, orders).await {
+                Outcome::Ended(exited) => break exited,
+                Outcome::Park(ticket) => ticket,
+                // Without a lease the guardian removes it, and the worker looks for what is left of its note.
+                Outcome::Lost => return None,
+            };
+            let mark = self.running.mark;
+            let save = |files: &mut Files| {
+                let guarded = self.running.save(files)?;
+                let container = self.created.save(attached.save(files)?);
+                Ok(format::Work::Container { guarded, container })
+            };
+            if ticket.park(mark, &stop, save).await {
+                self.running.release();
+                return None;
+            }
+        };
+        self.tasks.spawn(async move { attached.copy().await });
+        self.conclude(exited, &stop, orders).await
+    }
+
     async fn supervise(
         &mut self,
+        attached: &mut Attached,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
-        lines: &mut Lines,
-    ) -> Result<Option<Result<Exited, String>>, Lost> {
+    ) -> Outcome {
         let mut exited = std::pin::pin!(self.created.wait());
         loop {
             let until = match stop.due(Instant::now()) {
@@ -148,46 +193,78 @@ impl Watched<'_> {
                     self.tasks.spawn(self.created.clone().terminate());
                     continue;
                 }
-                Due::Kill => return Ok(None),
+                Due::Kill => return Outcome::Ended(None),
             };
+            let is_signaling = !self.tasks.is_empty();
             tokio::select! {
                 biased;
-                said = last_word(self.process) => {
+                said = last_word(&self.running.guardian.process) => {
                     self.said = Some(said);
-                    return Ok(None);
+                    return Outcome::Ended(None);
                 }
-                exited = &mut exited => return Ok(Some(exited)),
+                exited = &mut exited => return Outcome::Ended(Some(exited)),
                 new = orders::next(orders) => {
                     if new.is_lost {
-                        return Err(Lost);
+                        return Outcome::Lost;
                     }
                     new.apply(Instant::now(), stop);
                 }
-                Lost = lines.lost() => return Err(Lost),
+                _ = self.tasks.join_next(), if is_signaling => {}
+                ticket = self.context.parking.asked(), if !is_signaling => return Outcome::Park(ticket),
                 () = sleep_until(until) => {}
+                Lost = self.running.lines.lost() => return Outcome::Lost,
+                () = attached.copy(), if !attached.is_done() => {}
             }
         }
     }
 
-    /// Returns when nothing of it runs and its output is copied, with what the guardian has said.
-    async fn remove(mut self) -> Finish {
-        self.process.kill();
-        let said = match self.said {
-            Some(said) => said,
-            None => timeout(OBEY_MAX, last_word(self.process)).await.unwrap_or(Finish::Lost),
+    /// Removes the container, and collects its result and its remaining output.
+    async fn conclude(
+        self,
+        exited: Option<Result<Exited, String>>,
+        stop: &Stop,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let Self { context, running, created, tasks, said } = self;
+        let Running { mark, guardian, mut lines, slot } = running;
+        let removing = async {
+            let said = remove(context, mark, &guardian.process, said).await;
+            wait_for_output(&created, tasks).await;
+            said
         };
-        if said != Finish::Lost && process::gone(self.process, ENGINE_LOOK_MAX, &mut None).await {
-            self.run.context.notes.end(self.run.attempt.lease);
-        } else {
-            end_by_force(self.run).await;
+        let said = unless_lost(lines.during(removing), orders).await.ok()?;
+        if said.is_lapsed(&context.lease) {
+            return None;
         }
-        // The rest of its output takes as long as the log does, but an engine that hangs is not waited for.
-        loop {
-            match timeout(ENGINE_LOOK_MAX, self.tasks.join_next()).await {
-                Ok(Some(_)) => {}
-                Err(_) if timeout(ENGINE_LOOK_MAX, self.created.is_gone()).await == Ok(true) => {}
-                Ok(None) | Err(_) => return said,
-            }
+        let is_out_of_memory = matches!(exited, Some(Ok(Exited { is_out_of_memory: true, .. })));
+        let note = is_out_of_memory.then(|| "the container ran out of memory".to_owned());
+        let exit = run::exit(finish(exited, said, stop), stop);
+        run::conclude(context, mark, (exit, note), (slot, lines), orders).await
+    }
+}
+
+/// Returns when nothing of the container runs, with what the guardian has said.
+async fn remove(context: &Context, mark: Mark, process: &Process, said: Option<Finish>) -> Finish {
+    process.kill();
+    let said = match said {
+        Some(said) => said,
+        None => timeout(OBEY_MAX, last_word(process)).await.unwrap_or(Finish::Lost),
+    };
+    if said != Finish::Lost && process::gone(process, ENGINE_LOOK_MAX, &mut None).await {
+        context.notes.end(mark.lease);
+    } else {
+        end_by_force(context, mark).await;
+    }
+    said
+}
+
+/// Waits for the rest of the output as long as the log takes, but not for an engine that hangs.
+async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
+    loop {
+        match timeout(ENGINE_LOOK_MAX, tasks.join_next()).await {
+            Ok(Some(_)) => {}
+            Err(_) if timeout(ENGINE_LOOK_MAX, created.is_gone()).await == Ok(true) => {}
+            Ok(None) | Err(_) => return,
         }
     }
 }
@@ -203,14 +280,15 @@ async fn last_word(process: &Process) -> Finish {
     }
 }
 
-async fn end_by_force(run: &Arc<Run>) {
+async fn end_by_force(context: &Context, mark: Mark) {
     let (mut pause, mut is_told) = (LEFTOVER_PAUSE, false);
     loop {
-        match run.blocking(|run| run.context.notes.end_runs(&BTreeSet::from([run.mark()]))).await {
+        let notes = Arc::clone(&context.notes);
+        match run::blocking(move || notes.end_runs(&BTreeSet::from([mark]))).await {
             Ok(0) => return,
             Err(error) if !is_told => {
                 is_told = true;
-                tracing::warn!(job = %run.job.id, %error, "a job waits for the end of its container");
+                tracing::warn!(job = %mark.job, %error, "a job waits for the end of its container");
             }
             Ok(_) | Err(_) => {}
         }

@@ -25,6 +25,12 @@ pub enum Error {
     /// Its replica has stopped, or its cluster does not have it any more.
     #[error(transparent)]
     Stopped(stint_work::Error),
+    /// The worker cannot hand its runs over at the moment. It keeps working.
+    #[error("{0}")]
+    Busy(String),
+    /// The worker's runs cannot be saved for the next program, or read from the previous one.
+    #[error("cannot hand the runs over: {0}")]
+    Handover(io::Error),
     /// A bug of the worker ended it; its processes have been killed.
     #[error("the worker ended unexpectedly, which is a bug; its log says more")]
     Crashed,

@@ -110,6 +110,11 @@ impl Inventory {
         self.running.keys().copied()
     }
 
+    /// Returns the job that runs under `lease`.
+    pub(crate) fn job(&self, lease: LeaseId) -> Option<JobId> {
+        self.running.get(&lease).map(|run| run.job)
+    }
+
     /// Whether nothing goes on.
     pub(crate) fn is_idle(&self) -> bool {
         self.running.is_empty()

@@ -20,6 +20,7 @@ mod container;
 mod error;
 mod feasible;
 mod guardian;
+mod handover;
 mod inventory;
 mod invocation;
 mod lease;
@@ -49,6 +50,9 @@ pub use container::Containers;
 pub use error::Error;
 pub use feasible::obstacles;
 pub use guardian::{guardian, role};
+pub use handover::{
+    Adoption, Files, Handover, Parcel, block_signals, forward_sigterm, unblock_signals,
+};
 pub use preview::Preview;
 pub use simulated::{RunOutput, Runner};
 pub use stint_declare::{Action, CommandLine, Confinement, OutputLimits};

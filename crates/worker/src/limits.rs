@@ -121,6 +121,16 @@ pub(crate) const FAREWELL_MAX: Duration = Duration::from_secs(5);
 /// and a guardian that holds one stays small.
 pub(crate) const PACKET_BYTES_MAX: usize = 32 * 1024;
 
+/// Descriptors in one packet of a handover: the most that the kernel takes (`SCM_MAX_FD`).
+pub(crate) const PACKET_FILES_MAX: usize = 253;
+
+/// How long one attempt at a handover may take. The worker claims nothing and its runs are parked meanwhile. It is
+/// enough for a run that has just ended to be reported, and for a renewal.
+pub(crate) const HANDOVER_WAIT_MAX: Duration = Duration::from_secs(3);
+
+/// Jobs that are named when they hold up a handover.
+pub(crate) const HANDOVER_JOBS_NAMED_MAX: usize = 3;
+
 /// How long a guardian may take to hear what it is to start: it has nothing else to do.
 pub(crate) const LAUNCH_MAX: Duration = Duration::from_secs(10);
 

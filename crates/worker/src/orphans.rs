@@ -51,6 +51,13 @@ type Identity = (i32, u64);
 impl Notes {
     /// The notes in `data_dir`, which is created if it is not there.
     pub(crate) fn open(data_dir: &Path) -> Result<Self, Error> {
+        let notes = Self::reopen(data_dir)?;
+        result::remove_leftovers(&notes.dir);
+        Ok(notes)
+    }
+
+    /// Opens the notes after an upgrade, keeping the result files of the runs that continue.
+    pub(crate) fn reopen(data_dir: &Path) -> Result<Self, Error> {
         let dir = data_dir.join("runs");
         let cannot = |what, path: &Path| {
             let path = path.to_owned();
@@ -60,7 +67,6 @@ impl Notes {
         let dir = dir.canonicalize().map_err(cannot("look at", &dir))?;
         // Results are written here. A file system without permissions has no other users either.
         fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).ok();
-        result::remove_leftovers(&dir);
         let boot_id = proc::boot_id()
             .map_err(cannot("read", Path::new("/proc/sys/kernel/random/boot_id")))?;
         let key = cgroup::key(&dir).map_err(cannot("look at", &dir))?;
@@ -188,6 +194,11 @@ impl Notes {
             // Its processes are looked for as those of any run, and the rest is litter.
             Ok(()) | Err(_) => Ok(()),
         }
+    }
+
+    /// Returns the marks of all notes.
+    pub(crate) fn marks(&self) -> io::Result<BTreeSet<Mark>> {
+        Ok(self.read()?.0.into_values().map(|note| note.mark).collect())
     }
 
     /// Whether something of this run may be left.

@@ -20,6 +20,7 @@ use crate::run::sleep_until;
 
 mod allowance;
 mod escape;
+mod saved;
 mod splitter;
 
 use allowance::{Admission, Allowance};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::process::{Child, Stdio};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
+use std::process::Stdio;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::guardian::program::Program;
 use crate::guardian::wire::{self, Order, Report};
 use crate::limits::{GONE_MAX, LAUNCH_MAX, LEFTOVER_PAUSE};
 use crate::orphans::Notes;
-use crate::proc::Mark;
+use crate::proc::{self, Mark};
 
 /// What a run's processes write to.
 #[derive(Debug)]
@@ -77,8 +77,10 @@ impl Told for Link {
 #[derive(Debug)]
 pub(crate) struct Process {
     link: Arc<Link>,
-    guardian: Child,
-    is_reaped: bool,
+    /// A child of this process, possibly started by the previous program.
+    guardian: Pid,
+    /// False once the guardian is reaped or handed over.
+    is_owned: bool,
 }
 
 impl Process {
@@ -89,7 +91,22 @@ impl Process {
         let link = Arc::new(Link::new(ours)?);
         let mut command = program.command();
         let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self { link, guardian, is_reaped: false })
+        Ok(Self { link, guardian: Pid::from_child(&guardian), is_owned: true })
+    }
+
+    /// Takes over a guardian that the previous program has started. Needs a runtime around it.
+    pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
+        Ok(Self { link: Arc::new(Link::new(socket)?), guardian, is_owned: true })
+    }
+
+    /// Leaves the guardian running for the next program, which has a duplicate of its socket.
+    pub(crate) fn release(mut self) {
+        self.is_owned = false;
+    }
+
+    /// Returns the socket to the guardian.
+    pub(crate) fn socket(&self) -> BorrowedFd<'_> {
+        self.link.0.as_fd()
     }
 
     /// Who listens to the guardian's worker.
@@ -99,7 +116,7 @@ impl Process {
 
     /// The guardian.
     pub(crate) fn guardian(&self) -> Pid {
-        Pid::from_child(&self.guardian)
+        self.guardian
     }
 
     /// Has the guardian start what it is to guard, with these as its output, errors and input.
@@ -149,7 +166,7 @@ impl Process {
         self.kill();
         // When its end is closed, it is as good as dead.
         while self.heard().await.is_some() {}
-        self.is_reaped = self.guardian.wait().is_ok();
+        self.is_owned = !reap(self.guardian, WaitIdOptions::empty());
     }
 }
 
@@ -176,22 +193,36 @@ pub(crate) fn end_by_force(notes: &Notes, mark: Mark) {
 impl Drop for Process {
     /// A run that nobody waits for must not live on.
     fn drop(&mut self) {
-        if !self.is_reaped {
+        if self.is_owned {
             self.kill();
-            if !matches!(self.guardian.try_wait(), Ok(Some(_))) {
+            if !reap(self.guardian, WaitIdOptions::NOHANG) {
                 reap_later(self.guardian());
             }
         }
     }
 }
 
+/// Reaps the children that the previous program left behind and did not hand over, such as idle guardians.
+pub(crate) fn reap_children_except(adopted: &BTreeSet<i32>) -> io::Result<()> {
+    let own = rustix::process::getpid().as_raw_nonzero().get();
+    for child in proc::all()?.into_iter().filter(|process| process.parent == own) {
+        if !adopted.contains(&child.number()) && !reap(child.pid, WaitIdOptions::NOHANG) {
+            reap_later(child.pid);
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the child has exited and is reaped.
+fn reap(pid: Pid, options: WaitIdOptions) -> bool {
+    let status = retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED | options));
+    matches!(status, Ok(Some(_)))
+}
+
 /// Waits on a thread of its own for a guardian that nobody else waits for: it takes a moment to
 /// end, and would stay in the process table for as long as its worker lives.
 fn reap_later(pid: Pid) {
-    let wait = move || {
-        // That there is no such child is what this is for.
-        retry_on_intr(|| waitid(WaitId::Pid(pid), WaitIdOptions::EXITED)).ok();
-    };
+    let wait = move || reap(pid, WaitIdOptions::empty());
     let thread = std::thread::Builder::new().name("stint-reaper".to_owned()).spawn(wait);
     if let Err(error) = thread {
         tracing::warn!(pid = pid.as_raw_nonzero(), %error, "a guardian stays as a zombie");

@@ -1,14 +1,15 @@
 //! Carries a run's output into the log, one batch at a time.
 
 use std::future::Future;
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, WorkerId};
 use stint_failpoint::failpoint;
 use stint_work::{Cluster, Error};
-use tokio::sync::oneshot;
 
+use crate::handover::{Files, format};
 use crate::limits::APPEND_RETRY_PAUSE;
 use crate::output::Output;
 use crate::proc::Mark;
@@ -34,40 +35,71 @@ impl Channel {
     }
 }
 
-/// Carries lines from `output` to the log, the first of them as number `first`, until all is read
-/// and appended. `close` says that the run is over, and what is to be said of that in the output.
-pub(crate) async fn pump(
+/// Moves the lines of one run from its output to the log.
+pub(crate) struct Pump {
     channel: Channel,
-    mut output: Output,
-    first: u64,
-    mut close: oneshot::Receiver<Option<Line>>,
-) -> Result<(), Lost> {
-    let mut next = first;
-    let mut is_closed = false;
-    let mut append: Option<Append> = None;
-    loop {
-        if append.is_none() {
-            append = output
-                .take()
-                .map(|lines| -> Append { Box::pin(append_lines(channel.clone(), next, lines)) });
-        }
-        if append.is_none() && output.is_over() && is_closed {
-            return Ok(());
-        }
-        tokio::select! {
-            () = output.read(), if !output.has_read_all() => {}
-            appended = pending(&mut append) => {
-                append = None;
-                match appended? {
-                    Some(line_count) => next = line_count,
-                    None => output.discard(),
+    pub(crate) output: Output,
+    /// The number of the first line that the cluster has not confirmed.
+    next: u64,
+    /// The lines being appended. The answer counts lines, so a retry must send exactly these again.
+    batch: Vec<Line>,
+    append: Option<Append>,
+    is_closed: bool,
+}
+
+impl Pump {
+    /// Creates a pump whose first line gets the number `first`.
+    pub(crate) fn new(channel: Channel, output: Output, first: u64) -> Self {
+        Self { channel, output, next: first, batch: Vec::new(), append: None, is_closed: false }
+    }
+
+    /// Appends lines until the pump is closed and everything is in the log. Cancel safe.
+    pub(crate) async fn run(&mut self) -> Result<(), Lost> {
+        loop {
+            if self.batch.is_empty() {
+                self.batch = self.output.take().unwrap_or_default();
+            }
+            if self.append.is_none() && !self.batch.is_empty() {
+                let (channel, lines) = (self.channel.clone(), self.batch.clone());
+                self.append = Some(Box::pin(append_lines(channel, self.next, lines)));
+            }
+            if self.append.is_none() && self.output.is_over() && self.is_closed {
+                return Ok(());
+            }
+            tokio::select! {
+                () = self.output.read(), if !self.output.has_read_all() => {}
+                appended = pending(&mut self.append) => {
+                    (self.append, self.batch) = (None, Vec::new());
+                    match appended? {
+                        Some(line_count) => self.next = line_count,
+                        None => self.output.discard(),
+                    }
                 }
             }
-            last = &mut close, if !is_closed => {
-                is_closed = true;
-                output.close(last.ok().flatten());
-            }
         }
+    }
+
+    /// Marks the run as finished. `last` becomes its last line.
+    pub(crate) fn close(&mut self, last: Option<Line>) {
+        self.is_closed = true;
+        self.output.close(last);
+    }
+
+    /// Saves the pump for the next program.
+    pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Pump> {
+        // An append that is not polled would keep its share of the connection from other runs.
+        self.append = None;
+        let batch = self.batch.iter().map(Into::into).collect();
+        Ok(format::Pump { next: self.next, batch, output: self.output.save(files)? })
+    }
+
+    pub(crate) fn restore(
+        channel: Channel,
+        saved: format::Pump,
+        files: &mut Files,
+    ) -> io::Result<Self> {
+        let batch = saved.batch.into_iter().map(Into::into).collect();
+        Ok(Self { batch, ..Self::new(channel, Output::restore(saved.output, files)?, saved.next) })
     }
 }
 

@@ -17,6 +17,7 @@ use stint_core::limits::{RESULT_BYTES_MAX, RESULT_LOCATION_BYTES_MAX};
 use stint_core::{JobResult, LeaseId};
 
 use crate::account::Account;
+use crate::handover::format;
 use crate::limits::RESULT_FILE_BYTES_MAX;
 use crate::proc::Mark;
 
@@ -72,6 +73,14 @@ impl Slot {
 
     fn here(dir: &Path, lease: LeaseId) -> Self {
         Self { path: dir.join(format!("{lease}.{HERE}")), lent: None }
+    }
+
+    pub(crate) fn save(&self) -> format::Slot {
+        format::Slot { path: self.path.clone(), lent: self.lent.clone() }
+    }
+
+    pub(crate) fn restore(saved: format::Slot) -> Self {
+        Self { path: saved.path, lent: saved.lent }
     }
 
     pub(crate) fn path(&self) -> String {

@@ -1,38 +1,40 @@
 //! One run of a job's command, from its claim to how it ended.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use stint_core::{Attempt, Exit, ExitCause, Job, Line, Stream, Timeout};
 use stint_declare::Action;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::access::{self, Given};
 use crate::container;
 use crate::guardian::wire::{End, Ended};
+use crate::handover::format::Background;
 use crate::invocation::Invocation;
 use crate::lease::Lease;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
 use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::proc::Mark;
-use crate::pump::{Channel, Lost, pump};
+use crate::pump::{Channel, Lost, Pump};
 use crate::result::Slot;
 use crate::stop::Stop;
 
+mod adopt;
 mod context;
+mod follow;
 mod pool;
 mod start;
 mod warm;
 mod watched;
 
+pub(crate) use adopt::{Running, adopt};
 pub(crate) use context::Context;
+use follow::Followed;
 use start::Started;
 pub(crate) use start::{NotStarted, guard};
-use warm::Warm;
-use watched::{Rest, Watched, clear};
 
 /// What is to be run, and with what.
 pub(crate) struct Run {
@@ -78,73 +80,16 @@ async fn as_process(
     orders: &mut watch::Receiver<Orders>,
 ) -> Result<Option<Exit>, NotStarted> {
     let Run { context, job, action, .. } = &**run;
-    let Context { lease, notes, spare, warm: waiting, .. } = context;
-    let (spare_round, warm_round) = (spare.round(), waiting.round());
+    let rounds = (context.spare.round(), context.warm.round());
     // It takes files, the user database and a new process, all of which may keep it waiting.
-    let Started { guardian, pipes, mut warm, slot } = run.blocking(start::process).await?;
+    let Started { guardian, pipes, warm, slot } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
         .map_err(|error| format!("cannot read its output: {error}"))?;
-    let (close, closed) = oneshot::channel();
-    let pulse = output.pulse();
-    let mut lines = Lines::new(pump(run.channel(), output, job.line_count, closed));
-    let mut stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
-    let mark = guardian.mark;
-    let watched = Watched { process: &guardian.process, notes, mark };
-    let (mut is_ours, mut end) =
-        watched.supervise(warm.as_mut(), &mut stop, orders, &mut lines).await;
-    let mut is_lapsed = end.is_lapsed(lease);
-    let is_undisturbed = is_ours && stop.cause() == ExitCause::Own;
-    let is_missed = is_undisturbed && warm.as_ref().is_some_and(Warm::has_missed_its_job);
-    let is_paused =
-        is_undisturbed && warm.as_ref().is_some_and(Warm::takes_another) && watched.pause().await;
-    let (mut left, mut stays) = (None, None);
-    // One that does not stay learns so by the end of its input.
-    if let Some(warm) = warm.filter(|_| is_paused) {
-        stays = Some((guardian, warm));
-    } else {
-        let rest;
-        (is_ours, rest) = match end {
-            Finish::Ended(_) if action.waits_for_background && is_undisturbed && !is_lapsed => {
-                let waited =
-                    watched.wait_for_background(&mut end, &mut stop, orders, &mut lines).await;
-                // The guardian does not report whether the end of the lease killed them.
-                is_lapsed = waited.1 != Rest::Spare && lease.may_have_killed();
-                waited
-            }
-            Finish::Ended(_) if is_ours => {
-                watched.wait_for_rest(&pulse, &mut stop, orders, &mut lines).await
-            }
-            Finish::Ended(_) | Finish::Failed(_) => (is_ours, Rest::Ending),
-            Finish::Lost => (is_ours, Rest::Unknown),
-        };
-        // An order that is still on its way must not meet another run.
-        if rest == Rest::Spare && is_undisturbed {
-            notes.end(mark.lease);
-            spare.put(spare_round, guardian);
-        } else {
-            left = lines.during(clear(guardian.process, rest, Arc::clone(notes), mark)).await;
-        }
-    }
-    if is_missed {
-        end = Finish::Failed("its warm process ended without reading this job".to_owned());
-    }
-    let left =
-        left.map(|names| format!("killed what the job had left behind when it ended: {names}"));
-    // What was killed because the lease was over is nobody's result.
-    if !is_ours || is_lapsed {
-        return Ok(None);
-    }
-    let exit = run.conclude((exit(end, &stop), left), slot, (lines, close), orders).await;
-    // Only now its pipes are empty.
-    match stays {
-        Some(stays) if exit.is_some() => {
-            notes.keep(mark.lease);
-            waiting.put(warm_round, stays);
-        }
-        Some(stays) => warm::end(stays),
-        None => {}
-    }
-    Ok(exit)
+    let lines = Lines::new(Pump::new(run.channel(), output, job.line_count));
+    let running = Running { mark: run.mark(), guardian, lines, slot };
+    let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
+    let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
+    Ok(Followed { context, running, warm, stop, background }.follow(rounds, orders).await)
 }
 
 impl Run {
@@ -173,39 +118,43 @@ impl Run {
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> T {
         let run = Arc::clone(self);
-        match tokio::task::spawn_blocking(move || work(&run)).await {
-            Ok(done) => done,
-            Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            // The runtime is going down.
-            Err(_) => std::future::pending().await,
-        }
+        blocking(move || work(&run)).await
     }
+}
 
-    /// Takes the result of a run that is over, and carries the rest of its lines, with `note` as the last.
-    /// Nothing if the lease is lost meanwhile.
-    pub(crate) async fn conclude(
-        self: &Arc<Self>,
-        (mut exit, mut note): (Exit, Option<String>),
-        slot: Slot,
-        (lines, close): (Lines, oneshot::Sender<Option<Line>>),
-        orders: &mut watch::Receiver<Orders>,
-    ) -> Option<Exit> {
-        if slot.is_used() {
-            let read =
-                self.blocking(move |run| slot.read(run.context.results_dir.as_deref(), run.mark()));
-            match orders::unless_lost(read, orders).await.ok()? {
-                Ok(result) => self.context.put_result(self.attempt.lease, result),
-                // Whoever waits for the result must not take the job for done.
-                Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
-                    exit = could_not_start(format!("it ran, but its result {why}"));
-                }
-                Err(why) => note = note.or(Some(format!("its result {why}"))),
-            }
-        }
-        // That the receiver is gone means that the lease is lost.
-        close.send(note.map(|text| Line { stream: Stream::Note, text })).ok();
-        lines.flush(orders).await.ok().map(|()| exit)
+/// Runs `work` on a thread where it may wait for a disk.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is going down.
+        Err(_) => std::future::pending().await,
     }
+}
+
+/// Takes the result of a run that is over, and carries the rest of its lines, with `note` as the last.
+/// Nothing if the lease is lost meanwhile.
+pub(crate) async fn conclude(
+    context: &Context,
+    mark: Mark,
+    (mut exit, mut note): (Exit, Option<String>),
+    (slot, lines): (Slot, Lines),
+    orders: &mut watch::Receiver<Orders>,
+) -> Option<Exit> {
+    if slot.is_used() {
+        let results_dir = context.results_dir.clone();
+        let read = blocking(move || slot.read(results_dir.as_deref(), mark));
+        match orders::unless_lost(read, orders).await.ok()? {
+            Ok(result) => context.put_result(mark.lease, result),
+            // Whoever waits for the result must not take the job for done.
+            Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
+                exit = could_not_start(format!("it ran, but its result {why}"));
+            }
+            Err(why) => note = note.or(Some(format!("its result {why}"))),
+        }
+    }
+    let last = note.map(|text| Line { stream: Stream::Note, text });
+    lines.flush(last, orders).await.ok().map(|()| exit)
 }
 
 /// How a run finished, as its guardian says.
@@ -254,21 +203,21 @@ pub(crate) fn exit(finish: Finish, stop: &Stop) -> Exit {
 
 /// The output of a run on its way to the log.
 pub(crate) struct Lines {
-    pump: Pin<Box<dyn Future<Output = Result<(), Lost>> + Send>>,
+    pump: Box<Pump>,
     /// How the pump ended, once it has.
     end: Option<Result<(), Lost>>,
 }
 
 impl Lines {
     /// Has what `pump` reads carried.
-    pub(crate) fn new(pump: impl Future<Output = Result<(), Lost>> + Send + 'static) -> Self {
-        Self { pump: Box::pin(pump), end: None }
+    pub(crate) fn new(pump: Pump) -> Self {
+        Self { pump: Box::new(pump), end: None }
     }
 
     /// Carries lines, and returns if that shows that the lease is lost. Says so once.
     pub(crate) async fn lost(&mut self) -> Lost {
         if self.end.is_none() {
-            let end = self.pump.as_mut().await;
+            let end = self.pump.run().await;
             self.end = Some(end);
             if let Err(lost) = end {
                 return lost;
@@ -287,12 +236,17 @@ impl Lines {
         work.await
     }
 
-    /// Carries the rest of the lines, unless the lease is lost first.
-    pub(crate) async fn flush(self, orders: &mut watch::Receiver<Orders>) -> Result<(), Lost> {
+    /// Carries the rest of the lines and then `last`, unless the lease is lost first.
+    pub(crate) async fn flush(
+        mut self,
+        last: Option<Line>,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Result<(), Lost> {
         if let Some(end) = self.end {
             return end;
         }
-        orders::unless_lost(self.pump, orders).await?
+        self.pump.close(last);
+        orders::unless_lost(self.pump.run(), orders).await?
     }
 }
 

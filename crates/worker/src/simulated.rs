@@ -10,14 +10,14 @@ use std::sync::Arc;
 
 use stint_core::{Attempt, Exit, Job};
 use stint_declare::OutputLimits;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::guardian::wire::Order;
 use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::process::{Pipes, Told};
-use crate::pump::{Channel, Lost, pump};
+use crate::pump::{Channel, Lost, Pump};
 use crate::run::{self, Context, Lines, could_not_start, sleep_until};
 use crate::stop::{Due, Stop};
 
@@ -76,15 +76,12 @@ pub(crate) async fn command(
         Ok(lines) => lines,
         Err(error) => return Some(could_not_start(format!("cannot read its output: {error}"))),
     };
-    let (close, closed) = oneshot::channel();
-    let mut lines = Lines::new(pump(channel, lines, job.line_count, closed));
+    let mut lines = Lines::new(Pump::new(channel, lines, job.line_count));
     let left = until.since(context.lease.now());
     let guarded = Guarded { context: &context, told, killed_at: Instant::now() + left };
     let running = runner.run(&job, &attempt, output);
     let exit = guarded.supervise(running, &mut stop, &mut orders, &mut lines).await?;
-    // That the receiver is gone means that the lease is lost.
-    close.send(None).ok();
-    if lines.flush(&mut orders).await == Err(Lost) {
+    if lines.flush(None, &mut orders).await == Err(Lost) {
         return None;
     }
     Some(exit)

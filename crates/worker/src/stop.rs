@@ -5,6 +5,8 @@ use std::time::Duration;
 use stint_core::ExitCause;
 use tokio::time::Instant;
 
+use crate::handover::format;
+
 /// Why a worker ends a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reason {
@@ -91,6 +93,37 @@ impl Stop {
             },
             Some(_) | None => ExitCause::Own,
         }
+    }
+
+    /// Saves the timers and the signals sent so far for the next program.
+    pub(crate) fn save(&self) -> format::Stop {
+        let ending = self.ending.as_ref().map(|ending| format::Ending {
+            reason: match ending.reason {
+                Reason::Canceled => format::Reason::Canceled,
+                Reason::Deadline => format::Reason::Deadline,
+                Reason::Shutdown => format::Reason::Shutdown,
+            },
+            kill_at: ending.kill_at.map(Into::into),
+            is_terminated: ending.is_terminated,
+            is_killed: ending.is_killed,
+        });
+        let kill_after_ms = u64::try_from(self.kill_after.as_millis()).unwrap_or(u64::MAX);
+        format::Stop { deadline: self.deadline.map(Into::into), kill_after_ms, ending }
+    }
+
+    pub(crate) fn restore(saved: format::Stop) -> Self {
+        let ending = saved.ending.map(|ending| Ending {
+            reason: match ending.reason {
+                format::Reason::Canceled => Reason::Canceled,
+                format::Reason::Deadline => Reason::Deadline,
+                format::Reason::Shutdown => Reason::Shutdown,
+            },
+            kill_at: ending.kill_at.map(Into::into),
+            is_terminated: ending.is_terminated,
+            is_killed: ending.is_killed,
+        });
+        let kill_after = Duration::from_millis(saved.kill_after_ms);
+        Self { deadline: saved.deadline.map(Into::into), kill_after, ending }
     }
 
     fn observe_deadline(&mut self, now: Instant) {

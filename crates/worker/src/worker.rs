@@ -2,17 +2,20 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use stint_declare::Action;
 use stint_work::Link;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
 use crate::agent::Agent;
+use crate::agent::handover::Request;
 use crate::cgroup::Cgroups;
 use crate::config::Config;
 use crate::error::Error;
 use crate::guardian::program::Program;
+use crate::handover::{Adoption, Handover, Parcel};
 use crate::lease::Lease;
 use crate::orphans::Notes;
 use crate::run::Context;
@@ -24,6 +27,7 @@ use crate::run::Context;
 pub struct Worker {
     agent: JoinHandle<()>,
     shutdown: Option<oneshot::Sender<()>>,
+    handovers: mpsc::Sender<Request>,
     config: watch::Sender<Config>,
     failure: watch::Receiver<Option<stint_work::Error>>,
 }
@@ -37,7 +41,38 @@ impl Worker {
     /// system refuses a directory or a timer.
     pub fn start(link: Link, config: Config) -> Result<Self, Error> {
         config.check()?;
-        let notes = Arc::new(Notes::open(&config.data_dir)?);
+        let notes = Notes::open(&config.data_dir)?;
+        Ok(Self::spawn(link, config, notes, |_| Ok(()))?.0)
+    }
+
+    /// Continues the epoch and the runs that the previous program of this process has handed over. The lease keeps
+    /// its length, because the cluster knows the old one. `link` must report a state that is at least as new as
+    /// the one that the previous program saw. Call it before the process starts any other child.
+    ///
+    /// # Errors
+    /// Those of [`Worker::start`], and [`Error::Handover`]. The runs are killed then.
+    pub fn resume(
+        link: Link,
+        config: Config,
+        handover: Handover,
+    ) -> Result<(Self, Adoption), Error> {
+        config.check()?;
+        let ttl = Duration::from_millis(handover.worker.ttl_ms);
+        if ttl != config.ttl {
+            tracing::warn!(?ttl, configured = ?config.ttl, "lease_ttl needs a restart to change");
+        }
+        let notes = Notes::reopen(&config.data_dir)?;
+        let adopt = |agent: &mut Agent| agent.adopt(handover).map_err(Error::Handover);
+        Self::spawn(link, Config { ttl, ..config }, notes, adopt)
+    }
+
+    fn spawn<T>(
+        link: Link,
+        config: Config,
+        notes: Notes,
+        prepare: impl FnOnce(&mut Agent) -> Result<T, Error>,
+    ) -> Result<(Self, T), Error> {
+        let notes = Arc::new(notes);
         let lease = if config.runner.is_some() { Ok(Lease::simulated()) } else { Lease::new() };
         let lease = lease.map_err(|source| Error::Io {
             what: "have a timer for",
@@ -58,13 +93,25 @@ impl Worker {
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
-        let agent = Agent::new(context, link.news, configs, asked);
+        let mut agent = Agent::new(context, link.news, configs, asked);
+        let (prepared, handovers) = (prepare(&mut agent)?, agent.handover_requests());
         let agent = tokio::spawn(async move {
             if let Err(error) = agent.work().await {
                 failed.send_replace(Some(error));
             }
         });
-        Ok(Self { agent, shutdown: Some(shutdown), config: sender, failure })
+        Ok((Self { agent, shutdown: Some(shutdown), handovers, config: sender, failure }, prepared))
+    }
+
+    /// Adds the worker's state and runs to `parcel` for the next program. The worker then renews its lease no more,
+    /// and dropping it kills nothing. Dropping the parcel kills the runs.
+    ///
+    /// # Errors
+    /// [`Error::Busy`] if a later attempt may succeed, or [`Error::Handover`]. The worker keeps working.
+    pub async fn hand_over(&self, parcel: Parcel) -> Result<Parcel, Error> {
+        let (reply, replied) = oneshot::channel();
+        self.handovers.send(Request { parcel, reply }).await.ok();
+        replied.await.unwrap_or_else(|_| Err(Error::Busy("the worker is stopping".to_owned())))
     }
 
     /// What changes its configuration while it works.

@@ -94,6 +94,7 @@ impl Agent {
                 let latency = self.context.lease.now().since(sent);
                 self.load.admission.renewed(latency, renewal_wait(self.config.ttl));
                 self.renewed(sent);
+                self.upgrade.renewed(sent);
                 self.fall_into_step();
             }
             // What it has got is in the news.

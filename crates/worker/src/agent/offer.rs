@@ -11,7 +11,7 @@ use super::{Agent, shared};
 #[derive(Debug, Default)]
 pub(super) struct Untold {
     /// How often it was configured anew. An offer that reaches the log after a later one is void.
-    number: u64,
+    pub(super) number: u64,
     state: State,
 }
 
@@ -81,7 +81,8 @@ impl Agent {
     /// begin a new one, and end what runs.
     pub(super) fn offer(&mut self) {
         let Some(epoch) = self.life.epoch() else { return };
-        if self.paused_until.is_some() || !self.untold.take() {
+        let may_offer = self.paused_until.is_none() && self.upgrade.knows_its_actions();
+        if !may_offer || !self.untold.take() {
             return;
         }
         let offer = Offer {

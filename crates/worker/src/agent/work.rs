@@ -30,7 +30,7 @@ impl Agent {
         let Life::Living(epoch) = self.life else { return };
         let is_held_back =
             self.in_flight.is_claim || self.paused_until.is_some() || self.farewell.is_some();
-        if is_held_back || !self.context.lease.is_valid() {
+        if is_held_back || !self.upgrade.may_claim() || !self.context.lease.is_valid() {
             return;
         }
         let slots = self.load.admission.slots(now).unwrap_or(0);
@@ -153,8 +153,8 @@ impl Agent {
                 self.runs.spawn(notify::send(context, claimed, by, orders))
             }
         } else if job.spec.action == "sleep" {
-            let job = Arc::clone(job);
-            self.runs.spawn(async move { builtin::sleep(&job, orders).await })
+            let (job, parking) = (Arc::clone(job), self.context.parking.clone());
+            self.runs.spawn(async move { builtin::sleep(&job, mark, &parking, orders).await })
         } else if job.spec.action == "webhook" {
             let claimed = (Arc::clone(job), attempt.clone());
             let (context, webhooks) = (self.context.clone(), Arc::clone(&self.config.webhooks));

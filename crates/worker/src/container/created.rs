@@ -3,16 +3,15 @@
 use std::os::fd::OwnedFd;
 
 use http::{Request, StatusCode};
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::process::Pid;
 use serde_json::Value;
-use tokio::io::AsyncWriteExt as _;
-use tokio::net::unix::pipe::Sender;
 
 use super::api::{Answer, Api, Error, in_time, number, text};
+use super::attached::Attached;
 use super::image::Progress;
 use super::plan::Plan;
+use crate::handover::format;
 use crate::proc::{self, Stat};
-use crate::process::watched;
 
 /// A container that the engine has.
 #[derive(Debug, Clone)]
@@ -45,12 +44,19 @@ impl Created {
 
     /// Listens to it before it starts. Its output and its errors are for these pipes.
     pub(super) async fn attach(&self, ends: [OwnedFd; 2]) -> Result<Attached, String> {
-        let answer = in_time(self.post("attach?stream=1&stdout=1&stderr=1")).await;
-        let answer = answer.map_err(|error| format!("cannot attach to its container: {error}"))?;
-        let [out, err] = ends.map(|end| {
-            Sender::from_owned_fd(end).map_err(|error| format!("cannot read its output: {error}"))
-        });
-        Ok(Attached { answer, pipes: [out?, err?] })
+        let attaching = async {
+            let attached = Attached::open(&self.api.0, &self.path, ends).await;
+            attached.map_err(|error| Error::Broken(error.to_string()))
+        };
+        in_time(attaching).await.map_err(|error| format!("cannot attach to its container: {error}"))
+    }
+
+    pub(super) fn save(&self, attached: format::Attached) -> format::Container {
+        format::Container { engine: self.api.0.clone(), path: self.path.clone(), attached }
+    }
+
+    pub(super) fn restore(saved: &format::Container) -> Self {
+        Self { api: Api(saved.engine.clone()), path: saved.path.clone() }
     }
 
     /// Starts it, and gives its first process, if this worker sees that.
@@ -102,57 +108,4 @@ fn first_process(container: &Value) -> Option<Stat> {
     let found = proc::stat(Pid::from_raw(pid)?)?;
     let cgroups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
     cgroups.contains(text(container, "/Id").filter(|id| !id.is_empty())?).then_some(found)
-}
-
-/// The output of a container, and where it goes.
-pub(super) struct Attached {
-    answer: Answer,
-    pipes: [Sender; 2],
-}
-
-impl Attached {
-    /// Copies no faster than the pipes take it, until the `first` process has ended. Then the rest is read
-    /// at once: Docker drops what is not out two seconds later, and tells of the end only after that.
-    pub(super) async fn copy(self, first: Option<Stat>) {
-        let Self { mut answer, mut pipes } = self;
-        let mut ended = std::pin::pin!(end_of(first));
-        let (mut bytes, mut rest, mut has_ended) = (Vec::new(), Vec::new(), false);
-        while !has_ended && answer.read(&mut bytes).await.unwrap_or(false) {
-            let mut writing = std::pin::pin!(write(&mut bytes, &mut pipes));
-            tokio::select! {
-                () = &mut writing => {}
-                () = &mut ended => {
-                    has_ended = true;
-                    let reading = async { while answer.read(&mut rest).await.unwrap_or(false) {} };
-                    tokio::join!(reading, writing);
-                }
-            }
-        }
-        bytes.append(&mut rest);
-        write(&mut bytes, &mut pipes).await;
-    }
-}
-
-/// Waits for the end of a process; for ever if there is none to be seen.
-async fn end_of(process: Option<Stat>) {
-    let held = process.and_then(|process| pidfd_open(process.pid, PidfdFlags::empty()).ok());
-    match held.and_then(|held| watched(held).ok()) {
-        Some(held) => drop(held.readable().await),
-        None => std::future::pending().await,
-    }
-}
-
-/// Takes the whole frames out of `bytes`: which stream, three zeros, the length, the text.
-async fn write(bytes: &mut Vec<u8>, [out, err]: &mut [Sender; 2]) {
-    let mut rest = bytes.as_slice();
-    while let Some((&[stream, _, _, _, ref length @ ..], after)) = rest.split_first_chunk::<8>()
-        && let Ok(length) = usize::try_from(u32::from_be_bytes(*length))
-        && let Some((frame, after)) = after.split_at_checked(length)
-    {
-        let pipe = if stream == 1 { &mut *out } else { &mut *err };
-        // Nobody reads it when the lease is lost.
-        pipe.write_all(frame).await.ok();
-        rest = after;
-    }
-    bytes.drain(..bytes.len() - rest.len());
 }

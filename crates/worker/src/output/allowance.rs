@@ -3,6 +3,8 @@
 use stint_core::{Line, Stream};
 use stint_declare::OutputLimits;
 
+use crate::handover::format;
+
 #[derive(Debug)]
 pub(super) struct Allowance {
     limits: OutputLimits,
@@ -34,6 +36,32 @@ impl Allowance {
     pub(super) fn none() -> Self {
         let limits = OutputLimits { line_bytes_max: 0, lines_max: 0, bytes_max: 0 };
         Self { limits, lines_left: 0, bytes_left: 0, is_exhausted: true }
+    }
+
+    pub(super) fn save(&self) -> format::Allowance {
+        let Self { limits, lines_left, bytes_left, is_exhausted } = *self;
+        let OutputLimits { line_bytes_max, lines_max, bytes_max } = limits;
+        format::Allowance {
+            line_bytes_max,
+            lines_max,
+            bytes_max,
+            lines_left,
+            bytes_left,
+            is_exhausted,
+        }
+    }
+
+    pub(super) fn restore(saved: &format::Allowance) -> Self {
+        let format::Allowance {
+            line_bytes_max,
+            lines_max,
+            bytes_max,
+            lines_left,
+            bytes_left,
+            is_exhausted,
+        } = *saved;
+        let limits = OutputLimits { line_bytes_max, lines_max, bytes_max };
+        Self { limits, lines_left, bytes_left, is_exhausted }
     }
 
     /// Whether nothing will be granted any more.

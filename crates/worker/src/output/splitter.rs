@@ -3,6 +3,7 @@
 use stint_core::{Line, Stream};
 
 use super::escape::{GOES_ON, escape};
+use crate::handover::format;
 
 /// Splits what one stream carries at its line feeds; too long a line becomes several.
 #[derive(Debug)]
@@ -18,6 +19,16 @@ pub(super) struct Splitter {
 impl Splitter {
     pub(super) fn new(stream: Stream, line_bytes_max: usize) -> Self {
         Self { stream, line_bytes_max, rest: Vec::new(), pieces: 0 }
+    }
+
+    pub(super) fn save(&self) -> format::Splitter {
+        let Self { stream, line_bytes_max, ref rest, pieces } = *self;
+        format::Splitter { stream: stream.into(), line_bytes_max, rest: rest.clone(), pieces }
+    }
+
+    pub(super) fn restore(saved: format::Splitter) -> Self {
+        let format::Splitter { stream, line_bytes_max, rest, pieces } = saved;
+        Self { stream: stream.into(), line_bytes_max, rest, pieces }
     }
 
     /// Adds the lines that `bytes` complete.

@@ -14,6 +14,7 @@ use crate::admission::Roots;
 use crate::config::Config;
 use crate::container::{Containers, Tidy};
 use crate::guardian::program::Program;
+use crate::handover::Parking;
 use crate::lease::Lease;
 use crate::limits::{SPARE_IDLE_MAX, SPARE_MAX, WARM_IDLE_MAX, WARM_MAX};
 use crate::orphans::Notes;
@@ -37,6 +38,7 @@ pub(crate) struct Context {
     pub(crate) tidy: Arc<Tidy>,
     /// Where admission control finds the processes of each run.
     pub(crate) roots: Arc<Roots>,
+    pub(crate) parking: Parking,
     /// Where large results are kept.
     pub(super) results_dir: Option<Arc<Path>>,
     /// Guardians that wait for another run.
@@ -65,6 +67,7 @@ impl Context {
             containers: Arc::new(config.containers.clone()),
             tidy: Arc::new(Tidy::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
+            parking: Parking::default(),
             spare: Pool::new(SPARE_MAX, SPARE_IDLE_MAX, drop),
             warm: Pool::new(WARM_MAX, WARM_IDLE_MAX, warm::end),
             roots: Arc::default(),

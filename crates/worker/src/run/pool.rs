@@ -20,6 +20,11 @@ pub(super) struct Pool<T> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Round(u64);
 
+impl Round {
+    /// A round that is never current, for processes that must not be reused.
+    pub(super) const PAST: Self = Self(u64::MAX);
+}
+
 struct State<T> {
     round: Round,
     /// Each with when it is ended, the earliest first.

@@ -26,8 +26,8 @@ pub(crate) struct Guardian {
     pub(crate) process: Process,
     /// Under which its processes are noted: for a warm process that of its first job.
     pub(super) mark: Mark,
-    has_own_pids: bool,
-    _guarded: Guarded,
+    pub(super) has_own_pids: bool,
+    pub(super) _guarded: Guarded,
 }
 
 /// A process that has its job.

@@ -14,10 +14,11 @@ use stint_declare::Action;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use super::Run;
 use super::start::Guardian;
 use super::watched::{Rest, clear};
+use super::{Context, Run};
 use crate::guardian::wire::Order;
+use crate::handover::{Files, format};
 use crate::invocation::Invocation;
 use crate::limits::WARM_ANSWER_BYTES_MAX;
 use crate::orphans::Notes;
@@ -28,19 +29,25 @@ pub(super) const VARIABLE: &str = "STINT_REUSE";
 
 /// What a worker has of a warm process, beside its guardian.
 pub(super) struct Warm {
+    /// `None` after an upgrade: the process finishes its job and gets no other.
+    reuse: Option<Reuse>,
+    notes: Arc<Notes>,
+    socket: UnixStream,
+    unsent: Vec<u8>,
+    heard: Vec<u8>,
+    turn: Turn,
+}
+
+/// The state needed to give a warm process another job.
+struct Reuse {
     action_name: String,
     action: Arc<Action>,
     /// Of its last job.
     invocation: Invocation,
     /// Each job reads from copies of these.
     pipes: Pipes,
-    notes: Arc<Notes>,
-    socket: UnixStream,
     /// How many jobs it was given.
     jobs: u32,
-    unsent: Vec<u8>,
-    heard: Vec<u8>,
-    turn: Turn,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,14 +63,18 @@ enum Turn {
 /// Gives the job to a process that waits for one of its action.
 pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Warm, Pipes)> {
     loop {
+        let fits = |reuse: &Reuse| reuse.action_name == run.job.spec.action;
         let (guardian, mut warm) =
-            run.context.warm.take(|(_, warm)| warm.action_name == run.job.spec.action)?;
-        if warm.action == run.action
-            && lasting(&warm.invocation) == lasting(invocation)
+            run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(fits))?;
+        if let Some(reuse) = &mut warm.reuse
+            && reuse.action == run.action
+            && lasting(&reuse.invocation) == lasting(invocation)
             && guardian.process.is_unchanged()
-            && let Ok(pipes) = warm.pipes.try_clone()
+            && let Ok(pipes) = reuse.pipes.try_clone()
         {
-            warm.give(invocation);
+            warm.unsent = reuse.next_job(invocation);
+            warm.heard.clear();
+            warm.turn = Turn::Working;
             guardian.process.link().tell(&Order::Resume);
             return Some((guardian, warm, pipes));
         }
@@ -89,6 +100,21 @@ fn is_of_job(variable: &str) -> bool {
     variable.starts_with("STINT_")
 }
 
+impl Reuse {
+    /// Counts another job, and returns the line that gives it to the process.
+    fn next_job(&mut self, invocation: &Invocation) -> Vec<u8> {
+        let former = std::mem::replace(&mut self.invocation, invocation.clone()).environment;
+        let unset = former.into_keys().map(|name| (name, Value::Null));
+        let set = invocation
+            .environment
+            .iter()
+            .map(|(name, value)| (name.clone(), value.as_str().into()));
+        let variables: Map<_, _> = unset.chain(set).filter(|(name, _)| is_of_job(name)).collect();
+        self.jobs += 1;
+        format!("{}\n", Value::Object(variables)).into_bytes()
+    }
+}
+
 impl Warm {
     /// For a process that is about to start, and its standard input.
     pub(super) fn new(
@@ -98,14 +124,17 @@ impl Warm {
     ) -> io::Result<(Self, OwnedFd)> {
         let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
         ours.set_nonblocking(true)?;
-        let warm = Self {
+        let reuse = Reuse {
             action_name: run.job.spec.action.clone(),
             action: Arc::clone(&run.action),
             invocation: invocation.clone(),
             pipes: pipes.try_clone()?,
+            jobs: 1,
+        };
+        let warm = Self {
+            reuse: Some(reuse),
             notes: Arc::clone(&run.context.notes),
             socket: UnixStream::from_std(ours)?,
-            jobs: 1,
             unsent: Vec::new(),
             heard: Vec::new(),
             turn: Turn::Working,
@@ -113,18 +142,31 @@ impl Warm {
         Ok((warm, theirs.into()))
     }
 
-    fn give(&mut self, invocation: &Invocation) {
-        let former = std::mem::replace(&mut self.invocation, invocation.clone()).environment;
-        let unset = former.into_keys().map(|name| (name, Value::Null));
-        let set = invocation
-            .environment
-            .iter()
-            .map(|(name, value)| (name.clone(), value.as_str().into()));
-        let variables: Map<_, _> = unset.chain(set).filter(|(name, _)| is_of_job(name)).collect();
-        self.unsent = format!("{}\n", Value::Object(variables)).into_bytes();
-        self.heard.clear();
-        self.jobs += 1;
-        self.turn = Turn::Working;
+    pub(super) fn save(&self, files: &mut Files) -> io::Result<format::Warm> {
+        let turn = match self.turn {
+            Turn::Working => format::Turn::Working,
+            Turn::Answered => format::Turn::Answered,
+            Turn::Silent => format::Turn::Silent,
+            Turn::Deaf => format::Turn::Deaf,
+        };
+        let (unsent, heard) = (self.unsent.clone(), self.heard.clone());
+        Ok(format::Warm { socket: files.add(&self.socket)?, unsent, heard, turn })
+    }
+
+    pub(super) fn restore(
+        context: &Context,
+        saved: format::Warm,
+        files: &mut Files,
+    ) -> io::Result<Self> {
+        let format::Warm { socket, unsent, heard, turn } = saved;
+        let turn = match turn {
+            format::Turn::Working => Turn::Working,
+            format::Turn::Answered => Turn::Answered,
+            format::Turn::Silent => Turn::Silent,
+            format::Turn::Deaf => Turn::Deaf,
+        };
+        let socket = UnixStream::from_std(files.take(socket)?.into())?;
+        Ok(Self { reuse: None, notes: Arc::clone(&context.notes), socket, unsent, heard, turn })
     }
 
     /// The exit code of its job, or what it says in its place. Waits for ever if it says nothing, or if the
@@ -161,7 +203,10 @@ impl Warm {
 
     /// Whether it has done its job, and may do one more.
     pub(super) fn takes_another(&self) -> bool {
-        self.turn == Turn::Answered && self.code().is_ok() && self.jobs < self.action.reuse
+        let has_jobs_left = |reuse: &Reuse| reuse.jobs < reuse.action.reuse;
+        self.turn == Turn::Answered
+            && self.code().is_ok()
+            && self.reuse.as_ref().is_some_and(has_jobs_left)
     }
 
     /// Whether it has ended without reading its job, so that its exit code says nothing of that. The kernel

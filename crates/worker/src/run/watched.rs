@@ -6,9 +6,11 @@ use stint_core::ExitCause;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::start::Guardian;
 use super::warm::Warm;
-use super::{Finish, Lines, sleep_until};
+use super::{Context, Finish, Lines, sleep_until};
 use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::handover::{Parking, Ticket};
 use crate::limits::{GONE_MAX, LEFT_MAX, LEFT_QUIET_MAX, OBEY_MAX};
 use crate::orders::{self, Orders};
 use crate::orphans::Notes;
@@ -32,21 +34,27 @@ pub(super) enum Rest {
 
 /// A run that goes on.
 pub(super) struct Watched<'a> {
-    pub(super) process: &'a Process,
-    pub(super) notes: &'a Notes,
-    pub(super) mark: Mark,
+    process: &'a Process,
+    notes: &'a Notes,
+    parking: &'a Parking,
+    mark: Mark,
 }
 
-impl Watched<'_> {
+impl<'a> Watched<'a> {
+    pub(super) fn of(context: &'a Context, guardian: &'a Guardian) -> Self {
+        let Context { notes, parking, .. } = context;
+        Self { process: &guardian.process, notes, parking, mark: guardian.mark }
+    }
+
     /// Sends the process what it is due until it has ended. Says whether its lease is still ours,
-    /// and how it ended.
+    /// and how it ended. Returns a ticket instead if the run is asked to park.
     pub(super) async fn supervise(
         &self,
         mut warm: Option<&mut Warm>,
         stop: &mut Stop,
         orders: &mut watch::Receiver<Orders>,
         lines: &mut Lines,
-    ) -> (bool, Finish) {
+    ) -> Result<(bool, Finish), Ticket> {
         let mut is_ours = true;
         // By then its guardian should have obeyed.
         let mut dead_by = None;
@@ -65,15 +73,15 @@ impl Watched<'_> {
             tokio::select! {
                 biased;
                 answer = Warm::answer(warm.as_deref_mut()) => {
-                    return (is_ours, self.answered(answer, stop));
+                    return Ok((is_ours, self.answered(answer, stop)));
                 }
                 heard = self.process.heard() => if let Some(finish) = self.finish(heard) {
-                    return (is_ours, finish);
+                    return Ok((is_ours, finish));
                 },
                 () = sleep_until(dead_by), if dead_by.is_some() => {
                     let job = self.mark.job;
                     tracing::warn!(%job, "a guardian does not obey; its run is killed without it");
-                    return (is_ours, Finish::Lost);
+                    return Ok((is_ours, Finish::Lost));
                 }
                 new = orders::next(orders) => {
                     new.apply(Instant::now(), stop);
@@ -82,6 +90,7 @@ impl Watched<'_> {
                         self.kill(&mut dead_by);
                     }
                 }
+                ticket = self.parking.asked(), if dead_by.is_none() => return Err(ticket),
                 Lost = lines.lost() => {
                     is_ours = false;
                     self.kill(&mut dead_by);

@@ -1,0 +1,124 @@
+//! `stint upgrade`: a running replica or worker replaces its program in place, and its jobs keep running.
+//!
+//! The request goes through an abstract Unix socket, because a signal has no answer, and would kill a release that
+//! does not know it. The process tests the new program (`check`), saves its runs (`listener`), and executes the new
+//! program, which answers the request (`switch`). The request names no program: it is always the file at the path
+//! that the process was started from.
+
+use std::io;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::net::SocketAddr;
+use std::process::Command;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::UnixStream;
+use tokio::time::timeout;
+
+use crate::exit::{Exit, Usage};
+use crate::limits::UPGRADE_ANSWER_MAX;
+use crate::print;
+
+mod check;
+mod listener;
+mod switch;
+
+pub(crate) use check::{Pinned, accept};
+pub(crate) use listener::Upgrades;
+pub(crate) use switch::{End, Requester, Resumed};
+
+/// The only request.
+const REQUEST: &[u8; 8] = b"upgrade\n";
+
+/// `stint upgrade`.
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+pub(crate) struct Upgrade {
+    /// The systemd unit to upgrade, such as `stint` or `stint-worker`.
+    #[arg(long, value_name = "NAME")]
+    unit: Option<String>,
+    /// The process ID of `stint serve` or `stint worker run`.
+    #[arg(long, value_name = "PID")]
+    pid: Option<u32>,
+}
+
+/// One line of the answer, as JSON. The two ends are of different builds.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Answer {
+    Waiting(String),
+    Done(String),
+    Failed(String),
+}
+
+pub(crate) async fn run(args: &Upgrade) -> anyhow::Result<Exit> {
+    let pid = args.pid.map_or_else(|| main_pid(args.unit.as_deref().unwrap_or_default()), Ok)?;
+    let mut stream = connect(pid)?;
+    // A process that refuses the caller has answered and closed the connection.
+    stream.write_all(REQUEST).await.ok();
+    let mut lines = BufReader::new(stream).lines();
+    loop {
+        let Ok(line) = timeout(UPGRADE_ANSWER_MAX, lines.next_line()).await else {
+            bail!("process {pid} has not answered for {UPGRADE_ANSWER_MAX:?}; see its log");
+        };
+        let Ok(Some(line)) = line else {
+            bail!("process {pid} closed the connection before the upgrade finished; see its log");
+        };
+        match serde_json::from_str(&line).with_context(|| format!("invalid answer {line:?}"))? {
+            Answer::Waiting(reason) => print::note(&format!("waiting: {reason}")),
+            Answer::Failed(reason) => bail!("process {pid}: {reason}"),
+            Answer::Done(text) => {
+                print::line(&format!("process {pid} {text}"))?;
+                return Ok(Exit::Done);
+            }
+        }
+    }
+}
+
+fn main_pid(unit: &str) -> anyhow::Result<u32> {
+    let shown = Command::new("systemctl")
+        .args(["show", "--value", "--property=MainPID", "--", unit])
+        .output()
+        .context("cannot run systemctl; without systemd, use --pid")?;
+    match String::from_utf8_lossy(&shown.stdout).trim().parse() {
+        Ok(0) => bail!(Usage(format!("unit {unit} is not running: systemctl status {unit}"))),
+        Ok(pid) => Ok(pid),
+        Err(_) => bail!(
+            "systemctl shows no main process for unit {unit}: {}",
+            String::from_utf8_lossy(&shown.stderr).trim()
+        ),
+    }
+}
+
+fn connect(pid: u32) -> anyhow::Result<UnixStream> {
+    let Ok(stream) = std::os::unix::net::UnixStream::connect_addr(&address(pid)?) else {
+        bail!(
+            "process {pid} does not accept upgrades: it is not a running `stint serve` or `stint \
+             worker run`, is still starting, or is of a release without `stint upgrade`, which \
+             needs a restart"
+        );
+    };
+    stream.set_nonblocking(true)?;
+    let stream = UnixStream::from_std(stream)?;
+    // Any user can bind an abstract address.
+    if stream.peer_cred()?.pid() != i32::try_from(pid).ok() {
+        bail!("another process holds the upgrade socket of process {pid}; restart it instead");
+    }
+    Ok(stream)
+}
+
+/// Returns the address of a process's socket. Containers can share a network namespace and have equal process IDs.
+fn address(pid: u32) -> io::Result<SocketAddr> {
+    let namespace = std::fs::metadata("/proc/self/ns/pid")?.ino();
+    SocketAddr::from_abstract_name(format!("stint-upgrade-{namespace}-{pid}"))
+}
+
+impl Answer {
+    async fn send(&self, stream: &mut UnixStream) -> io::Result<()> {
+        let line = format!("{}\n", serde_json::to_string(self)?);
+        stream.write_all(line.as_bytes()).await
+    }
+}

@@ -1,0 +1,113 @@
+//! Testing the new program before the running one gives anything up.
+//!
+//! The new program is run with the same arguments plus `--check-upgrade`. It loads the configuration, reads a
+//! question from standard input, and prints one agreed line. Exiting with 0 is not enough: an empty file does that.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::process::Stdio;
+
+use anyhow::{Context as _, bail};
+use serde::{Deserialize, Serialize};
+use stint_worker::Handover;
+use tokio::io::AsyncWriteExt as _;
+use tokio::process::Command;
+
+use crate::config::{Config, Machine};
+use crate::exit::Exit;
+use crate::limits::UPGRADE_CHECK_MAX;
+use crate::print;
+
+const ACCEPTED: &str = "stint accepts the handover";
+
+/// The configuration keys that an upgrade cannot change, with their values. Another identity would lose the runs,
+/// and another address may turn out to be unusable when the old program is already gone.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Pinned(BTreeMap<String, String>);
+
+#[derive(Serialize, Deserialize)]
+struct Question {
+    format: u32,
+    pinned: Pinned,
+}
+
+impl Pinned {
+    pub(crate) fn of_replica(config: &Config) -> Self {
+        Self::new([
+            ("replica.id", config.id.to_string()),
+            ("cluster.id", crate::init::hex(config.cluster)),
+            ("replica.data_dir", config.data_dir.display().to_string()),
+            ("replica.client_address", config.client_address.to_string()),
+            ("replica.peer_address", config.peer_address.to_string()),
+            ("worker.enabled", config.worker.is_some().to_string()),
+        ])
+    }
+
+    pub(crate) fn of_machine(config: &Machine) -> Self {
+        Self::new([("machine.data_dir", config.worker.data_dir.display().to_string())])
+    }
+
+    fn new<const N: usize>(pairs: [(&str, String); N]) -> Self {
+        Self(pairs.map(|(key, value)| (key.to_owned(), value)).into())
+    }
+}
+
+/// Asks `program` whether it can take over from this process.
+pub(super) async fn ask(program: &Path, pinned: &Pinned) -> anyhow::Result<()> {
+    let name = program.display();
+    let mut child = Command::new(program)
+        .args(std::env::args_os().skip(1))
+        .arg("--check-upgrade")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("cannot run {name}"))?;
+    let question = Question { format: Handover::FORMAT, pinned: pinned.clone() };
+    let question = serde_json::to_vec(&question)?;
+    let asking = async {
+        if let Some(mut stdin) = child.stdin.take() {
+            // A program that fails may exit without reading.
+            stdin.write_all(&question).await.ok();
+        }
+        child.wait_with_output().await
+    };
+    let Ok(output) = tokio::time::timeout(UPGRADE_CHECK_MAX, asking).await else {
+        bail!("{name} did not finish checking the configuration within {UPGRADE_CHECK_MAX:?}");
+    };
+    let output = output.with_context(|| format!("cannot wait for {name}"))?;
+    if output.status.success() && String::from_utf8_lossy(&output.stdout).trim() == ACCEPTED {
+        return Ok(());
+    }
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let reason = match stderr.trim() {
+        "" => "it gave no answer",
+        text if text.contains("--check-upgrade") => {
+            "it is of a release without `stint upgrade`, so going back to it needs a restart"
+        }
+        text => text.strip_prefix("stint: ").unwrap_or(text),
+    };
+    bail!("{name} cannot take over ({}): {reason}", output.status)
+}
+
+/// Answers the running program's question, after the caller has validated the configuration that `pinned` is from.
+pub(crate) fn accept(pinned: &Pinned) -> anyhow::Result<Exit> {
+    let question: Question = serde_json::from_reader(std::io::stdin().lock())
+        .context("cannot read the request of the running program")?;
+    if !Handover::is_readable(question.format) {
+        bail!(
+            "the running program writes handover format {}, and this one reads up to format {}; \
+             going back needs a restart",
+            question.format,
+            Handover::FORMAT
+        );
+    }
+    for (key, old) in &question.pinned.0 {
+        if let Some(new) = pinned.0.get(key).filter(|new| *new != old) {
+            bail!("{key} has changed from {old} to {new}, which needs a restart");
+        }
+    }
+    print::line(ACCEPTED)?;
+    Ok(Exit::Done)
+}

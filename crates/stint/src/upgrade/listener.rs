@@ -1,0 +1,110 @@
+//! The running program's side of an upgrade, up to the last point where it can still be abandoned.
+
+use std::io;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, bail};
+use stint_worker::Worker;
+use tokio::io::AsyncReadExt as _;
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::check::{self, Pinned};
+use super::switch::{self, Switch};
+use super::{Answer, REQUEST, address};
+use crate::limits::{UPGRADE_BUSY_MAX, UPGRADE_REQUEST_MAX, UPGRADE_RETRY_PAUSE};
+
+/// The socket on which this process accepts `stint upgrade`.
+pub(crate) struct Upgrades {
+    listener: Option<UnixListener>,
+    program: PathBuf,
+    pinned: Pinned,
+}
+
+impl Upgrades {
+    /// Starts listening. If that fails, it logs a warning and the process runs without upgrades.
+    pub(crate) fn listen(pinned: Pinned) -> Self {
+        let listener = bind().inspect_err(|error| {
+            tracing::warn!(%error, "cannot listen for `stint upgrade`; upgrades need a restart");
+        });
+        Self { listener: listener.ok(), program: switch::program(), pinned }
+    }
+
+    /// Serves requests until one gets as far as saving the worker's runs. The worker has stopped then.
+    pub(crate) async fn next(&self, worker: Option<&Worker>) -> Switch {
+        let Some(listener) = &self.listener else { return std::future::pending().await };
+        loop {
+            let Ok((mut stream, _)) = listener.accept().await else {
+                // The process may be out of descriptors.
+                sleep(UPGRADE_RETRY_PAUSE).await;
+                continue;
+            };
+            if let Err(error) = read_request(&mut stream).await {
+                Answer::Failed(format!("{error:#}")).send(&mut stream).await.ok();
+                continue;
+            }
+            tracing::info!(program = %self.program.display(), "upgrade requested");
+            match self.prepare(&mut stream, worker).await {
+                Ok(switch) => return switch,
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    tracing::error!(error, "upgrade failed; the old program keeps running");
+                    let text = format!("upgrade failed, the old program keeps running: {error}");
+                    Answer::Failed(text).send(&mut stream).await.ok();
+                }
+            }
+        }
+    }
+
+    async fn prepare(
+        &self,
+        stream: &mut UnixStream,
+        worker: Option<&Worker>,
+    ) -> anyhow::Result<Switch> {
+        let give_up_at = Instant::now() + UPGRADE_BUSY_MAX;
+        loop {
+            check::ask(&self.program, &self.pinned).await?;
+            let parcel = switch::parcel(stream, worker.is_some())
+                .context("cannot save the state of the process")?;
+            let handed_over = match worker {
+                Some(worker) => worker.hand_over(parcel).await,
+                None => Ok(parcel),
+            };
+            match handed_over {
+                Ok(parcel) => return Ok(Switch { program: self.program.clone(), parcel }),
+                Err(stint_worker::Error::Busy(reason)) if Instant::now() < give_up_at => {
+                    tracing::info!(reason, "upgrade postponed");
+                    Answer::Waiting(reason).send(stream).await.context("it was canceled")?;
+                    tokio::select! {
+                        () = sleep(UPGRADE_RETRY_PAUSE) => {}
+                        _ = stream.read_u8() => bail!("it was canceled"),
+                    }
+                }
+                Err(stint_worker::Error::Busy(reason)) => {
+                    bail!("{reason}; try again later, or after `stint worker drain`")
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+fn bind() -> io::Result<UnixListener> {
+    let listener = std::os::unix::net::UnixListener::bind_addr(&address(std::process::id())?)?;
+    listener.set_nonblocking(true)?;
+    UnixListener::from_std(listener)
+}
+
+/// Accepts a request from the users who could also send this process a signal.
+async fn read_request(stream: &mut UnixStream) -> anyhow::Result<()> {
+    let (caller, own) = (stream.peer_cred()?.uid(), rustix::process::geteuid().as_raw());
+    if caller != 0 && caller != own {
+        bail!("permission denied: run `stint upgrade` as root or as the user of the process");
+    }
+    let mut request = [0; REQUEST.len()];
+    timeout(UPGRADE_REQUEST_MAX, stream.read_exact(&mut request)).await??;
+    if request != *REQUEST {
+        bail!("unknown request");
+    }
+    Ok(())
+}

@@ -1,0 +1,189 @@
+//! Executing the new program, and picking up in it where the old one stopped.
+//!
+//! The parcel crosses `exec` as standard output, to which replicas and workers never write. Its first section has
+//! the real standard output and the connection of `stint upgrade`; the worker's section follows.
+
+use std::convert::Infallible;
+use std::ffi::OsStr;
+use std::io;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::Context as _;
+use serde::{Deserialize, Serialize};
+use stint_work::Link;
+use stint_worker::{Adoption, Files, Handover, Parcel, Worker};
+use tokio::net::UnixStream;
+
+use super::Answer;
+use crate::exit::Exit;
+use crate::limits::UPGRADE_SIGNAL_WAIT;
+use crate::stops::Reasons;
+use crate::{args, print, supervisor};
+
+/// Set for a program that inherits a parcel. The value is the path to execute at the next upgrade.
+const PROGRAM_VARIABLE: &str = "STINT_HANDOVER";
+
+/// Set if the new program could not be executed and the old one was executed again. The value is the reason.
+const FAILURE_VARIABLE: &str = "STINT_HANDOVER_FAILURE";
+
+/// The first section of a parcel. It is part of [`Handover::FORMAT`].
+#[derive(Serialize, Deserialize)]
+struct Header {
+    stdout: usize,
+    requester: usize,
+    has_worker: bool,
+}
+
+/// An upgrade that can no longer be abandoned. Dropping it kills the runs.
+pub(crate) struct Switch {
+    pub(super) program: PathBuf,
+    pub(super) parcel: Parcel,
+}
+
+/// How a replica or worker ends.
+pub(crate) enum End {
+    Exit(Exit),
+    Upgrade(Switch, Reasons),
+}
+
+/// The inheritance of a program that was started by an upgrade.
+pub(crate) struct Resumed {
+    handover: Option<Handover>,
+    stream: OwnedFd,
+}
+
+/// The `stint upgrade` that waits for the outcome.
+pub(crate) struct Requester {
+    stream: OwnedFd,
+    adoption: Option<Adoption>,
+}
+
+/// Returns the path that this process was started from. Symbolic links stay unresolved, because an installation
+/// may point them at the new version.
+pub(super) fn program() -> PathBuf {
+    if let Some(path) = std::env::var_os(PROGRAM_VARIABLE) {
+        return path.into();
+    }
+    let path = Path::new(OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()));
+    let is_descriptor = path.starts_with("/proc") || path.starts_with("/dev/fd");
+    let path = std::path::absolute(path).ok().filter(|_| !is_descriptor);
+    path.or_else(|| std::env::current_exe().ok()).unwrap_or_default()
+}
+
+/// Creates a parcel with its first section.
+pub(super) fn parcel(requester: &UnixStream, has_worker: bool) -> io::Result<Parcel> {
+    let (parcel, mut files) = (Parcel::new()?, Files::default());
+    let (stdout, requester) = (files.add(io::stdout())?, files.add(requester)?);
+    parcel.put(&Header { stdout, requester, has_worker }, [&files])?;
+    Ok(parcel)
+}
+
+impl End {
+    /// Returns the exit code, or executes the new program. Call it after the runtime has shut down.
+    pub(crate) fn finish(self) -> anyhow::Result<Exit> {
+        let (switch, reasons) = match self {
+            Self::Exit(exit) => return Ok(exit),
+            Self::Upgrade(switch, reasons) => (switch, reasons),
+        };
+        stint_worker::block_signals()?;
+        if is_asked_to_stop(reasons)? {
+            stint_worker::forward_sigterm()?;
+        }
+        supervisor::alive();
+        let program = switch.program.display();
+        tracing::info!(%program, "executing the new program");
+        let error = switch.command(&switch.program)?.env_remove(FAILURE_VARIABLE).exec();
+        tracing::error!(%program, %error, "cannot execute the new program; resuming the old one");
+        let failure = format!("cannot run {program}: {error}");
+        let error = switch.command("/proc/self/exe")?.env(FAILURE_VARIABLE, failure).exec();
+        Err(error).context("cannot execute the old program again")
+    }
+}
+
+/// Returns whether a request to stop has arrived since the upgrade could last be abandoned.
+fn is_asked_to_stop(mut reasons: Reasons) -> io::Result<bool> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let asked = async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, reasons.next()).await };
+    Ok(runtime.block_on(asked).is_ok())
+}
+
+impl Switch {
+    fn command(&self, file: impl AsRef<OsStr>) -> io::Result<Command> {
+        let (mut command, mut args) = (Command::new(file), std::env::args_os());
+        command.arg0(args.next().unwrap_or_default()).args(args);
+        command.env(PROGRAM_VARIABLE, &self.program);
+        command.stdout(self.parcel.socket().try_clone_to_owned()?);
+        Ok(command)
+    }
+}
+
+impl Resumed {
+    /// Opens the inherited parcel, if an upgrade has started this program.
+    pub(crate) fn inherit() -> anyhow::Result<Option<Self>> {
+        let open = || {
+            let parcel = Parcel::open(io::stdout().as_fd().try_clone_to_owned()?);
+            let (header, mut files) = parcel.take::<Header>()?;
+            rustix::stdio::dup2_stdout(files.take(header.stdout)?)?;
+            let handover = header.has_worker.then(|| Handover::take(&parcel)).transpose()?;
+            anyhow::Ok(Self { handover, stream: files.take(header.requester)? })
+        };
+        let resumed = std::env::var_os(PROGRAM_VARIABLE).map(|_| open()).transpose();
+        resumed
+            .with_context(|| format!("{PROGRAM_VARIABLE} is set, but there is no valid handover"))
+    }
+
+    /// Starts the worker, if there is one, with the inherited runs, if there are any.
+    pub(crate) fn start_worker(
+        resumed: Option<Self>,
+        worker: Option<(Link, stint_worker::Config)>,
+    ) -> anyhow::Result<(Option<Worker>, Option<Requester>)> {
+        let (handover, stream) = resumed.map(|resumed| (resumed.handover, resumed.stream)).unzip();
+        let (worker, adoption) = match (worker, handover.flatten()) {
+            (Some((link, config)), Some(handover)) => {
+                let (worker, adoption) = Worker::resume(link, config, handover)?;
+                (Some(worker), Some(adoption))
+            }
+            (Some((link, config)), None) => (Some(Worker::start(link, config)?), None),
+            (None, _) => (None, None),
+        };
+        Ok((worker, stream.map(|stream| Requester { stream, adoption })))
+    }
+}
+
+impl Requester {
+    /// Reports the outcome of the upgrade once it is known.
+    pub(crate) async fn answer(requester: Option<Self>) -> Infallible {
+        if let Some(Self { stream, adoption }) = requester {
+            let runs = match adoption {
+                Some(adoption) => adoption.confirmed().await,
+                None => Some(0),
+            };
+            let answer = outcome(runs);
+            if let Ok(mut stream) = UnixStream::from_std(stream.into()) {
+                answer.send(&mut stream).await.ok();
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+fn outcome(runs: Option<usize>) -> Answer {
+    let version = args::LONG_VERSION.as_str();
+    match (std::env::var(FAILURE_VARIABLE), runs) {
+        (Ok(failure), _) => {
+            Answer::Failed(format!("upgrade failed, the old program keeps running: {failure}"))
+        }
+        (Err(_), Some(runs)) => {
+            tracing::info!(version, runs, "upgrade finished");
+            Answer::Done(format!("runs stint {version} and kept {}", print::counted(runs, "run")))
+        }
+        (Err(_), None) => Answer::Failed(format!(
+            "it runs stint {version}, but its lease expired during the upgrade, which killed its \
+             runs; raise worker.lease_ttl if it starts slowly"
+        )),
+    }
+}

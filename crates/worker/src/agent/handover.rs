@@ -1,0 +1,256 @@
+//! The agent's part of an upgrade: handing its runs to the next program, and adopting those of the previous one.
+//!
+//! A handover needs every run parked, every result reported, and a renewal confirmed after that, so that the next
+//! program has nearly a whole lease to start in. The agent claims nothing meanwhile, so it gives up quickly and
+//! leaves retrying to the caller.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use stint_core::{Epoch, LeaseId};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+
+use super::Agent;
+use super::life::Life;
+use crate::clock::Boottime;
+use crate::error::Error;
+use crate::handover::{Adoption, Handover, Parcel, Parked, format};
+use crate::limits::{HANDOVER_JOBS_NAMED_MAX, HANDOVER_WAIT_MAX};
+use crate::orders::Orders;
+use crate::{process, run};
+
+/// A request to add the worker's state to a parcel and stop.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) parcel: Parcel,
+    pub(crate) reply: oneshot::Sender<Result<Parcel, Error>>,
+}
+
+/// The agent's state for upgrades.
+pub(super) struct Upgrade {
+    requester: mpsc::Sender<Request>,
+    requests: mpsc::Receiver<Request>,
+    outgoing: Option<Outgoing>,
+    incoming: Option<Incoming>,
+    /// When the last confirmed renewal of this program was sent.
+    renewed_at: Option<Boottime>,
+}
+
+/// A handover in progress. Dropping it lets the runs continue.
+pub(super) struct Outgoing {
+    request: Request,
+    give_up_at: Instant,
+    arrivals: mpsc::UnboundedReceiver<Parked>,
+    parked: BTreeMap<LeaseId, Parked>,
+    /// When only the last renewal was still missing.
+    ready_at: Option<Boottime>,
+}
+
+/// An adoption that is not confirmed yet.
+struct Incoming {
+    epoch: Epoch,
+    runs: usize,
+    /// Whether the worker has read the declared actions and inspected its machine.
+    can_offer: bool,
+    confirm: oneshot::Sender<usize>,
+}
+
+/// An event that concerns a handover.
+pub(super) enum Event {
+    Requested(Request),
+    Parked(Box<Parked>),
+    TimedOut,
+}
+
+impl Upgrade {
+    pub(super) fn new() -> Self {
+        let (requester, requests) = mpsc::channel(1);
+        Self { requester, requests, outgoing: None, incoming: None, renewed_at: None }
+    }
+
+    /// Waits for the next event. Cancel safe.
+    pub(super) async fn next(&mut self) -> Event {
+        let Some(outgoing) = &mut self.outgoing else {
+            return Event::Requested(self.requests.recv().await.expect("`self` holds a sender"));
+        };
+        tokio::select! {
+            Some(parked) = outgoing.arrivals.recv() => Event::Parked(Box::new(parked)),
+            () = tokio::time::sleep_until(outgoing.give_up_at) => Event::TimedOut,
+        }
+    }
+
+    pub(super) fn renewed(&mut self, sent: Boottime) {
+        self.renewed_at = self.renewed_at.max(Some(sent));
+    }
+
+    pub(super) fn may_claim(&self) -> bool {
+        self.outgoing.is_none() && self.incoming.is_none()
+    }
+
+    /// Returns false until a new program knows what it can run. An offer made earlier would withdraw actions and
+    /// labels, and a job taken earlier might not find its action.
+    pub(super) fn knows_its_actions(&self) -> bool {
+        self.incoming.as_ref().is_none_or(|incoming| incoming.can_offer)
+    }
+}
+
+impl Agent {
+    /// Returns the channel for requesting a handover.
+    pub(crate) fn handover_requests(&self) -> mpsc::Sender<Request> {
+        self.upgrade.requester.clone()
+    }
+
+    pub(super) fn hear_of_handover(&mut self, event: Event) {
+        match event {
+            Event::Requested(request) => {
+                self.upgrade.outgoing = Some(Outgoing {
+                    request,
+                    give_up_at: Instant::now() + HANDOVER_WAIT_MAX,
+                    arrivals: self.context.parking.ask(),
+                    parked: BTreeMap::new(),
+                    ready_at: None,
+                });
+            }
+            Event::Parked(parked) => {
+                if let Some(outgoing) = &mut self.upgrade.outgoing {
+                    outgoing.parked.insert(parked.lease, *parked);
+                }
+            }
+            Event::TimedOut => {
+                if let Some(outgoing) = self.upgrade.outgoing.take() {
+                    let reason = self.obstacle(&outgoing);
+                    outgoing.fail(Error::Busy(reason));
+                }
+            }
+        }
+    }
+
+    fn obstacle(&self, outgoing: &Outgoing) -> String {
+        let busy = self.inventory.running().filter(|lease| !outgoing.parked.contains_key(lease));
+        let jobs = busy.filter_map(|lease| self.inventory.job(lease));
+        let jobs: Vec<_> = jobs.take(HANDOVER_JOBS_NAMED_MAX).map(|job| job.to_string()).collect();
+        if jobs.is_empty() {
+            return "the cluster has not confirmed the worker's lease and results".to_owned();
+        }
+        format!(
+            "jobs that are starting, ending, sending a request or compacting must finish first: {}",
+            jobs.join(", ")
+        )
+    }
+
+    /// Advances a handover. Returns it once the worker's state is in its parcel.
+    pub(super) fn hand_over(&mut self, now: Instant) -> Option<Outgoing> {
+        let mut outgoing = self.upgrade.outgoing.take()?;
+        if self.farewell.is_some() || outgoing.request.reply.is_closed() {
+            return None;
+        }
+        let Life::Living(epoch) = self.life else {
+            outgoing.fail(Error::Busy("the worker has no lease from the cluster".to_owned()));
+            return None;
+        };
+        let is_ready = outgoing.parked.len() == self.inventory.running().len()
+            && self.inventory.is_reported()
+            && !self.in_flight.is_claim;
+        if is_ready && outgoing.ready_at.is_none() {
+            outgoing.ready_at = Some(self.context.lease.now());
+            self.renewal.at = now;
+        }
+        let is_fresh = |sent: &Boottime| is_ready && Some(*sent) >= outgoing.ready_at;
+        let Some(renewed_at) = self.upgrade.renewed_at.filter(is_fresh) else {
+            self.upgrade.outgoing = Some(outgoing);
+            return None;
+        };
+        match self.pack(&mut outgoing, epoch, renewed_at) {
+            Ok(()) => Some(outgoing),
+            Err(error) => {
+                outgoing.fail(Error::Handover(error));
+                None
+            }
+        }
+    }
+
+    fn pack(&self, outgoing: &mut Outgoing, epoch: Epoch, renewed_at: Boottime) -> io::Result<()> {
+        let take = |parked: &mut Parked| {
+            std::mem::replace(&mut parked.saved, Err(io::ErrorKind::NotFound.into()))
+        };
+        let worker = format::Worker {
+            epoch: epoch.0,
+            ttl_ms: u64::try_from(self.config.ttl.as_millis()).unwrap_or(u64::MAX),
+            renewed_at: renewed_at.into(),
+            last_lease: self.last_lease.0,
+            offer_number: self.untold.number,
+            runs: outgoing.parked.values_mut().map(take).collect::<io::Result<_>>()?,
+        };
+        outgoing.request.parcel.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
+    }
+
+    /// Has all runs let go of their guardians, returns the parcel, and waits for the worker's owner to end it.
+    pub(super) async fn release(&mut self, outgoing: Outgoing) {
+        tracing::info!(runs = outgoing.parked.len(), "handing the runs over to the new program");
+        for parked in outgoing.parked.into_values() {
+            parked.release.send(()).ok();
+        }
+        while self.runs.join_next().await.is_some() {}
+        // If the requester is gone, dropping the parcel kills the runs.
+        outgoing.request.reply.send(Ok(outgoing.request.parcel)).ok();
+        (&mut self.shutdown).await.ok();
+    }
+
+    /// Continues the epoch and the runs of the previous program. Call it before any guardian is started.
+    pub(crate) fn adopt(&mut self, handover: Handover) -> io::Result<Adoption> {
+        let Handover { worker, mut files } = handover;
+        let (epoch, runs) = (Epoch(worker.epoch), worker.runs.len());
+        self.life = Life::Living(epoch);
+        self.last_lease = LeaseId(worker.last_lease);
+        self.untold.number = worker.offer_number;
+        self.renewed(worker.renewed_at.into());
+        self.ended_marks = self.context.notes.marks()?;
+        let mut guardians = BTreeSet::new();
+        for saved in worker.runs {
+            let mark = saved.mark.parse()?;
+            let guardian = saved.work.guardian();
+            if let Some(guardian) = guardian {
+                self.ended_marks.remove(&guardian.mark.parse()?);
+                guardians.insert(guardian.pid);
+            }
+            let has_process = guardian.is_some();
+            let files = files.split_front(saved.file_count);
+            let (sender, orders) = watch::channel(Orders::default());
+            let run = run::adopt(self.context.clone(), (epoch, mark), (saved, files), orders);
+            self.inventory.begin(mark, sender, self.runs.spawn(run).id(), has_process);
+        }
+        process::reap_children_except(&guardians)?;
+        let (confirm, confirmed) = oneshot::channel();
+        if self.context.lease.is_valid() {
+            tracing::info!(%epoch, runs, "adopted the runs of the previous program");
+            self.upgrade.incoming = Some(Incoming { epoch, runs, can_offer: false, confirm });
+        } else {
+            self.end_life("its lease expired during the upgrade");
+        }
+        Ok(Adoption(confirmed))
+    }
+
+    /// Advances an adoption: the worker offers what this program can run, and claims once the cluster knows that.
+    pub(super) fn confirm_adoption(&mut self) {
+        let Some(mut incoming) = self.upgrade.incoming.take() else { return };
+        if self.life.epoch() != Some(incoming.epoch) {
+            return;
+        }
+        if !incoming.can_offer && self.declared.is_known() && self.findings.inspections.is_empty() {
+            incoming.can_offer = true;
+            self.untold.add();
+        }
+        if incoming.can_offer && self.untold.is_empty() && self.upgrade.renewed_at.is_some() {
+            incoming.confirm.send(incoming.runs).ok();
+        } else {
+            self.upgrade.incoming = Some(incoming);
+        }
+    }
+}
+
+impl Outgoing {
+    fn fail(self, error: Error) {
+        self.request.reply.send(Err(error)).ok();
+    }
+}

@@ -1,0 +1,285 @@
+//! The state that one program passes to the next, as JSON.
+//!
+//! Every later build must read what a release has written: add fields with a default, and never rename or remove
+//! one. Raise [`Handover::FORMAT`](super::Handover::FORMAT) with each change after a release, so that older
+//! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
+//! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`guardian/wire.rs`), and the notes of runs.
+
+use std::io;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use stint_core::LeaseId;
+use tokio::time::Instant;
+
+use crate::clock::Boottime;
+use crate::proc;
+
+/// The index of a descriptor among those of its run.
+pub(crate) type FileIndex = usize;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Worker {
+    pub(crate) epoch: u64,
+    /// The lease length that the cluster has for this epoch.
+    pub(crate) ttl_ms: u64,
+    /// When the last confirmed renewal was sent.
+    pub(crate) renewed_at: Time,
+    pub(crate) last_lease: u64,
+    pub(crate) offer_number: u64,
+    pub(crate) runs: Vec<Run>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) mark: Mark,
+    /// The number of its descriptors. They follow those of the previous run.
+    pub(crate) file_count: usize,
+    pub(crate) stop: Stop,
+    pub(crate) work: Work,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Work {
+    Sleep { end: Option<Time> },
+    Process { guarded: Guarded, warm: Option<Warm>, background: Background },
+    Container { guarded: Guarded, container: Container },
+}
+
+/// How a run treats the processes that outlive its first one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Background {
+    Kill,
+    Wait,
+    /// The run is waiting for them. Its first process exited with this code.
+    AfterCode(i32),
+    /// The run is waiting for them. Its first process was killed by this signal.
+    AfterSignal(i32),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    pub(crate) job: String,
+    pub(crate) lease: u64,
+}
+
+/// Nanoseconds on the boot-time clock.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Time(u64);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Stop {
+    pub(crate) deadline: Option<Time>,
+    pub(crate) kill_after_ms: u64,
+    pub(crate) ending: Option<Ending>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Ending {
+    pub(crate) reason: Reason,
+    pub(crate) kill_at: Option<Time>,
+    pub(crate) is_terminated: bool,
+    pub(crate) is_killed: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Reason {
+    Canceled,
+    Deadline,
+    Shutdown,
+}
+
+/// The parts that processes and containers have in common.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Guarded {
+    pub(crate) guardian: Guardian,
+    pub(crate) pump: Pump,
+    pub(crate) result: Slot,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Guardian {
+    pub(crate) pid: i32,
+    pub(crate) socket: FileIndex,
+    /// The mark of its note and cgroup: for a warm process, that of its first job.
+    pub(crate) mark: Mark,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Slot {
+    pub(crate) path: PathBuf,
+    pub(crate) lent: Option<(u32, PathBuf)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Pump {
+    /// The number of the first line that the cluster has not confirmed.
+    pub(crate) next: u64,
+    /// The lines that may already be in the log under the numbers from `next` on.
+    pub(crate) batch: Vec<Line>,
+    pub(crate) output: Output,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Output {
+    pub(crate) sources: [Option<Source>; 2],
+    pub(crate) allowance: Allowance,
+    pub(crate) waiting: Vec<Line>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Source {
+    pub(crate) pipe: FileIndex,
+    pub(crate) splitter: Splitter,
+    pub(crate) piece_at: Option<Time>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Splitter {
+    pub(crate) stream: Stream,
+    pub(crate) line_bytes_max: usize,
+    pub(crate) rest: Vec<u8>,
+    pub(crate) pieces: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Allowance {
+    pub(crate) line_bytes_max: usize,
+    pub(crate) lines_max: u64,
+    pub(crate) bytes_max: u64,
+    pub(crate) lines_left: u64,
+    pub(crate) bytes_left: u64,
+    pub(crate) is_exhausted: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Line(Stream, String);
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Stream {
+    Out,
+    Err,
+    Note,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Warm {
+    pub(crate) socket: FileIndex,
+    pub(crate) unsent: Vec<u8>,
+    pub(crate) heard: Vec<u8>,
+    pub(crate) turn: Turn,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Turn {
+    Working,
+    Answered,
+    Silent,
+    Deaf,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Container {
+    /// The path of the engine's socket.
+    pub(crate) engine: PathBuf,
+    /// The container's path in the engine's API.
+    pub(crate) path: String,
+    pub(crate) attached: Attached,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Attached {
+    pub(crate) socket: Option<FileIndex>,
+    pub(crate) pipes: [FileIndex; 2],
+    /// A pidfd of the container's first process.
+    pub(crate) first: Option<FileIndex>,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) frame_left: usize,
+    pub(crate) is_stderr: bool,
+}
+
+impl Work {
+    pub(crate) fn guardian(&self) -> Option<&Guardian> {
+        match self {
+            Self::Sleep { .. } => None,
+            Self::Process { guarded, .. } | Self::Container { guarded, .. } => {
+                Some(&guarded.guardian)
+            }
+        }
+    }
+}
+
+impl Mark {
+    pub(crate) fn parse(&self) -> io::Result<proc::Mark> {
+        let invalid = |_| io::Error::other(format!("invalid job ID {:?}", self.job));
+        Ok(proc::Mark { lease: LeaseId(self.lease), job: self.job.parse().map_err(invalid)? })
+    }
+}
+
+impl From<proc::Mark> for Mark {
+    fn from(mark: proc::Mark) -> Self {
+        Self { job: mark.job.to_string(), lease: mark.lease.0 }
+    }
+}
+
+impl From<Boottime> for Time {
+    fn from(time: Boottime) -> Self {
+        Self(time.nanoseconds())
+    }
+}
+
+impl From<Time> for Boottime {
+    fn from(time: Time) -> Self {
+        Self::from_nanoseconds(time.0)
+    }
+}
+
+/// An instant in the past becomes the present, in both directions.
+impl From<Instant> for Time {
+    fn from(at: Instant) -> Self {
+        Boottime::now().plus(at.saturating_duration_since(Instant::now())).into()
+    }
+}
+
+impl From<Time> for Instant {
+    fn from(at: Time) -> Self {
+        Self::now() + Boottime::from(at).since(Boottime::now())
+    }
+}
+
+impl From<&stint_core::Line> for Line {
+    fn from(line: &stint_core::Line) -> Self {
+        Self(line.stream.into(), line.text.clone())
+    }
+}
+
+impl From<Line> for stint_core::Line {
+    fn from(Line(stream, text): Line) -> Self {
+        Self { stream: stream.into(), text }
+    }
+}
+
+impl From<stint_core::Stream> for Stream {
+    fn from(stream: stint_core::Stream) -> Self {
+        match stream {
+            stint_core::Stream::Out => Self::Out,
+            stint_core::Stream::Err => Self::Err,
+            stint_core::Stream::Note => Self::Note,
+        }
+    }
+}
+
+impl From<Stream> for stint_core::Stream {
+    fn from(stream: Stream) -> Self {
+        match stream {
+            Stream::Out => Self::Out,
+            Stream::Err => Self::Err,
+            Stream::Note => Self::Note,
+        }
+    }
+}

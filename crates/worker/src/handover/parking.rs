@@ -1,0 +1,74 @@
+//! How the agent asks runs to save their state and wait.
+//!
+//! A parked run reads nothing from its guardian and its pipes, so its saved state stays exact. It keeps everything
+//! that it owns, and its guardian still receives renewals. If the handover is abandoned, the run just continues.
+
+use std::io;
+
+use stint_core::LeaseId;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::{Files, format};
+use crate::proc::Mark;
+use crate::stop::Stop;
+
+/// The agent's request to park, shared by all runs of a worker.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Parking(watch::Sender<Option<mpsc::UnboundedSender<Parked>>>);
+
+/// A run's permission to park once.
+pub(crate) struct Ticket(mpsc::UnboundedSender<Parked>);
+
+/// A run that waits for the agent's decision. Dropping this lets it continue.
+#[derive(Debug)]
+pub(crate) struct Parked {
+    pub(crate) lease: LeaseId,
+    pub(crate) saved: io::Result<format::Run>,
+    pub(crate) files: Files,
+    /// Tells the run that the next program owns it now.
+    pub(crate) release: oneshot::Sender<()>,
+}
+
+impl Parking {
+    /// Asks all present and future runs to park, until the receiver is dropped. It holds one item per run at most.
+    pub(crate) fn ask(&self) -> mpsc::UnboundedReceiver<Parked> {
+        let (sender, parked) = mpsc::unbounded_channel();
+        self.0.send_replace(Some(sender));
+        parked
+    }
+
+    /// Waits until runs are asked to park. Cancel safe.
+    pub(crate) async fn asked(&self) -> Ticket {
+        let mut requests = self.0.subscribe();
+        loop {
+            let sender = requests.borrow_and_update().clone();
+            if let Some(sender) = sender.filter(|sender| !sender.is_closed()) {
+                return Ticket(sender);
+            }
+            requests.changed().await.expect("`self` holds the sender");
+        }
+    }
+}
+
+impl Ticket {
+    /// Saves a run and waits. Returns true if the run was handed over: the caller must then end without killing or
+    /// removing anything.
+    pub(crate) async fn park(
+        self,
+        mark: Mark,
+        stop: &Stop,
+        save: impl FnOnce(&mut Files) -> io::Result<format::Work>,
+    ) -> bool {
+        let mut files = Files::default();
+        let saved = save(&mut files).map(|work| format::Run {
+            mark: mark.into(),
+            file_count: files.count(),
+            stop: stop.save(),
+            work,
+        });
+        let (release, released) = oneshot::channel();
+        // If the agent has given up already, this drops `release`.
+        self.0.send(Parked { lease: mark.lease, saved, files, release }).ok();
+        released.await.is_ok()
+    }
+}

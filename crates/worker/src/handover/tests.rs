@@ -1,0 +1,69 @@
+//! The formats that one build promises to the next.
+
+use std::fs::File;
+use std::io::{Read as _, Write as _};
+
+use rustix::process::Pid;
+use serde_json::Value;
+
+use super::*;
+use crate::clock::Boottime;
+use crate::guardian::wire::{End, Ended, Order, Report};
+use crate::limits::PACKET_FILES_MAX;
+
+#[test]
+fn format_1_is_read_without_loss() {
+    let golden = include_str!("format-1.json");
+    let worker: format::Worker = serde_json::from_str(golden).unwrap();
+    assert!(worker.runs.iter().all(|run| run.mark.parse().is_ok()));
+    assert_eq!(serde_json::to_value(worker).unwrap(), golden.parse::<Value>().unwrap());
+    assert!(Handover::is_readable(1));
+    assert!(!Handover::is_readable(Handover::FORMAT + 1));
+}
+
+#[test]
+fn packets_of_adopted_guardians_do_not_change() {
+    for (order, packet) in [
+        (Order::Renew(Boottime::from_nanoseconds(258)), b"R\x02\x01\0\0\0\0\0\0".as_slice()),
+        (Order::Terminate, b"T"),
+        (Order::Kill, b"K"),
+    ] {
+        assert_eq!(order.encode(), packet, "{order:?}");
+    }
+    let end = |how, is_by_order, is_lapsed| Report::Ended(End { how, is_by_order, is_lapsed });
+    for (packet, report) in [
+        (b"P\x01\0\0\0".as_slice(), Report::Started(Some(Pid::INIT))),
+        (b"P\0\0\0\0", Report::Started(None)),
+        (b"Fwhy", Report::Failed("why".to_owned())),
+        (b"E\0\x01\0\x03\0\0\0", end(Ended::Code(3), true, false)),
+        (b"E\x01\0\x01\x09\0\0\0", end(Ended::Signal(9), false, true)),
+        (b"Lsleep", Report::Left("sleep".to_owned())),
+        (b"G", Report::Gone),
+        (b"S", Report::Spare),
+    ] {
+        assert_eq!(Report::decode(packet), Some(report));
+    }
+}
+
+#[test]
+fn a_parcel_carries_more_descriptors_than_a_packet() {
+    let (reader, mut writer) = io::pipe().unwrap();
+    let mut files = Files::default();
+    for _ in 0..PACKET_FILES_MAX {
+        files.add(&writer).unwrap();
+    }
+    let index = files.add(&reader).unwrap();
+    let parcel = Parcel::new().unwrap();
+    parcel.put(&"first", [&files]).unwrap();
+    parcel.put(&"second", []).unwrap();
+    let inherited = Parcel::open(parcel.socket().try_clone_to_owned().unwrap());
+    drop((parcel, files, reader));
+
+    let (state, mut files) = inherited.take::<String>().unwrap();
+    writer.write_all(b"x").unwrap();
+    let mut byte = [0];
+    File::from(files.take(index).unwrap()).read_exact(&mut byte).unwrap();
+    assert_eq!((state.as_str(), &byte), ("first", b"x"));
+    assert_eq!(inherited.take::<String>().unwrap().0, "second");
+    assert!(inherited.take::<String>().is_err());
+}

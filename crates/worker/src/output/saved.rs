@@ -1,0 +1,68 @@
+//! Saving and restoring a run's output across an upgrade.
+
+use std::io;
+use std::sync::Arc;
+
+use stint_core::Line;
+use tokio::net::unix::pipe;
+
+use super::{Allowance, Output, Pipe, Source, Splitter};
+use crate::handover::{Files, format};
+use crate::limits::READ_BYTES;
+
+impl Output {
+    /// Saves everything that was read and not taken. The output must not be closed.
+    pub(crate) fn save(&self, files: &mut Files) -> io::Result<format::Output> {
+        let Self {
+            sources: [out, err],
+            allowance,
+            waiting,
+            is_errs_turn: _,
+            waiting_bytes: _,
+            last: _,
+            pulse: _,
+        } = self;
+        let mut save =
+            |source: Option<&Source>| source.map(|source| source.save(files)).transpose();
+        Ok(format::Output {
+            sources: [save(out.as_ref())?, save(err.as_ref())?],
+            allowance: allowance.save(),
+            waiting: waiting.iter().map(Into::into).collect(),
+        })
+    }
+
+    pub(crate) fn restore(saved: format::Output, files: &mut Files) -> io::Result<Self> {
+        let mut restore = |source| Source::restore(source, files);
+        let [out, err] = saved.sources.map(|source| source.map(&mut restore).transpose());
+        let waiting: Vec<Line> = saved.waiting.into_iter().map(Into::into).collect();
+        Ok(Self {
+            sources: [out?, err?],
+            is_errs_turn: false,
+            allowance: Allowance::restore(&saved.allowance),
+            waiting_bytes: waiting.iter().map(|line| line.text.len()).sum(),
+            waiting: waiting.into(),
+            last: None,
+            pulse: Arc::default(),
+        })
+    }
+}
+
+impl Source {
+    fn save(&self, files: &mut Files) -> io::Result<format::Source> {
+        let pipe = match &self.pipe {
+            Pipe::Open(pipe) => files.add(pipe)?,
+            Pipe::Closing { end, .. } => files.add(end)?,
+        };
+        let piece_at = self.piece_at.map(Into::into);
+        Ok(format::Source { pipe, splitter: self.splitter.save(), piece_at })
+    }
+
+    fn restore(saved: format::Source, files: &mut Files) -> io::Result<Self> {
+        Ok(Self {
+            pipe: Pipe::Open(pipe::Receiver::from_owned_fd(files.take(saved.pipe)?)?),
+            buffer: vec![0; READ_BYTES],
+            splitter: Splitter::restore(saved.splitter),
+            piece_at: saved.piece_at.map(Into::into),
+        })
+    }
+}

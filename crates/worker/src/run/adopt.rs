@@ -1,0 +1,116 @@
+//! Saving a run for the next program, and continuing a run of the previous one.
+
+use std::io;
+
+use rustix::process::Pid;
+use stint_core::{Epoch, Exit};
+use tokio::sync::watch;
+
+use super::follow::Followed;
+use super::pool::Round;
+use super::start::Guardian;
+use super::warm::Warm;
+use super::{Context, Lines};
+use crate::guardian::wire::Order;
+use crate::handover::{Files, format};
+use crate::orders::Orders;
+use crate::proc::Mark;
+use crate::process::{Process, Told as _};
+use crate::pump::{Channel, Pump};
+use crate::result::Slot;
+use crate::stop::Stop;
+use crate::{builtin, container};
+
+/// A process or container that has a guardian.
+pub(crate) struct Running {
+    pub(crate) mark: Mark,
+    pub(crate) guardian: Guardian,
+    pub(crate) lines: Lines,
+    pub(crate) slot: Slot,
+}
+
+/// Continues a run that the previous program has saved. Returns like [`command`](super::command).
+pub(crate) async fn adopt(
+    context: Context,
+    (epoch, mark): (Epoch, Mark),
+    (saved, mut files): (format::Run, Files),
+    mut orders: watch::Receiver<Orders>,
+) -> Option<Exit> {
+    let stop = Stop::restore(saved.stop);
+    let continuing = async {
+        let mut restore = |saved| Running::restore(&context, (epoch, mark), saved, &mut files);
+        io::Result::Ok(match saved.work {
+            format::Work::Sleep { end } => {
+                let end = end.map(Into::into);
+                builtin::sleep_until_end(mark, end, stop, &context.parking, &mut orders).await
+            }
+            format::Work::Process { guarded, warm, background } => {
+                let running = restore(guarded)?;
+                let warm =
+                    warm.map(|warm| Warm::restore(&context, warm, &mut files)).transpose()?;
+                // A guardian of another build cannot be given a new run.
+                let rounds = (Round::PAST, Round::PAST);
+                Followed { context: &context, running, warm, stop, background }
+                    .follow(rounds, &mut orders)
+                    .await
+            }
+            format::Work::Container { guarded, container } => {
+                let running = restore(guarded)?;
+                container::adopt(&context, running, (container, files), stop, &mut orders).await?
+            }
+        })
+    };
+    Box::pin(continuing).await.unwrap_or_else(|error| {
+        tracing::error!(job = %mark.job, %error, "cannot adopt a run after the upgrade");
+        None
+    })
+}
+
+impl Running {
+    pub(crate) fn save(&mut self, files: &mut Files) -> io::Result<format::Guarded> {
+        let Guardian { process, mark, .. } = &self.guardian;
+        let guardian = format::Guardian {
+            pid: process.guardian().as_raw_nonzero().get(),
+            socket: files.add(process.socket())?,
+            mark: (*mark).into(),
+        };
+        Ok(format::Guarded {
+            guardian,
+            pump: self.lines.pump.save(files)?,
+            result: self.slot.save(),
+        })
+    }
+
+    /// Lets go of the run without killing it or removing its result file.
+    pub(crate) fn release(self) {
+        self.guardian.process.release();
+        std::mem::forget(self.slot);
+    }
+
+    fn restore(
+        context: &Context,
+        (epoch, mark): (Epoch, Mark),
+        saved: format::Guarded,
+        files: &mut Files,
+    ) -> io::Result<Self> {
+        let slot = Slot::restore(saved.result);
+        let guardian = Guardian::adopt(context, &saved.guardian, files)?;
+        let cluster = std::sync::Arc::clone(&context.cluster);
+        let channel = Channel { worker: cluster.me(), cluster, epoch, mark };
+        let lines = Lines::new(Pump::restore(channel, saved.pump, files)?);
+        Ok(Self { mark, guardian, lines, slot })
+    }
+}
+
+impl Guardian {
+    fn adopt(context: &Context, saved: &format::Guardian, files: &mut Files) -> io::Result<Self> {
+        let pid = Pid::from_raw(saved.pid).ok_or(io::ErrorKind::InvalidData)?;
+        let process = Process::adopt(pid, files.take(saved.socket)?)?;
+        let mark = saved.mark.parse()?;
+        let guarded = context.lease.guard(mark, process.link());
+        let (guarded, until) = guarded.ok_or_else(|| io::Error::other("the lease has expired"))?;
+        // The agent may have renewed the lease before this task started.
+        process.link().tell(&Order::Renew(until));
+        Ok(Self { process, mark, has_own_pids: false, _guarded: guarded })
+    }
+}

@@ -1,0 +1,178 @@
+//! Following a started process to its end, in the program that started it or in a later one.
+
+use std::sync::Arc;
+
+use stint_core::{Exit, ExitCause};
+use tokio::sync::watch;
+
+use super::pool::Round;
+use super::warm::{self, Warm};
+use super::watched::{Rest, Watched, clear};
+use super::{Context, Finish, Running, conclude, exit};
+use crate::guardian::wire::{End, Ended};
+use crate::handover::format::{self, Background};
+use crate::handover::{Files, Ticket};
+use crate::orders::Orders;
+use crate::stop::Stop;
+
+/// A process that has its job.
+pub(super) struct Followed<'a> {
+    pub(super) context: &'a Context,
+    pub(super) running: Running,
+    pub(super) warm: Option<Warm>,
+    pub(super) stop: Stop,
+    pub(super) background: Background,
+}
+
+/// The state of a run after its first process has ended or answered.
+struct Finished {
+    finish: Finish,
+    /// Whether the lease is still the worker's.
+    is_ours: bool,
+    /// Whether the end of the lease has killed the run.
+    is_lapsed: bool,
+    /// `None` for a warm process that waits for another job.
+    rest: Option<Rest>,
+    /// Whether the first process ended without any order from the worker.
+    is_undisturbed: bool,
+}
+
+impl Followed<'_> {
+    /// Returns when the process is gone or waits for another job, and its output is in the log. Returns `None` if
+    /// the lease is lost or the run is handed over.
+    pub(super) async fn follow(
+        mut self,
+        (spare_round, warm_round): (Round, Round),
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<Exit> {
+        let Some(finished) = self.until_finished(orders).await else {
+            self.running.release();
+            return None;
+        };
+        let Self { context, running, warm, stop, .. } = self;
+        let Running { mark: job_mark, guardian, mut lines, slot } = running;
+        let (notes, mark) = (&context.notes, guardian.mark);
+        let (mut left, mut stays) = (None, None);
+        match finished.rest {
+            None => stays = warm.map(|warm| (guardian, warm)),
+            // An order that is still on its way must not meet another run.
+            Some(Rest::Spare) if finished.is_undisturbed => {
+                notes.end(mark.lease);
+                context.spare.put(spare_round, guardian);
+            }
+            Some(rest) => {
+                left = lines.during(clear(guardian.process, rest, Arc::clone(notes), mark)).await;
+            }
+        }
+        let left =
+            left.map(|names| format!("killed what the job had left behind when it ended: {names}"));
+        // What was killed because the lease was over is nobody's result.
+        if !finished.is_ours || finished.is_lapsed {
+            return None;
+        }
+        let ended = (exit(finished.finish, &stop), left);
+        let exit = conclude(context, job_mark, ended, (slot, lines), orders).await;
+        // Only now its pipes are empty.
+        match stays {
+            Some(stays) if exit.is_some() => {
+                notes.keep(mark.lease);
+                context.warm.put(warm_round, stays);
+            }
+            Some(stays) => warm::end(stays),
+            None => {}
+        }
+        exit
+    }
+
+    /// Waits for the first process and for those it leaves behind. Returns `None` if the run is handed over.
+    async fn until_finished(&mut self, orders: &mut watch::Receiver<Orders>) -> Option<Finished> {
+        let (is_ours, finish) = self.until_first_ends(orders).await?;
+        let lease = &self.context.lease;
+        let is_lapsed = finish.is_lapsed(lease);
+        let is_undisturbed = is_ours && self.stop.cause() == ExitCause::Own;
+        let mut finished = Finished { finish, is_ours, is_lapsed, rest: None, is_undisturbed };
+        let warm = self.warm.as_ref().filter(|_| is_undisturbed);
+        let is_missed = warm.is_some_and(Warm::has_missed_its_job);
+        let watched = Watched::of(self.context, &self.running.guardian);
+        if !(warm.is_some_and(Warm::takes_another) && watched.pause().await) {
+            // One that does not stay learns so by the end of its input.
+            self.warm = None;
+            let waits = self.background != Background::Kill && is_undisturbed && !is_lapsed;
+            let (is_ours, rest) = match finished.finish {
+                Finish::Ended(end) if waits && !is_missed => {
+                    self.background = match end.how {
+                        Ended::Code(code) => Background::AfterCode(code),
+                        Ended::Signal(signal) => Background::AfterSignal(signal),
+                    };
+                    let waited = self.until_background_ends(&mut finished.finish, orders).await?;
+                    // The guardian does not report whether the end of the lease killed them.
+                    finished.is_lapsed = waited.1 != Rest::Spare && lease.may_have_killed();
+                    waited
+                }
+                Finish::Ended(_) if is_ours => {
+                    let lines = &mut self.running.lines;
+                    let pulse = lines.pump.output.pulse();
+                    watched.wait_for_rest(&pulse, &mut self.stop, orders, lines).await
+                }
+                Finish::Ended(_) | Finish::Failed(_) => (is_ours, Rest::Ending),
+                Finish::Lost => (is_ours, Rest::Unknown),
+            };
+            (finished.is_ours, finished.rest) = (is_ours, Some(rest));
+        }
+        if is_missed {
+            let reason = "its warm process ended without reading this job";
+            finished.finish = Finish::Failed(reason.to_owned());
+        }
+        Some(finished)
+    }
+
+    async fn until_first_ends(
+        &mut self,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<(bool, Finish)> {
+        let how = loop {
+            match self.background {
+                Background::AfterCode(code) => break Ended::Code(code),
+                Background::AfterSignal(signal) => break Ended::Signal(signal),
+                Background::Kill | Background::Wait => {}
+            }
+            let Running { guardian, lines, .. } = &mut self.running;
+            let watched = Watched::of(self.context, guardian);
+            match watched.supervise(self.warm.as_mut(), &mut self.stop, orders, lines).await {
+                Ok(ended) => return Some(ended),
+                Err(ticket) => self.park(ticket).await?,
+            }
+        };
+        Some((true, Finish::Ended(End { how, is_by_order: false, is_lapsed: false })))
+    }
+
+    async fn until_background_ends(
+        &mut self,
+        finish: &mut Finish,
+        orders: &mut watch::Receiver<Orders>,
+    ) -> Option<(bool, Rest)> {
+        loop {
+            let Running { guardian, lines, .. } = &mut self.running;
+            let watched = Watched::of(self.context, guardian);
+            let ticket = tokio::select! {
+                biased;
+                ticket = self.context.parking.asked() => ticket,
+                waited = watched.wait_for_background(finish, &mut self.stop, orders, lines) => {
+                    return Some(waited);
+                }
+            };
+            self.park(ticket).await?;
+        }
+    }
+
+    /// Saves the run and waits. Returns `None` if it is handed over.
+    async fn park(&mut self, ticket: Ticket) -> Option<()> {
+        let mark = self.running.mark;
+        let save = |files: &mut Files| {
+            let guarded = self.running.save(files)?;
+            let warm = self.warm.as_ref().map(|warm| warm.save(files)).transpose()?;
+            Ok(format::Work::Process { guarded, warm, background: self.background })
+        };
+        (!ticket.park(mark, &self.stop, save).await).then_some(())
+    }
+}
