@@ -144,6 +144,7 @@ impl Watched<'_> {
         if let Some(first) = self.created.start().await? {
             attached.watch(first);
             process.link().tell(&Order::Hold(first.pid, first.started));
+            self.context.roots.insert(self.running.mark.lease, first.pid);
             // Its name still tells whose it is.
             self.context.notes.started(self.running.mark, first.pid).ok();
         }

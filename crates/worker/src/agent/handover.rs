@@ -213,6 +213,8 @@ impl Agent {
             if let Some(guardian) = guardian {
                 self.ended_marks.remove(&guardian.mark.parse()?);
                 guardians.insert(guardian.pid);
+                // The action is not handed over, so each run's size is estimated separately.
+                self.load.admission.started(mark.lease, &mark.lease.to_string(), Instant::now());
             }
             let has_process = guardian.is_some();
             let files = files.split_front(saved.file_count);

@@ -95,6 +95,7 @@ impl Running {
     ) -> io::Result<Self> {
         let slot = Slot::restore(saved.result);
         let guardian = Guardian::adopt(context, &saved.guardian, files)?;
+        context.roots.insert(mark.lease, guardian.process.guardian());
         let cluster = std::sync::Arc::clone(&context.cluster);
         let channel = Channel { worker: cluster.me(), cluster, epoch, mark };
         let lines = Lines::new(Pump::restore(channel, saved.pump, files)?);
