@@ -176,6 +176,12 @@ fn add_timer(mut timer: Unit, action: &mut Action, mut left: LeftOut, options: &
     }
     timer.reset_triggers();
     schedules(&mut timer, action, &mut left, options);
+    if action.schedules.is_empty() {
+        action.remarks.push(format!(
+            "The timer ({}) has no schedule that could be imported, so it starts no jobs.",
+            timer.place
+        ));
+    }
     if action.schedules.len() > 1 {
         // A service that runs is not started again by another schedule either.
         action.keys.set("max_running", 1);

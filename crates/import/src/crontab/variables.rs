@@ -7,6 +7,8 @@ use crate::options::Cron;
 use crate::plan::{Keys, USUAL_SHELL, Value};
 use crate::shared::Mail;
 
+use super::line::unquoted;
+
 /// The variables that have been set so far.
 #[derive(Debug)]
 pub(super) struct Variables {
@@ -44,6 +46,8 @@ impl Variables {
 
     /// Sets a variable and returns the remarks about it.
     pub(super) fn set(&mut self, name: &str, value: &str, place: &str) -> Vec<String> {
+        // Inside the quotes, Debian cron removes trailing spaces and then a second pair of quotes.
+        let value = if self.cron == Cron::Debian { unquoted(value.trim_end()) } else { value };
         let remark = |why: &str| format!("{place}: {name}={value}: {why}.");
         if name.starts_with("STINT_") {
             return vec![remark("left out, because the worker sets names that begin with STINT_")];

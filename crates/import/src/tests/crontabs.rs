@@ -71,6 +71,15 @@ fn another_shell_reads_only_the_command() {
 }
 
 #[test]
+fn only_cronie_keeps_spaces_at_the_end_of_a_value() {
+    for (cron, value) in [(Cron::Debian, " a"), (Cron::Cronie, " a ")] {
+        let options = Options { cron: Some(cron), ..Options::default() };
+        let applied = Applied::of_files(Tool::Crontab, &[("/a", "A=' a '\n@daily a")], options);
+        assert_eq!(applied.action().environment["A"], value);
+    }
+}
+
+#[test]
 fn a_variable_never_becomes_a_secret() {
     let applied = crontab("Y=it's {secret:db}\n@daily /usr/bin/printenv Y");
     assert!(!applied.action().environment.contains_key("Y"));

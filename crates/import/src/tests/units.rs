@@ -71,6 +71,12 @@ fn an_empty_trigger_resets_all_triggers() {
 }
 
 #[test]
+fn a_timer_without_a_schedule_gets_a_warning() {
+    let text = "[Timer]\nOnCalendar=daily\nOnBootSec=\n[Service]\nExecStart=/bin/a\n";
+    Applied::of(Tool::Systemd, text).assert_warns("has no schedule");
+}
+
+#[test]
 fn arguments_are_those_that_systemd_passed() {
     let variables = "Environment=A=old \"B=x 'y z'\" F=%%Y\nEnvironment=A=* S={secret:a}";
     for (arguments, printed) in [
