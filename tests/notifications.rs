@@ -13,6 +13,7 @@ use crate::harness::{Cluster, Options, wait_for};
 mod killed;
 mod limits;
 mod mail;
+mod pruned;
 mod servers;
 mod webhook;
 

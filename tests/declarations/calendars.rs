@@ -6,6 +6,7 @@ use chrono::{Datelike as _, TimeDelta, Utc};
 
 use super::apply;
 use crate::actions::wait_for_newest_level;
+use crate::harness::program::stint;
 use crate::harness::{Cluster, Options};
 
 const FILE: &str = "[calendars.off]\nfile = 'off.ics'\n";
@@ -36,8 +37,7 @@ fn the_differences_name_the_event_of_each_day() {
 #[test]
 fn a_full_calendar_is_reported_before_it_runs_out() {
     let cluster = cluster_with(&["DTSTART:20000101\nRRULE:FREQ=DAILY"]);
-    let status =
-        || cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json().to_string();
+    let status = || stint(&["status", "--address", &cluster.addresses()]).out;
     let fresh = apply(&cluster, FILE, &[]);
     let horizon = format!("it is cut off after {}-03-", Utc::now().year() + 10);
     assert!(fresh.code == Some(0) && fresh.err.contains(&horizon), "{:?}", fresh.err);

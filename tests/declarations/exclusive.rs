@@ -1,5 +1,7 @@
 //! Sets that declare the same names: `exclusive`, `--take-over`, and the warning without them.
 
+use serde_json::json;
+
 use super::apply;
 use crate::actions::wait_for_newest_level;
 use crate::harness::program::{Run, stint};
@@ -27,8 +29,8 @@ fn export(cluster: &Cluster, set: &str) -> String {
 }
 
 #[test]
-fn an_exclusive_set_takes_nothing() {
-    let cluster = cluster();
+fn an_exclusive_set_neither_takes_nor_is_taken_from() {
+    let mut cluster = cluster();
     applied(&cluster, &backup("web", ""), &[]);
     for options in [&[][..], &["--dry-run"]] {
         let run = apply(&cluster, &backup("db", "exclusive = true"), options);
@@ -36,8 +38,30 @@ fn an_exclusive_set_takes_nothing() {
             "jobs.toml:3:10: action backup belongs to the set \"web\", and the set \"db\" is";
         assert!(run.code == Some(1) && run.err.contains(words), "{run:?}");
     }
-    applied(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
+    let taken = applied(&cluster, &backup("db", "exclusive = true"), &["--take-over"]);
+    assert!(taken.out.starts_with("~ set db\n    + exclusive = true\n"), "{taken:?}");
+
+    // The cluster remembers the key, also if a later file of the set leaves it out.
+    assert_eq!(cluster.stop(0), Some(0));
+    cluster.spawn(0);
+    cluster.wait_until_whole();
+    assert_eq!(applied(&cluster, &backup("db", ""), &[]).out, "");
+    assert_eq!(applied(&cluster, &export(&cluster, "db"), &["--prune"]).out, "");
+    let post = |take_over: bool| {
+        let body = json!({"text": backup("web", ""), "takeOver": take_over});
+        cluster.post(0, "/api/v0/declarations", &body.to_string()).expect("an answer").status
+    };
+    assert_eq!(post(false), 400);
     assert!(export(&cluster, "db").contains("backup db"));
+    assert_eq!(post(true), 200);
+    assert!(export(&cluster, "web").contains("backup web"));
+
+    for (keys, options) in [("exclusive = false", &[][..]), ("", &["--prune"])] {
+        applied(&cluster, "set = 'db'\nexclusive = true", &[]);
+        let run = applied(&cluster, &format!("set = 'db'\n{keys}"), options);
+        assert_eq!(run.out, "~ set db\n    - exclusive = true\n");
+        assert_eq!(export(&cluster, "db"), "set = \"db\"\n");
+    }
 }
 
 #[test]

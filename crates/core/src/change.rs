@@ -47,6 +47,8 @@ impl State {
         self.follow_declarations(&events);
         health::forget_gone(self, &events);
         rule::announce_room(self, &mut events);
+        // After that: the last job of a removed action may have freed a place in a shared limit.
+        declare::retain::release(self, &events);
         self.follow_patience(before, &mut events);
         Outcome { reply, events }
     }

@@ -54,5 +54,6 @@ mod state;
 
 pub use record::*;
 pub use state::{
-    Filter, ListKey, Order, Parts, Scan, Shared, State, Stuck, WaitReason, Waits, invariant,
+    Filter, ListKey, Order, Parts, RetainedRule, Scan, Shared, State, Stuck, WaitReason, Waits,
+    invariant,
 };

@@ -25,6 +25,7 @@ mod preference;
 mod query;
 mod queue;
 mod recent;
+mod retained;
 mod roster;
 mod rules;
 mod shape;
@@ -45,12 +46,14 @@ pub(crate) use members::Members;
 use preference::Preferences;
 use queue::Queue;
 use recent::Recent;
+use retained::Retained;
 use roster::Roster;
 pub(crate) use shape::Shape;
 use storms::Storms;
 
 pub use parts::Parts;
 pub use query::{Filter, ListKey, Order, Scan};
+pub use retained::RetainedRule;
 pub use shared::Shared;
 pub use wait::{Stuck, WaitReason, Waits};
 
@@ -91,6 +94,7 @@ pub struct State {
     /// By name.
     pub(crate) calendars: BTreeMap<String, Arc<Calendar>>,
     pub(crate) rules: BTreeMap<RuleKey, Arc<DeclaredRule>>,
+    pub(crate) retained: Retained,
     pub(crate) gates: Gates,
     pub(crate) healths: Healths,
     pub(crate) alarms: Alarms,

@@ -225,9 +225,11 @@ impl ApiError {
         match key {
             RuleKey::Notifier(_) => Self::NoSuchNotifier(message),
             RuleKey::Alerts(Subject::Check(_)) => Self::NoSuchCheck(message),
-            RuleKey::Alerts(_) | RuleKey::Pool(_) | RuleKey::Default(_) | RuleKey::Limits(_) => {
-                Self::InvalidParameters(message)
-            }
+            RuleKey::Alerts(_)
+            | RuleKey::Pool(_)
+            | RuleKey::Default(_)
+            | RuleKey::Limits(_)
+            | RuleKey::Exclusive(_) => Self::InvalidParameters(message),
         }
     }
 

@@ -3,12 +3,12 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, Alerts, Bucket, DeclaredRule, KeyPart, Limit, Notifier, Notify, Occasion, PerKey,
-    Rate, Rule, RuleKey, Span, Subject, Timestamp,
+    ActionLimits, Alerts, Bucket, CronId, DeclaredRule, KeyPart, Limit, Notifier, Notify, Occasion,
+    PerKey, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
-use super::{Decoded, Garbled, at, cron, missing, strings};
+use super::{Decoded, Garbled, at, cron, missing, strings, uuid};
 
 pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
     let (kind, name, schedule) = match key {
@@ -19,6 +19,7 @@ pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
         RuleKey::Alerts(Subject::Action(action)) => (4, action, None),
         RuleKey::Alerts(Subject::Schedule(cron)) => (5, &cron.action, cron.name.clone()),
         RuleKey::Alerts(Subject::Check(name)) => (6, name, None),
+        RuleKey::Exclusive(set) => (7, set, None),
     };
     pb::RuleKey { kind, name: name.clone(), schedule: schedule.unwrap_or_default() }
 }
@@ -33,6 +34,7 @@ pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
         4 => RuleKey::Alerts(Subject::Action(name)),
         5 => RuleKey::Alerts(Subject::Schedule(cron::key_of(name, schedule))),
         6 => RuleKey::Alerts(Subject::Check(name)),
+        7 => RuleKey::Exclusive(name),
         other => return Err(Garbled::new("kind of a rule", other)),
     })
 }
@@ -57,7 +59,19 @@ pub(super) fn rule(set: &str, rule: &Rule) -> pb::Rule {
             expect_every_ms: alerts.expect_every.map(Span::as_ms),
             ..rest
         },
+        Rule::Exclusive(_) => rest,
     }
+}
+
+pub(super) fn retained(retained: &RetainedRule) -> pb::RetainedRule {
+    let crons = retained.crons.iter().map(|id| id.to_bytes().to_vec()).collect();
+    pb::RetainedRule { rule: Some(rule("", &retained.rule)), crons }
+}
+
+pub(super) fn retained_of(wire: pb::RetainedRule) -> Decoded<RetainedRule> {
+    let rule = rule_of(wire.rule.ok_or_else(|| missing("retained rule"))?)?.rule;
+    let crons = wire.crons.iter().map(|id| uuid("cron id", id).map(CronId::from_bytes));
+    Ok(RetainedRule { rule, crons: crons.collect::<Decoded<_>>()? })
 }
 
 pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
@@ -79,6 +93,7 @@ pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
             let [late, slow, expect_every] = spans.map(|ms| ms.map(Span::from_ms));
             Rule::Alerts(subject, Alerts { notify, late, slow, expect_every })
         }
+        RuleKey::Exclusive(set) => Rule::Exclusive(set),
     };
     Ok(DeclaredRule { set: wire.set, rule })
 }

@@ -14,7 +14,7 @@ use super::health::{health, health_of, storm, storm_of};
 use super::job::{from_wire, to_wire};
 use super::members::{invitation, invitation_of};
 use super::offer::{offers, offers_of};
-use super::rule::{bucket, bucket_of, rule, rule_of};
+use super::rule::{bucket, bucket_of, retained, retained_of, rule, rule_of};
 use super::token::{token, token_of};
 use super::{
     Decoded, Garbled, at, capacity, capacity_of, decode_whole, job_bytes, job_id, lease, machines,
@@ -162,6 +162,9 @@ impl Restored {
         for rule in chunk.rules {
             self.parts.rules.push(std::sync::Arc::new(rule_of(rule)?));
         }
+        for rule in chunk.retained_rules {
+            self.parts.retained.push(std::sync::Arc::new(retained_of(rule)?));
+        }
         for bucket in chunk.buckets {
             self.parts.buckets.push(bucket_of(bucket)?);
         }
@@ -239,6 +242,7 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let mut last = last.map(|(action, worker)| pb::LastWorker { action, worker: worker.get() });
     let mut looked = parts.workers.into_iter().filter_map(|worker| looked_by(&worker));
     let mut rules = parts.rules.into_iter().map(|record| rule(&record.set, &record.rule));
+    let mut retained = parts.retained.into_iter().map(|record| retained(&record));
     let mut buckets = parts.buckets.into_iter().map(|record| bucket(&record));
     let mut healths = parts.healths.into_iter().map(|record| health(&record));
     let mut storms = parts.storms.into_iter().map(|record| storm(&record));
@@ -257,6 +261,7 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
         room.fill(&mut chunk.declared_offers, &mut looked);
         room.fill(&mut chunk.calendars, &mut calendars);
         room.fill(&mut chunk.rules, &mut rules);
+        room.fill(&mut chunk.retained_rules, &mut retained);
         room.fill(&mut chunk.buckets, &mut buckets);
         room.fill(&mut chunk.healths, &mut healths);
         room.fill(&mut chunk.storms, &mut storms);

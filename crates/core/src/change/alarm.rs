@@ -10,7 +10,7 @@ use crate::state::State;
 
 /// Gives a new job the alarms of its schedule or action.
 pub(crate) fn set(state: &State, job: &mut Job) {
-    if state.rules.is_empty() {
+    if state.has_no_rules() {
         return;
     }
     let subject = state.subject_of(job);

@@ -11,8 +11,10 @@ use crate::record::{
 use crate::state::State;
 
 mod former;
+pub(super) mod retain;
 
 use former::Former;
+use retain::Candidates;
 
 /// Makes all changes, or none if one of them is refused, which is named then.
 ///
@@ -23,6 +25,7 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
         return Err(Refusal::OtherDeclarations { revision: state.revision });
     }
     at_most("name of the set", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
+    let candidates = Candidates::of(state, &new.changes)?;
     let mut formers = Vec::with_capacity(new.changes.len());
     let (last_generation, said) = (state.last_generation, events.len());
     let (mut is_of_actions, number) = (false, state.revision + 1);
@@ -33,10 +36,11 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
         );
         let subject = change.subject();
         formers.push(Former::of(state, &change));
-        let is_change = make(state, events, change, (&new.set, number)).map_err(|refusal| {
-            let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
-            Refusal::Change { of, refusal: Box::new(refusal) }
-        })?;
+        let is_change =
+            make(state, events, change, (&new.set, number), &candidates).map_err(|refusal| {
+                let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
+                Refusal::Change { of, refusal: Box::new(refusal) }
+            })?;
         is_of_actions |= is_change && is_of_action;
         Ok(())
     });
@@ -51,7 +55,8 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
         events.truncate(said);
         return Err(refusal);
     }
-    if is_of_rules {
+    let has_retained_changed = candidates.keep(state);
+    if is_of_rules || has_retained_changed {
         rule::take_effect(state, events, formers.iter().filter_map(Former::rule));
     }
     if is_of_actions {
@@ -67,6 +72,7 @@ fn make(
     events: &mut Events,
     change: DeclaredChange,
     (set, number): (&str, u64),
+    candidates: &Candidates,
 ) -> Result<bool, Refusal> {
     match change {
         DeclaredChange::PutAction { name, definition, offer } => {
@@ -74,8 +80,8 @@ fn make(
             return put(state, DeclaredAction { name, set, number, definition, offer: *offer });
         }
         DeclaredChange::RemoveAction { name } => {
-            let has_jobs = state.index.has_jobs_of(&name);
-            return Ok(state.declared.remove(&name, has_jobs));
+            let may_be_in_use = state.index.has_jobs_of(&name) || candidates.is_sender(&name);
+            return Ok(state.declared.remove(&name, may_be_in_use));
         }
         DeclaredChange::PutCron(mut new) => {
             new.set = Some(set.to_owned());

@@ -149,11 +149,21 @@ pub(crate) fn forget_gone(state: &mut State, events: &[Event]) {
     }
 }
 
+/// Forgets the health of a removed action or schedule whose retained alerts were released.
+pub(crate) fn forget_if_gone(state: &mut State, subject: &Subject) {
+    if is_gone(state, subject) {
+        state.healths.remove(subject);
+    }
+}
+
 fn is_gone(state: &State, subject: &Subject) -> bool {
     let is_there = match subject {
         Subject::Action(name) => state.offers(name) || BUILT_IN_ACTIONS.contains(&name.as_str()),
         Subject::Schedule(cron) => state.crons.get(cron).is_some(),
         Subject::Check(_) => state.alerts(subject).is_some(),
     };
-    !is_there && state.alerts(subject).is_none_or(|alerts| alerts.expect_every.is_none())
+    // An unfinished job can still report a recovery.
+    !is_there
+        && state.retained_alerts(subject).is_none()
+        && state.alerts(subject).is_none_or(|alerts| alerts.expect_every.is_none())
 }

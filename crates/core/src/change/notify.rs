@@ -41,7 +41,8 @@ pub(crate) fn tell_by(
     what: &Notification,
 ) {
     for name in names {
-        let notifier = state.notifier(name).expect("rules name notifiers that there are").clone();
+        let notifier =
+            state.notifier_in_force(name).expect("rules name notifiers that there are").clone();
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
         let (until, mut sent, folded) = match state.storms.take(&last) {
             Some(storm) => (storm.until, storm.sent, storm.last.folded),
@@ -61,7 +62,7 @@ pub(crate) fn tell_by(
 pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
     for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
         let Some(Storm { mut last, .. }) = state.storms.take_ended(state.now) else { return };
-        let notifier = state.notifier(&last.notifier).filter(|_| last.folded > 0);
+        let notifier = state.notifier_in_force(&last.notifier).filter(|_| last.folded > 0);
         let Some(notifier) = notifier.cloned() else { continue };
         if has_room(state, &notifier) {
             send(state, events, &notifier, &last);

@@ -51,7 +51,12 @@ pub(crate) fn complete(
 ) -> (u32, Given) {
     let parameters = action_config::complete(state, spec);
     let mut given = Given { parameters, left_out: AllLeftOut::default() };
-    if let Some(offer) = state.offer(&spec.action) {
+    // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
+    let removed = || {
+        let action = state.declared.of_jobs(&spec.action).map(|action| &action.offer);
+        action.filter(|_| state.retained.sends_with(&spec.action))
+    };
+    if let Some(offer) = state.offer(&spec.action).or_else(removed) {
         default_parameters(offer, spec, &mut given.parameters);
         let Defaults { deadline, stop_timeout, capacity_map, retries: default } = &offer.defaults;
         let default = (*default > 0).then_some(default);

@@ -53,9 +53,9 @@ fn expected_every(declared: &DeclaredRule) -> Option<Span> {
 }
 
 fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
-    match &state.rule(key)?.rule {
+    match state.rule_in_force(key)? {
         Rule::Pool(_, own) | Rule::Limits(_, ActionLimits { own, .. }) => own.rate,
-        Rule::Notifier(..) | Rule::Default(..) | Rule::Alerts(..) => None,
+        Rule::Notifier(..) | Rule::Default(..) | Rule::Alerts(..) | Rule::Exclusive(_) => None,
     }
 }
 

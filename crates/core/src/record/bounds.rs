@@ -130,7 +130,7 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
             at_most("bytes of parameters of a notifier", bytes, most)?;
             parameters_within_limits(Some(&notifier.parameters))
         }
-        Rule::Pool(..) => Ok(()),
+        Rule::Pool(..) | Rule::Exclusive(_) => Ok(()),
         Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => {
             let most = notify.values().map(BTreeSet::len).max().unwrap_or(0);
             at_most("list of notifiers to tell", count(most), count(limits::NOTIFY_NAMES_MAX))

@@ -98,6 +98,8 @@ impl DeclaredChange {
         match self {
             Self::PutAction { offer, .. } if offer.placement.is_some() => Level::FIFTH,
             Self::PutCron(new) => new.needs_level(),
+            Self::PutRule(rule) if matches!(**rule, Rule::Exclusive(_)) => Level::SIXTH,
+            Self::RemoveRule(RuleKey::Exclusive(_)) => Level::SIXTH,
             Self::PutRule(_) | Self::RemoveRule(_) => Level::FOURTH,
             Self::PutAction { .. }
             | Self::RemoveAction { .. }

@@ -21,6 +21,9 @@ pub enum Rule {
     Limits(String, ActionLimits),
     /// What is told of an action, a schedule or a check. A check exists by this rule alone.
     Alerts(Subject, Alerts),
+    /// Marks the set of this name as exclusive. The gateway refuses to move declarations to or from such a set,
+    /// unless the caller asks to take them over.
+    Exclusive(String),
 }
 
 /// The set of declarations that name none.
@@ -39,6 +42,8 @@ pub enum RuleKey {
     Limits(String),
     /// Of [`Rule::Alerts`].
     Alerts(Subject),
+    /// Of [`Rule::Exclusive`].
+    Exclusive(String),
 }
 
 /// A rule as the cluster keeps it.
@@ -59,6 +64,7 @@ impl Rule {
             Self::Default(set, _) => RuleKey::Default(set.clone()),
             Self::Limits(action, _) => RuleKey::Limits(action.clone()),
             Self::Alerts(subject, _) => RuleKey::Alerts(subject.clone()),
+            Self::Exclusive(set) => RuleKey::Exclusive(set.clone()),
         }
     }
 
@@ -66,7 +72,7 @@ impl Rule {
     pub(crate) fn names(&self) -> Vec<&str> {
         let names: Vec<&String> = match self {
             Self::Notifier(name, notifier) => vec![name, &notifier.action],
-            Self::Pool(name, _) => vec![name],
+            Self::Pool(name, _) | Self::Exclusive(name) => vec![name],
             Self::Default(name, notify)
             | Self::Alerts(Subject::Action(name) | Subject::Check(name), Alerts { notify, .. }) => {
                 notify.values().flatten().chain([name]).collect()
@@ -86,7 +92,7 @@ impl Rule {
     /// The notifiers and the shared limits that it names, which have to be declared.
     pub fn needs(&self) -> Vec<RuleKey> {
         match self {
-            Self::Notifier(..) | Self::Pool(..) => Vec::new(),
+            Self::Notifier(..) | Self::Pool(..) | Self::Exclusive(_) => Vec::new(),
             Self::Default(_, notify) | Self::Alerts(_, Alerts { notify, .. }) => {
                 notify.values().flatten().cloned().map(RuleKey::Notifier).collect()
             }
@@ -103,6 +109,7 @@ impl fmt::Display for RuleKey {
             Self::Default(set) => write!(f, "the defaults of the set \"{set}\""),
             Self::Limits(action) => write!(f, "the action \"{action}\""),
             Self::Alerts(subject) => subject.fmt(f),
+            Self::Exclusive(set) => write!(f, "the set \"{set}\""),
         }
     }
 }

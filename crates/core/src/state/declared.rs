@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::record::{ActionOffer, DeclaredAction, Event, Level, Worker, bounds, limits};
+use crate::record::{ActionOffer, CronId, DeclaredAction, Event, Level, Worker, bounds, limits};
 use crate::state::State;
 use crate::state::queue::behind;
 
@@ -11,7 +11,8 @@ use crate::state::queue::behind;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Declared {
     by_name: BTreeMap<String, Arc<DeclaredAction>>,
-    /// Those that were removed while jobs of them were not over. They take no new ones.
+    /// Removed actions that still have unfinished jobs, or that a retained notifier sends with. Clients cannot
+    /// submit jobs to them.
     leaving: BTreeMap<String, Arc<DeclaredAction>>,
     bytes: u64,
 }
@@ -178,10 +179,30 @@ impl State {
         for event in events {
             if let Event::Ended(job) = event
                 && !self.declared.leaving.is_empty()
-                && !self.index.has_jobs_of(&job.spec.action)
             {
-                self.declared.forget(&job.spec.action);
+                self.forget_action_if_unused(&job.spec.action);
             }
         }
+    }
+
+    /// Returns whether the action has unfinished jobs, or a retained notifier may still create some.
+    pub(crate) fn is_action_in_use(&self, action: &str) -> bool {
+        self.index.has_jobs_of(action) || self.retained.sends_with(action)
+    }
+
+    /// Drops the definition of a removed action that is no longer in use.
+    pub(crate) fn forget_action_if_unused(&mut self, action: &str) {
+        if self.is_leaving(action) && !self.is_action_in_use(action) {
+            self.declared.forget(action);
+        }
+    }
+
+    /// Counts the unfinished jobs of each action, and, with the cron's id, those of each of its crons.
+    pub fn unfinished_jobs(&self) -> impl Iterator<Item = (&str, Option<CronId>, usize)> {
+        self.index.actions().flat_map(|action| {
+            let all = self.index.keys(Some(action), None).iter().map(|keys| keys.len()).sum();
+            let of_crons = self.index.of_crons(action).map(|(cron, jobs)| (Some(cron), jobs.len()));
+            of_crons.chain([(None, all)]).map(|(cron, jobs)| (action.as_str(), cron, jobs))
+        })
     }
 }

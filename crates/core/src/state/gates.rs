@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::record::{ActionLimits, Bucket, Limit, RuleKey, Timestamp};
 use crate::state::WaitReason;
 
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Eq, Default)]
 pub(crate) struct Gates {
-    all: Vec<Gate>,
-    /// Places in `all`, for each action that has any limit.
+    /// By a number that stays the same when other gates are removed.
+    all: BTreeMap<usize, Gate>,
+    /// Numbers in `all`, for each action that has any limit.
     of_action: BTreeMap<String, Vec<usize>>,
     /// The empty buckets, in the order in which they have a start again.
     opening: BTreeSet<(Timestamp, usize)>,
@@ -22,6 +23,22 @@ struct Gate {
     limit: Limit,
     running: u64,
     bucket: Bucket,
+}
+
+/// Ignores the numbers of the gates: they have gaps after a removal, and none after a restart.
+impl PartialEq for Gates {
+    fn eq(&self, other: &Self) -> bool {
+        let is_same = |mine: &usize, theirs: &usize| self.all.get(mine) == other.all.get(theirs);
+        let mut actions = self.of_action.values().zip(other.of_action.values());
+        let mut opening = self.opening.iter().zip(&other.opening);
+        self.all.values().eq(other.all.values())
+            && self.of_action.keys().eq(other.of_action.keys())
+            && actions.all(|(mine, theirs)| {
+                mine.len() == theirs.len() && mine.iter().zip(theirs).all(|(a, b)| is_same(a, b))
+            })
+            && self.opening.len() == other.opening.len()
+            && opening.all(|(mine, theirs)| mine.0 == theirs.0 && is_same(&mine.1, &theirs.1))
+    }
 }
 
 /// How many jobs one claim has taken through each gate so far.
@@ -36,12 +53,13 @@ impl Gates {
     ) -> Self {
         let mut buckets: BTreeMap<_, _> =
             buckets.into_iter().map(|one| (one.of.clone(), one)).collect();
-        let mut all = Vec::new();
+        let mut all = BTreeMap::new();
         let mut add = |of: RuleKey, limit: Limit| {
             let bucket =
                 buckets.remove(&of).unwrap_or(Bucket { of, full_at_us: 0, opens_at: None });
-            all.push(Gate { limit, running: 0, bucket });
-            all.len() - 1
+            let at = all.len();
+            all.insert(at, Gate { limit, running: 0, bucket });
+            at
         };
         let pools: BTreeMap<_, _> =
             pools.map(|(name, limit)| (name, add(RuleKey::Pool(name.to_owned()), limit))).collect();
@@ -52,9 +70,31 @@ impl Gates {
             (action.clone(), own.into_iter().chain(shared).collect())
         });
         let of_action = of_action.collect();
-        let opening =
-            all.iter().zip(0..).filter_map(|(gate, at)| Some((gate.bucket.opens_at?, at)));
+        let opening = all.iter().filter_map(|(at, gate)| Some((gate.bucket.opens_at?, *at)));
         Self { opening: opening.collect(), all, of_action }
+    }
+
+    /// Removes the limits of an action that has no jobs.
+    pub(crate) fn remove_action(&mut self, action: &str) {
+        let own = RuleKey::Limits(action.to_owned());
+        for at in self.of_action.remove(action).unwrap_or_default() {
+            if self.all.get(&at).is_some_and(|gate| gate.bucket.of == own) {
+                self.remove(at);
+            }
+        }
+    }
+
+    /// Removes a shared limit that no action uses.
+    pub(crate) fn remove_shared(&mut self, key: &RuleKey) {
+        if let Some((at, _)) = self.all.iter().find(|(_, gate)| gate.bucket.of == *key) {
+            self.remove(*at);
+        }
+    }
+
+    fn remove(&mut self, at: usize) {
+        if let Some(opens_at) = self.all.remove(&at).and_then(|gate| gate.bucket.opens_at) {
+            self.opening.remove(&(opens_at, at));
+        }
     }
 
     /// Those that the jobs of an action go through.
@@ -75,7 +115,7 @@ impl Gates {
         now: Timestamp,
     ) -> Option<WaitReason> {
         gates.iter().find_map(|at| {
-            let Gate { limit, running, bucket } = self.all.get(*at)?;
+            let Gate { limit, running, bucket } = self.all.get(at)?;
             let passed = passed.get(at).copied().unwrap_or(0);
             if let Some(max) = limit.max_running.filter(|max| running + passed >= max.get().into())
             {
@@ -90,7 +130,7 @@ impl Gates {
     /// Counts a job of the action that runs, or one that does no longer.
     pub(crate) fn count_run(&mut self, action: &str, is_running: bool) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(*at).expect("an action has gates that there are");
+            let gate = self.all.get_mut(at).expect("an action has gates that there are");
             gate.running = if is_running { gate.running + 1 } else { gate.running - 1 };
         }
     }
@@ -98,7 +138,7 @@ impl Gates {
     /// A job of the action starts, which its rates count.
     pub(crate) fn count_start(&mut self, action: &str, now: Timestamp) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(*at).expect("an action has gates that there are");
+            let gate = self.all.get_mut(at).expect("an action has gates that there are");
             if let Some(rate) = gate.limit.rate {
                 rate.take(&mut gate.bucket, now);
                 self.opening.extend(gate.bucket.opens_at.map(|opens_at| (opens_at, *at)));
@@ -115,7 +155,7 @@ impl Gates {
     pub(crate) fn open(&mut self, now: Timestamp) -> bool {
         let before = self.opening.len();
         while self.next_opening().is_some_and(|at| at <= now) {
-            if let Some(gate) = self.opening.pop_first().and_then(|(_, at)| self.all.get_mut(at)) {
+            if let Some(gate) = self.opening.pop_first().and_then(|(_, at)| self.all.get_mut(&at)) {
                 gate.bucket.opens_at = None;
             }
         }
@@ -125,7 +165,7 @@ impl Gates {
     /// The buckets that were ever used, each with its limit.
     pub(crate) fn buckets(&self) -> impl Iterator<Item = (&Bucket, Limit)> {
         self.all
-            .iter()
+            .values()
             .filter(|gate| gate.bucket.full_at_us > 0)
             .map(|gate| (&gate.bucket, gate.limit))
     }

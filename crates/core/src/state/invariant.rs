@@ -343,7 +343,7 @@ fn check_declared(state: &State) -> Result<(), Violation> {
         && state.declared.len() <= limits::DECLARED_ACTIONS_MAX
         && number <= state.revision
         && all().all(|action| (1..=number).contains(&action.number))
-        && state.declared.leaving().all(|action| state.index.has_jobs_of(&action.name));
+        && state.declared.leaving().all(|action| state.is_action_in_use(&action.name));
     if is_right { Ok(()) } else { Err(Violation::Declared) }
 }
 

@@ -9,7 +9,10 @@ use crate::record::{
     Settings, Storm, Timestamp, Token, Worker, WorkerId,
 };
 use crate::state::invariant::{self, Violation};
-use crate::state::{Declared, ListKey, Machines, Members, Preferences, Recent, Roster, State};
+use crate::state::{
+    Declared, ListKey, Machines, Members, Preferences, Recent, Retained, RetainedRule, Roster,
+    State,
+};
 
 /// What a checkpoint has to keep of a [`State`]; everything else follows from it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -48,6 +51,8 @@ pub struct Parts {
     pub calendars: Vec<Arc<Calendar>>,
     /// [`State::rules`].
     pub rules: Vec<Arc<DeclaredRule>>,
+    /// [`State::retained_rules`].
+    pub retained: Vec<Arc<RetainedRule>>,
     /// What is used up of rates.
     pub buckets: Vec<Bucket>,
     /// [`State::healths`].
@@ -108,6 +113,7 @@ impl State {
             leaving: self.declared.leaving().map(Arc::clone).collect(),
             calendars: self.calendars.values().map(Arc::clone).collect(),
             rules: self.rules().map(Arc::clone).collect(),
+            retained: self.retained_rules().map(Arc::clone).collect(),
             buckets: self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect(),
             healths: self.healths().map(Arc::clone).collect(),
             storms: self.storms().cloned().collect(),
@@ -145,6 +151,7 @@ impl State {
             declared: Declared::from_parts(parts.declared, parts.leaving),
             calendars: parts.calendars.into_iter().map(|one| (one.name.clone(), one)).collect(),
             rules: parts.rules.into_iter().map(|one| (one.rule.key(), one)).collect(),
+            retained: Retained::from_parts(parts.retained),
             declared_number: parts.declared_number,
             revision: parts.revision,
             settings: parts.settings,

@@ -28,6 +28,17 @@ impl State {
         if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
     }
 
+    /// Returns the notifier of this name, also if it is only retained.
+    pub(crate) fn notifier_in_force(&self, name: &str) -> Option<&Notifier> {
+        let rule = self.rule_in_force(&RuleKey::Notifier(name.to_owned()))?;
+        if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
+    }
+
+    /// Returns whether no rule is declared or retained.
+    pub(crate) fn has_no_rules(&self) -> bool {
+        self.rules.is_empty() && self.retained.is_empty()
+    }
+
     /// What is declared of this very subject.
     pub fn alerts(&self, subject: &Subject) -> Option<&Alerts> {
         if self.rules.is_empty() {
@@ -37,10 +48,13 @@ impl State {
         if let Rule::Alerts(_, alerts) = rule { Some(alerts) } else { None }
     }
 
-    /// The schedule that a job comes from, as long as that is there; otherwise its action.
+    /// The schedule that a job comes from, as long as that is there or its alerts are retained; otherwise its action.
     pub fn subject_of(&self, job: &Job) -> Subject {
         let action = &job.spec.action;
-        let cron = job.cron.and_then(|link| self.crons.key_of(action, link.id));
+        let cron = job.cron.and_then(|link| {
+            let retained = || self.retained.schedules_of(action, link.id).next().cloned();
+            self.crons.key_of(action, link.id).or_else(retained)
+        });
         cron.map_or_else(|| Subject::Action(action.clone()), Subject::Schedule)
     }
 
@@ -49,7 +63,9 @@ impl State {
         let (action, parameters) = (&job.spec.action, job.spec.parameters.as_ref()?);
         let notification = Notification::from_parameters(parameters)?;
         let is_one = action.starts_with(SENDER_PREFIX)
-            || self.notifier(&notification.notifier).is_some_and(|one| one.action == *action);
+            || self
+                .notifier_in_force(&notification.notifier)
+                .is_some_and(|one| one.action == *action);
         // A run must not get the output of any job by submitting a child that looks like one.
         (is_one && job.parent.is_none()).then_some(notification)
     }
@@ -60,25 +76,44 @@ impl State {
         subject: &Subject,
         which: fn(&Alerts) -> Option<Span>,
     ) -> Option<Span> {
-        self.alerts(subject)
-            .and_then(which)
-            .or_else(|| self.alerts(&subject.whole()).and_then(which))
+        self.own_alerts(subject).find_map(which)
     }
 
     /// The names of the notifiers that tell of this.
     pub(crate) fn notifiers_of(&self, subject: &Subject, occasion: Occasion) -> BTreeSet<String> {
-        if self.rules.is_empty() {
+        if self.has_no_rules() {
             return BTreeSet::new();
         }
-        let whole = subject.whole();
-        let own = [subject, &whole].map(|one| self.alerts(one).map(|alerts| &alerts.notify));
-        let sets = [self.set_of(subject), self.set_of(&whole), Some(SET_DEFAULT)];
-        let defaults = sets.map(|set| self.default_of(set?));
-        let said =
-            |occasion| own.iter().chain(&defaults).flatten().find_map(|all| all.get(&occasion));
+        let said = |occasion| self.notify_tables(subject).find_map(|all| all.get(&occasion));
         let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
         let names = said(occasion).or_else(|| said(Occasion::Failure).filter(|_| is_alarm));
         names.cloned().unwrap_or_default()
+    }
+
+    /// Returns the alerts that apply to the jobs of a subject, with those that it inherits. `expect_every` is
+    /// left out, because it is about the subject and not about a job.
+    pub(crate) fn alerts_in_effect(&self, subject: &Subject) -> Alerts {
+        let mut notify = Notify::new();
+        for (occasion, names) in self.notify_tables(subject).flatten() {
+            notify.entry(*occasion).or_insert_with(|| names.clone());
+        }
+        let late = self.span_of(subject, |alerts| alerts.late);
+        let slow = self.span_of(subject, |alerts| alerts.slow);
+        Alerts { notify, late, slow, expect_every: None }
+    }
+
+    /// Returns the declared and the retained alerts of a subject, and then those of its action.
+    fn own_alerts(&self, subject: &Subject) -> impl Iterator<Item = &Alerts> {
+        let whole = subject.whole();
+        let all = [subject, &whole].map(|one| [self.alerts(one), self.retained_alerts(one)]);
+        all.into_iter().flatten().flatten()
+    }
+
+    /// Returns the `notify` tables that apply to a subject, in the order of their precedence.
+    fn notify_tables(&self, subject: &Subject) -> impl Iterator<Item = &Notify> {
+        let sets = [self.set_of(subject), self.set_of(&subject.whole()), Some(SET_DEFAULT)];
+        let defaults = sets.into_iter().filter_map(|set| self.default_of(set?));
+        self.own_alerts(subject).map(|alerts| &alerts.notify).chain(defaults)
     }
 
     /// The set that has declared the subject, or else anything about it.
@@ -125,16 +160,23 @@ impl State {
         }
     }
 
+    /// Stops limiting an action that has no jobs. Unlike [`Self::follow_limits`] it does not visit other rules.
+    pub(crate) fn drop_limits(&mut self, action: &str) {
+        self.gates.remove_action(action);
+        self.queue.set_per_key(action, None, std::iter::empty());
+    }
+
     /// Whether the rules are whole, and the gates have counted what runs.
     pub(crate) fn are_rules_right(&self) -> bool {
         let buckets = self.gates.buckets().map(|(bucket, _)| bucket.clone()).collect();
         self.undeclared().is_none()
+            && self.are_retained_rules_right()
             && self.gates == self.gates_anew(&self.limits_by_action(), buckets)
     }
 
     fn gates_anew(&self, limits: &BTreeMap<String, ActionLimits>, buckets: Vec<Bucket>) -> Gates {
-        let pools = self.rules().filter_map(|declared| {
-            let Rule::Pool(name, limit) = &declared.rule else { return None };
+        let pools = self.rules_in_force().filter_map(|rule| {
+            let Rule::Pool(name, limit) = rule else { return None };
             Some((name.as_str(), *limit))
         });
         let mut gates = Gates::new(pools, limits, buckets);
@@ -145,13 +187,18 @@ impl State {
         gates
     }
 
+    fn rules_in_force(&self) -> impl Iterator<Item = &Rule> {
+        let declared = self.rules().map(|declared| &declared.rule);
+        declared.chain(self.retained_rules().map(|retained| &retained.rule))
+    }
+
     fn limits_by_action(&self) -> BTreeMap<String, ActionLimits> {
-        let limits = self.rules().filter_map(|declared| match &declared.rule {
+        let limits = self.rules_in_force().filter_map(|rule| match rule {
             Rule::Limits(action, limits) => Some((action.clone(), limits.clone())),
             Rule::Notifier(_, Notifier { action, .. }) => {
                 action.starts_with(SENDER_PREFIX).then(|| (action.clone(), of_a_sender()))
             }
-            Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) => None,
+            Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) | Rule::Exclusive(_) => None,
         });
         limits.collect()
     }

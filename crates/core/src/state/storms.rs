@@ -28,6 +28,13 @@ impl Storms {
         Some(storm)
     }
 
+    /// Returns whether notifications of this notifier are held back, to be sent as one later.
+    pub(crate) fn holds_back(&self, notifier: &str) -> bool {
+        let first = (notifier.to_owned(), Subject::Action(String::new()), Occasion::Failure);
+        let mut own = self.by_key.range(first..).take_while(|((name, ..), _)| name == notifier);
+        own.any(|(_, storm)| storm.last.folded > 0)
+    }
+
     pub(crate) fn first_end(&self) -> Option<Timestamp> {
         self.ending.first().map(|(until, _)| *until)
     }

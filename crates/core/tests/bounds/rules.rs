@@ -9,6 +9,8 @@ use stint_core::{
 
 use super::cluster::{ACTION, Cluster};
 
+mod retained;
+
 pub(super) fn some(count: u64) -> NonZeroU32 {
     u32::try_from(count).ok().and_then(NonZeroU32::new).expect("a small number, and not none")
 }

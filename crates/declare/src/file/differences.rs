@@ -11,6 +11,8 @@ use super::{File, rules};
 /// One thing that users declare.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
+    /// The settings of the set of this name.
+    Set(String),
     /// Who is told by default in this set.
     Defaults(String),
     /// The notifier of this name.
@@ -82,7 +84,8 @@ impl Table {
 impl Difference {
     fn new(subject: Subject, mut now: Table, mut wanted: Table) -> Self {
         let is_of_rules_alone = now.own == wanted.own;
-        if subject.action().is_some() && now.own.is_none() {
+        // A set exists as long as it has declarations, so its settings are changed and not added or removed.
+        if (subject.action().is_some() || matches!(subject, Subject::Set(_))) && now.own.is_none() {
             if wanted.own.is_none() {
                 // An action or a cron does not come or go with its rules.
                 (now.own, wanted.own) = (Some(String::new()), Some(String::new()));
@@ -102,7 +105,8 @@ impl Subject {
             Self::Action(action) | Self::ActionConfig(action) | Self::Schedule { action, .. } => {
                 Some(action)
             }
-            Self::Defaults(_)
+            Self::Set(_)
+            | Self::Defaults(_)
             | Self::Notifier(_)
             | Self::Limit(_)
             | Self::Check(_)
@@ -116,6 +120,7 @@ impl From<&RuleKey> for Subject {
     fn from(key: &RuleKey) -> Self {
         use stint_core::Subject as Of;
         match key.clone() {
+            RuleKey::Exclusive(set) => Self::Set(set),
             RuleKey::Default(set) => Self::Defaults(set),
             RuleKey::Notifier(name) => Self::Notifier(name),
             RuleKey::Pool(name) => Self::Limit(name),
@@ -158,6 +163,7 @@ impl File {
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Set(name) => write!(f, "set {name}"),
             Self::Defaults(set) => write!(f, "defaults of set {set}"),
             Self::Notifier(name) => write!(f, "notifier {name}"),
             Self::Limit(name) => write!(f, "limit {name}"),

@@ -43,7 +43,7 @@ pub fn write(file: &File) -> String {
                     table(&left_behind(cron, rule), "");
                 }
             }
-            Rule::Default(..) => {}
+            Rule::Default(..) | Rule::Exclusive(_) => {}
         }
     }
     for name in file.calendars.keys() {

@@ -119,6 +119,10 @@ impl Attention {
         self.add_overdue(state, &overdue);
         self.add_paused(state, &overdue);
         self.add_workers(state, status);
+        for description in warnings::calendars(state) {
+            let item = || AttentionItem { subject: "cluster", description, ..Default::default() };
+            self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, item);
+        }
     }
 
     /// What no worker runs. Its late jobs are taken out of the others.

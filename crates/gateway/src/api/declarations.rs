@@ -10,6 +10,7 @@ use super::jobs::done;
 use super::{Api, ApiError, Caller};
 use crate::limits;
 
+mod affected;
 mod collisions;
 mod fit;
 mod plan;

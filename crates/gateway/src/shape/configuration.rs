@@ -81,9 +81,16 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
 pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
     let Declared { set, is_dry_run, differences, left_out, plan, warnings } = declared;
     let difference = |difference| {
-        let Difference { change, kind, action, name, text } = difference;
+        let Difference { change, kind, action, name, text, unfinished_jobs } = difference;
         let (change, kind) = (change.to_owned(), kind.to_owned());
-        v0::Difference { change, kind, action, name: name.unwrap_or_default(), text }
+        v0::Difference {
+            change,
+            kind,
+            action,
+            name: name.unwrap_or_default(),
+            text,
+            unfinished_jobs,
+        }
     };
     v0::DeclareResponse {
         set,

@@ -6,6 +6,7 @@ use clap::Args;
 
 /// `stint apply`.
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command line flag")]
 pub(crate) struct Apply {
     /// A TOML file with actions and their schedules, a directory with several, or - for standard input.
     #[arg(value_name = "FILE|DIR|-")]

@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    ActionOffer, Command, CronId, Declare, DeclaredChange, JobSpec, Level, NewCron, Parts,
-    Timestamp, TokenId,
+    ActionOffer, Alerts, Command, CronId, Declare, DeclaredChange, DeclaredRule, JobSpec, Level,
+    NewCron, Parts, RetainedRule, Rule, Subject, Timestamp, TokenId,
 };
 use stint_proto::log::v1 as pb;
 
@@ -45,6 +45,22 @@ fn a_checkpoint_keeps_calendars_declared_actions_and_what_workers_say_of_them() 
     for worker in &mut parts.workers {
         std::sync::Arc::make_mut(worker).declared = Some(samples::looked());
     }
+    let header = encode_header(&parts, None, pb::StoredMembership::default());
+    let (mut restored, ..) = decode_header(&header).expect("a header");
+    for chunk in encode_chunks(parts.clone()) {
+        restored.add(&chunk).expect("a chunk");
+    }
+    assert_eq!(restored.parts(), parts);
+}
+
+#[test]
+fn a_checkpoint_keeps_retained_rules_and_exclusive_sets() {
+    let schedule = Subject::Schedule("mix".into());
+    let crons = [CronId::from_bytes([1; 16]), CronId::from_bytes([2; 16])].into();
+    let retained = RetainedRule { rule: Rule::Alerts(schedule, Alerts::default()), crons };
+    let marker = DeclaredRule { set: "shop".into(), rule: Rule::Exclusive("shop".into()) };
+    let parts =
+        Parts { retained: vec![retained.into()], rules: vec![marker.into()], ..Parts::default() };
     let header = encode_header(&parts, None, pb::StoredMembership::default());
     let (mut restored, ..) = decode_header(&header).expect("a header");
     for chunk in encode_chunks(parts.clone()) {

@@ -87,7 +87,11 @@ impl Reading {
         let what = match rule {
             Rule::Limits(..) => "limits for it",
             Rule::Alerts(Subject::Action(_), _) => "alarms or `notify` for it",
-            Rule::Notifier(..) | Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) => "it",
+            Rule::Notifier(..)
+            | Rule::Pool(..)
+            | Rule::Default(..)
+            | Rule::Alerts(..)
+            | Rule::Exclusive(_) => "it",
         };
         if self.rules.insert(rule.key(), rule).is_some() {
             wrongs.push(Wrong::new(

@@ -34,6 +34,7 @@ pub(in crate::file) fn keys(rule: &Rule) -> String {
             }
             keys.add_if(!notify.is_empty(), "notify", || told(notify));
         }
+        Rule::Exclusive(_) => keys.add("exclusive", "true"),
     }
     keys.into_text()
 }

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use stint_core::RuleKey;
+use stint_core::{Level, Rule, RuleKey};
 use stint_declare::{File, Source, Subject};
 use stint_schedule::day_of;
 
@@ -31,17 +31,18 @@ pub(super) fn check<'a>(
     (prune, take_over): (&Prune, bool),
     source: &Source,
 ) -> Result<Checked<'a>, ApiError> {
-    let is_exclusive = wanted.exclusive == Some(true);
+    let stays_exclusive = there.is_exclusive(&wanted.set) && *prune != Prune::All;
+    let is_exclusive = wanted.exclusive.unwrap_or(stays_exclusive);
     let taken = if take_over { BTreeSet::new() } else { taken(there, wanted, prune) };
     let (mut file, mut refused) = (Cow::Borrowed(wanted), Vec::new());
     let mut moved: BTreeMap<&str, Vec<&Subject>> = BTreeMap::new();
     for (subject, owner) in &taken {
-        if !is_exclusive {
+        if !is_exclusive && !there.is_exclusive(owner) {
             moved.entry(owner).or_default().push(subject);
         } else if is_shared(there, wanted, subject) {
             leave_out(file.to_mut(), subject);
         } else {
-            let exclusive = &wanted.set;
+            let exclusive = if there.is_exclusive(owner) { owner } else { wanted.set.as_str() };
             let what = format!(
                 "{subject} belongs to the set \"{owner}\", and the set \"{exclusive}\" is exclusive: rename \
                  it, or move it to \"{}\" with --take-over (takeOver in the API)",
@@ -53,7 +54,19 @@ pub(super) fn check<'a>(
     if !refused.is_empty() {
         return Err(wrong(&source.problems(refused)));
     }
-    let warnings = warnings(&wanted.set, &moved);
+    let mut warnings = warnings(&wanted.set, &moved);
+    if wanted.exclusive == Some(true) && there.level >= Level::SIXTH {
+        let marker = Rule::Exclusive(wanted.set.clone());
+        file.to_mut().rules.insert(marker.key(), marker);
+    } else if wanted.exclusive == Some(true) {
+        warnings.push(format!(
+            "the cluster has feature level {} and cannot store `exclusive` before level {}, so other sets can \
+             still take from the set \"{}\". Apply this file again when all replicas are upgraded",
+            there.level,
+            Level::SIXTH,
+            wanted.set
+        ));
+    }
     Ok(Checked { wanted: file, warnings })
 }
 
@@ -85,7 +98,8 @@ fn is_shared(there: &There, wanted: &File, subject: &Subject) -> bool {
                 new.dates.iter().copied().map(day_of).eq(now.days.iter().copied())
             })
         }
-        Subject::Defaults(_)
+        Subject::Set(_)
+        | Subject::Defaults(_)
         | Subject::Check(_)
         | Subject::Action(_)
         | Subject::ActionConfig(_)
@@ -107,6 +121,7 @@ fn leave_out(file: &mut File, subject: &Subject) {
 /// Returns the TOML keys that lead to a declaration, for the line number in an error.
 fn keys_of(subject: &Subject) -> Vec<&str> {
     match subject {
+        Subject::Set(_) => vec!["set"],
         Subject::Defaults(_) => vec!["defaults"],
         Subject::Notifier(name) => vec!["notifiers", name],
         Subject::Limit(name) => vec!["limits", name],

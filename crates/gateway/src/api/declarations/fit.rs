@@ -69,7 +69,7 @@ impl<'a> Then<'a> {
 
     fn rule(&mut self, rule: &'a Rule) {
         let (table, notify) = match rule {
-            Rule::Pool(..) => return,
+            Rule::Pool(..) | Rule::Exclusive(_) => return,
             Rule::Notifier(name, _) if self.wanted.senders.contains_key(name) => return,
             Rule::Notifier(name, notifier) => {
                 let keys = ["notifiers", name, "action"];

@@ -12,7 +12,7 @@ use stint_schedule::{ScheduleError, day_of};
 use uuid::Uuid;
 
 use super::there::There;
-use super::{Prune, fit};
+use super::{Prune, affected, fit};
 use crate::api::ApiError;
 use crate::limits;
 
@@ -21,7 +21,7 @@ use crate::limits;
 pub(crate) struct Difference {
     /// `add`, `change` or `remove`.
     pub(crate) change: &'static str,
-    /// `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
+    /// `set`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
     pub(crate) kind: &'static str,
     /// Empty for what belongs to none.
     pub(crate) action: String,
@@ -29,6 +29,8 @@ pub(crate) struct Difference {
     pub(crate) name: Option<String>,
     /// What it is, and below that the lines that go and come.
     pub(crate) text: String,
+    /// The jobs that outlive a removed action or schedule, or that get other limits or alerts.
+    pub(crate) unfinished_jobs: u64,
 }
 
 /// What is to be done.
@@ -56,7 +58,9 @@ impl Plan {
     ) -> Result<Self, ApiError> {
         let former = there.beside(wanted, prune)?;
         fit::check(there, &former, wanted, source)?;
-        let found = differences(&former, wanted, *prune != Prune::Nothing);
+        // `exclusive = false` removes a rule without pruning.
+        let removes = *prune != Prune::Nothing || wanted.exclusive == Some(false);
+        let found = differences(&former, wanted, removes);
         let found = found.into_iter().map(|difference| (difference.subject.clone(), difference));
         // Calendars and actions come before what needs them.
         let mut found: BTreeMap<Subject, stint_declare::Difference> = found.collect();
@@ -81,7 +85,9 @@ impl Plan {
                 left_out += 1;
                 continue;
             }
-            let difference = Difference::of(difference);
+            // The jobs are not in the fingerprint: their number changes while somebody reads the differences.
+            let jobs = affected::jobs(there, (&former, wanted), &difference.subject);
+            let difference = Difference::of(difference, jobs);
             bytes += difference.text.len();
             told.push(difference);
         }
@@ -97,8 +103,9 @@ impl Plan {
 }
 
 impl Difference {
-    fn of(difference: &stint_declare::Difference) -> Self {
+    fn of(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> Self {
         let (kind, action, name) = match difference.subject.clone() {
+            Subject::Set(name) => ("set", String::new(), Some(name)),
             Subject::Defaults(name) => ("defaults", String::new(), Some(name)),
             Subject::Notifier(name) => ("notifier", String::new(), Some(name)),
             Subject::Limit(name) => ("limit", String::new(), Some(name)),
@@ -113,7 +120,11 @@ impl Difference {
             (Some(_), None) => "remove",
             (Some(_), Some(_)) => "change",
         };
-        Self { change, kind, action, name, text: difference.to_string() }
+        let (unfinished_jobs, text) = match jobs {
+            Some((count, line)) => (count, format!("{difference}\n    ! {line}")),
+            None => (0, difference.to_string()),
+        };
+        Self { change, kind, action, name, text, unfinished_jobs }
     }
 }
 
@@ -205,7 +216,9 @@ fn change(
     first_runs: &mut FirstRuns,
 ) -> Result<Option<DeclaredChange>, ApiError> {
     Ok(Some(match subject {
-        Subject::Defaults(_) | Subject::Limit(_) | Subject::Check(_) => return Ok(None),
+        Subject::Set(_) | Subject::Defaults(_) | Subject::Limit(_) | Subject::Check(_) => {
+            return Ok(None);
+        }
         Subject::Notifier(notifier) => {
             let name = format!("{SENDER_PREFIX}{notifier}");
             match wanted.senders.get(notifier) {

@@ -1,13 +1,13 @@
 //! What the cluster declares at one moment, and what of it is a file's.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use stint_consensus::Error;
 use stint_core::{
-    ActionConfig, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron, CronKey,
-    DeclaredAction, DeclaredRule, Parameters, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, State,
-    Timestamp, Worker,
+    ActionConfig, ActionOffer, BUILT_IN_ACTIONS, COMPACTION_ACTION, Calendar, Cron, CronId,
+    CronKey, DeclaredAction, DeclaredRule, Level, Parameters, Rule, RuleKey, SENDER_PREFIX,
+    SET_DEFAULT, State, Timestamp, Worker,
 };
 use stint_declare::{Action, File, Problem, Schedule, Sender, Subject};
 use stint_schedule::date_of;
@@ -20,6 +20,7 @@ pub(super) struct There {
     /// By which the cluster knows whether something has changed since.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
+    pub(super) level: Level,
     actions: Vec<Arc<DeclaredAction>>,
     crons: Vec<Arc<Cron>>,
     configs: Vec<Arc<ActionConfig>>,
@@ -29,15 +30,20 @@ pub(super) struct There {
     senders: Vec<Arc<DeclaredAction>>,
     /// For the actions of their own files.
     workers: Vec<Arc<Worker>>,
+    /// The number of unfinished jobs by action, and by action and cron.
+    unfinished: BTreeMap<(String, Option<CronId>), usize>,
 }
 
 impl There {
     pub(super) fn of(state: &State) -> Self {
         let declared = state.declared_actions().cloned();
         let (senders, actions) = declared.partition(|one| one.name.starts_with(SENDER_PREFIX));
+        let unfinished = state.unfinished_jobs();
+        let unfinished = unfinished.map(|(action, cron, jobs)| ((action.to_owned(), cron), jobs));
         Self {
             revision: state.revision(),
             now: state.now(),
+            level: state.level(),
             actions,
             crons: state.crons().cloned().collect(),
             configs: state.action_configs().cloned().collect(),
@@ -45,6 +51,7 @@ impl There {
             rules: state.rules().cloned().collect(),
             senders,
             workers: state.workers().cloned().collect(),
+            unfinished: unfinished.collect(),
         }
     }
 
@@ -82,6 +89,16 @@ impl There {
     /// Returns the action that sends mail or calls a webhook for this notifier.
     pub(super) fn sender(&self, notifier: &str) -> Option<&Arc<DeclaredAction>> {
         self.senders.iter().find(|one| one.name.strip_prefix(SENDER_PREFIX) == Some(notifier))
+    }
+
+    pub(super) fn is_exclusive(&self, set: &str) -> bool {
+        self.rule(&RuleKey::Exclusive(set.to_owned())).is_some()
+    }
+
+    /// Returns the number of unfinished jobs of an action, or of one of its crons.
+    pub(super) fn unfinished(&self, action: &str, cron: Option<CronId>) -> u64 {
+        let jobs = self.unfinished.get(&(action.to_owned(), cron));
+        jobs.map_or(0, |jobs| u64::try_from(*jobs).unwrap_or(u64::MAX))
     }
 
     /// What an action is to a worker that has it in its own file.
@@ -124,11 +141,13 @@ impl There {
         // They belong to no action.
         let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| set == one.set);
         if action.is_none() {
+            file.exclusive = self.is_exclusive(&file.set).then_some(true);
             file.calendars = self.calendars.iter().filter(is_in).map(|one| days(one)).collect();
         }
         for declared in self.rules.iter().filter(|one| set.is_none_or(|set| set == one.set)) {
             let is_of_others = matches!(&declared.rule, Rule::Default(of, _) if *of != file.set);
             if !is_of_others
+                && !matches!(declared.rule, Rule::Exclusive(_))
                 && (action.is_none() || Subject::from(&declared.rule.key()).action() == action)
             {
                 self.add_rule(&mut file, &declared.rule)?;
@@ -219,6 +238,9 @@ impl There {
         let (subject, is_ours) = (Subject::from(&key), declared.set == wanted.set);
         if wanted.rules.contains_key(&key) || is_ours && prune.takes(subject.action()) {
             return true;
+        }
+        if let Subject::Set(_) = subject {
+            return is_ours && wanted.exclusive == Some(false);
         }
         if let Subject::Schedule { action, name } = &subject {
             return wanted.schedule(action, name.as_deref()).is_some();

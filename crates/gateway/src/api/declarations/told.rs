@@ -45,7 +45,9 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
     let of_rules = file.rules.keys().filter_map(|key| match key {
         RuleKey::Limits(action) => Some(Subject::Action(action.clone())),
         RuleKey::Alerts(subject) => Some(subject.clone()),
-        RuleKey::Notifier(_) | RuleKey::Pool(_) | RuleKey::Default(_) => None,
+        RuleKey::Notifier(_) | RuleKey::Pool(_) | RuleKey::Default(_) | RuleKey::Exclusive(_) => {
+            None
+        }
     });
     let schedules = file.schedules.iter().map(|schedule| Subject::Schedule(schedule.key()));
     file.actions.keys().cloned().map(Subject::Action).chain(schedules).chain(of_rules).collect()
@@ -68,7 +70,7 @@ fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
 fn notify(rule: &Rule) -> Option<&Notify> {
     match rule {
         Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => Some(notify),
-        Rule::Notifier(..) | Rule::Pool(..) | Rule::Limits(..) => None,
+        Rule::Notifier(..) | Rule::Pool(..) | Rule::Limits(..) | Rule::Exclusive(_) => None,
     }
 }
 
