@@ -100,7 +100,8 @@ fn of_change(operation: &str, cluster: &Cluster) -> Vec<examples::Example> {
 }
 
 /// What one replica alone refuses; `members` and `placement` look for the records of these.
-const OF_SEVERAL: &[&str] = &["RemoveReplica", "TransferLeader", "RevokeWorker"];
+const OF_SEVERAL: &[&str] =
+    &["RemoveReplica", "TransferLeader", "RevokeWorker", "ConfirmWorkerOff"];
 
 #[test]
 fn every_change_by_either_protocol_is_in_the_audit_log() {

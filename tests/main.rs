@@ -21,6 +21,7 @@ mod containers;
 mod crons;
 mod declarations;
 mod disaster;
+mod disconnect;
 mod disk;
 mod failover;
 mod failpoints;

@@ -129,7 +129,9 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
             same(about(waiting(cluster))),
             same(about(NOBODY)).refused("NO_SUCH_JOB"),
         ],
-        "ListWorkers" | "InviteWorker" | "RevokeWorker" => workers::of(operation),
+        "ListWorkers" | "InviteWorker" | "RevokeWorker" | "ConfirmWorkerOff" => {
+            workers::of(operation)
+        }
         "SetWorkerCapacity" => vec![
             same(about(WORKER).with_body(json!({"capacityMap": {"scan": 3}}))),
             same(about(WORKER).with_body(json!({}))),

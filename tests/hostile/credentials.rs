@@ -123,6 +123,7 @@ fn rightful(operation: &Described) -> &'static str {
         "/checks/{id}/url",
         "/workers/invitations",
         "/workers/{id}/revoke",
+        "/workers/{id}/confirm-off",
     ];
     let is_inner = inner.iter().any(|inner| path.starts_with(inner));
     match (is_inner && !is_for_all, is_look) {

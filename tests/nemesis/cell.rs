@@ -25,8 +25,16 @@ use super::verdict::Found;
 /// How long a fault lasts: longer than leases and elections.
 const HOLD: Duration = Duration::from_secs(4);
 
-/// Where jobs beat meanwhile.
-const BEATS: [&str; 4] = ["!machine", "!machine", "!machine", "machine"];
+/// The jobs that beat meanwhile, and where. The `disconnect_timeout` of `brief` passes during a fault, and that
+/// of `lasting` does not.
+const BEATS: [(&str, &str); 6] = [
+    ("beat", "!machine"),
+    ("brief", "!machine"),
+    ("lasting", "!machine"),
+    ("beat", "machine"),
+    ("brief", "machine"),
+    ("lasting", "machine"),
+];
 
 /// A cluster that serves one cell after the other.
 pub(super) struct Stage {
@@ -165,10 +173,10 @@ impl Stage {
     }
 
     fn start_beats(&self, caller: &Caller, name: &str) -> Vec<String> {
-        let beat = |(n, place)| {
+        let beat = |(n, (action, place))| {
             let (needs, cell) = (json!({"slots": 1}), json!({"CELL": name}));
             let job =
-                json!({"action": "beat", "where": place, "capacityMap": needs, "parameters": cell});
+                json!({"action": action, "where": place, "capacityMap": needs, "parameters": cell});
             let id = caller.submit(&format!("beat-{n}-{name}"), &job.to_string());
             self.beats.wait_for(&id);
             id

@@ -30,7 +30,7 @@ impl Site {
         let actions = format!(
             "{}[actions.say]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6 7 8; do echo line $i of $STINT_JOB_ID; sleep 0.1; done\"]\n\
              [actions.tick]\ncommand = [\"true\"]\n[actions.tock]\ncommand = [\"true\"]\n",
-            beats.action()
+            beat_actions(beats)
         );
         let capacity = format!("{{ slots = {SLOTS} }}");
         let options = Options {
@@ -130,4 +130,13 @@ impl Site {
         let place = Layout { data_dir: self.options.data_dirs.get(i).cloned(), host: Some(i + 1) };
         self.cluster.outsider(self.newest, &place, &self.options)
     }
+}
+
+/// Returns the tables of the actions that beat: one without a `disconnect_timeout`, and two with one.
+fn beat_actions(beats: &Beats) -> String {
+    let with_timeout = |name: &str, timeout: &str| {
+        let table = beats.action().replace("[actions.beat]", &format!("[actions.{name}]"));
+        format!("{table}disconnect_timeout = '{timeout}'\n")
+    };
+    [beats.action(), with_timeout("brief", "1s"), with_timeout("lasting", "10s")].concat()
 }

@@ -13,8 +13,8 @@ SABOTAGES = [
     ]),
     ("a result is taken from whoever sends it, under whatever lease", [
         ("core/src/state.rs",
-         "        self.live_worker(worker, epoch)?;\n",
-         "        if !SABOTAGED {\n            self.live_worker(worker, epoch)?;\n        }\n"),
+         "        self.run_holder(worker, epoch)?;\n",
+         "        if !SABOTAGED {\n            self.run_holder(worker, epoch)?;\n        }\n"),
         ("core/src/state.rs",
          ".is_some_and(|run| run.lease == lease && run.worker == worker && run.epoch == epoch);",
          ".is_some_and(|run| SABOTAGED || (run.lease == lease && run.worker == worker && run.epoch == epoch));"),
@@ -108,14 +108,14 @@ SABOTAGES = [
     # The edges.
     ("a worker counts its lease from the answer", [
         ("worker/src/agent/life.rs",
-         "        let until = sent.plus(",
+         "        let until = self.lease_end(",
          "        let sent = if SABOTAGED { self.context.lease.now() } else { sent };\n"
-         "        let until = sent.plus("),
+         "        let until = self.lease_end("),
     ]),
     ("a worker goes on when its lease is over", [
         ("worker/src/agent/life.rs",
-         "        let until = sent.plus(self.config.ttl.saturating_sub(margin));\n",
-         "        let until = sent.plus(self.config.ttl.saturating_sub(margin) * if SABOTAGED { 4 } else { 1 });\n"),
+         "        sent.plus(self.config.ttl.saturating_sub(margin))\n",
+         "        sent.plus(self.config.ttl.saturating_sub(margin) * if SABOTAGED { 4 } else { 1 })\n"),
     ]),
     ("a submission that is sent again is another job", [
         ("gateway/src/api/idempotency.rs",

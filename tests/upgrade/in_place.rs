@@ -145,6 +145,26 @@ fn a_worker_keeps_its_jobs() {
 }
 
 #[test]
+fn an_adopted_run_keeps_its_disconnect_timeout() {
+    let mut cluster =
+        Cluster::for_machines(Options { replicas: 1, ..Options::default() }).started();
+    let config = format!("worker.lease_ttl = '5s'\nworker.labels.host = 'a'\n{ACTIONS}");
+    let machine = Machine::new(&cluster, &config).start(&cluster);
+    let gate = Installation::new();
+    let text = format!("echo a; {}; echo b", gate.shell_wait("end"));
+    let job = json!({"action": "sh", "where": "host == a", "parameters": {"script": text}});
+    let id = begin(&cluster, &job);
+    let run = upgrade(machine.pid());
+    assert!(run.code == Some(0) && run.out.contains("kept 1 run"), "{run:?}");
+    cluster.kill(0);
+    machine.writes("log", "is disconnected");
+    cluster.spawn(0);
+    machine.writes("log", "has reconnected");
+    gate.touch("end");
+    assert_eq!(ends_as(&cluster, &id, "done").out, ["a", "b"]);
+}
+
+#[test]
 fn three_replicas_are_upgraded_one_after_another() {
     let cluster =
         Cluster::start(&Options { actions: ACTIONS, capacity: "{ slot = 1 }", ..long_lease() });

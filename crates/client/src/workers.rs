@@ -96,6 +96,26 @@ impl Client {
         .await
     }
 
+    /// States that the host of a dead worker is off, so that its jobs need not wait for their
+    /// `disconnect_timeout`. If the host is in fact running, these jobs can run twice at the same time.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// client.confirm_worker_off("c787d7e2a5ba").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`Code::NoSuchWorker`] if there is none; [`Code::Conflict`] if its lease has not expired.
+    pub async fn confirm_worker_off(&self, id: &str) -> Result<(), Error> {
+        let ask = |channel| async {
+            let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
+            client::workers(channel).confirm_worker_off(request).await
+        };
+        self.change(Repeat::Harmful, ask).await.map(drop)
+    }
+
     /// Shuts out a worker without a vote, for good.
     ///
     /// ```no_run

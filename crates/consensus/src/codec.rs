@@ -11,6 +11,7 @@ mod command;
 mod configuration;
 mod cron;
 mod declared;
+mod disconnect;
 #[cfg(test)]
 mod fuzz;
 #[cfg(test)]

@@ -187,6 +187,18 @@ pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// soon it tries again what could not be done.
 pub(crate) const LEASE_LOOK: Duration = Duration::from_millis(100);
 
+/// How often the leader checks the disconnected runs. Their timeouts are mostly hours.
+pub(crate) const DISCONNECTED_CHECK: Duration = Duration::from_millis(500);
+
+/// How often a follower does. It only has to start their timers, in case it becomes the leader.
+pub(crate) const DISCONNECTED_CHECK_FOLLOWER: Duration = Duration::from_secs(10);
+
+/// The cluster waits this fraction longer than a `disconnect_timeout`, for clocks that run at different rates.
+pub(crate) const DISCONNECT_MARGIN_PART: u32 = 10;
+
+/// Disconnected runs that are expired at once. Cron ticks wait meanwhile.
+pub(crate) const DISCONNECTED_EXPIRIES_MAX: usize = 512;
+
 /// How long the leader looks away from what is due if it knows of nothing sooner: its clock may be set.
 pub(crate) const DUE_LOOK: Duration = Duration::from_millis(500);
 

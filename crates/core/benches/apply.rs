@@ -44,6 +44,7 @@ impl Bench {
         let mut bench = Self { state: State::default(), next: 0, shapes, customers: 0, worker };
         bench.apply(Command::RaiseLevel { to: Level::NEWEST });
         bench.apply(Command::Register(Registration {
+            previous: stint_core::Previous::default(),
             worker,
             incarnation: Incarnation(1),
             capacity: [("cpu".to_owned(), 1 << 32)].into_iter().collect(),

@@ -15,6 +15,7 @@ mod claim;
 mod compaction;
 mod cron;
 mod declare;
+mod disconnect;
 mod family;
 mod finish;
 mod health;
@@ -90,6 +91,7 @@ impl State {
             Command::Expire { worker, epoch, renewal } => {
                 lease::expire(self, t, worker, epoch, renewal)
             }
+            Command::Disconnect(command) => disconnect::apply(self, t, command),
             Command::PutCron(new) => cron::put(self, t, *new),
             Command::DeleteCron { cron, undecided } => {
                 cron::delete(self, t, &cron, undecided.as_deref())

@@ -11,6 +11,7 @@ mod compaction;
 mod cron;
 mod declaration;
 mod declared;
+mod disconnect;
 mod environment;
 mod event;
 mod family;
@@ -59,6 +60,10 @@ pub use cron::{
 };
 pub use declaration::{Declaration, Declarations, Mismatch};
 pub use declared::{Declare, DeclaredAction, DeclaredChange, DeclaredOffer};
+pub use disconnect::{
+    Claims, DISCONNECT_TIMEOUT_MAX, DISCONNECT_TIMEOUT_PINNED, Disconnect, DisconnectedRun,
+    Previous,
+};
 pub use environment::{can_be_told, variable_of};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};

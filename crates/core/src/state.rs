@@ -13,6 +13,7 @@ mod alarms;
 mod calendars;
 mod crons;
 mod declared;
+mod disconnected;
 mod family;
 mod gates;
 mod healths;
@@ -171,7 +172,8 @@ impl State {
         id: JobId,
         lease: LeaseId,
     ) -> Result<&Arc<Job>, Refusal> {
-        self.live_worker(worker, epoch)?;
+        self.check_not_former(worker)?;
+        self.run_holder(worker, epoch)?;
         let job = self.jobs.get(&id).ok_or(Refusal::StaleLease { job: id, lease })?;
         let holds = job
             .run()

@@ -13,6 +13,7 @@ mod bounds {
     mod configuration;
     mod declared;
     mod deployed;
+    mod disconnected;
     mod everywhere;
     mod family;
     mod fleet;

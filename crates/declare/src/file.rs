@@ -113,7 +113,10 @@ impl File {
 
     /// The feature level at which all replicas can read it.
     pub fn needs_level(&self) -> Level {
-        if self.actions.values().any(|action| action.waits_for_background) {
+        let is_of_sixth = |action: &Action| {
+            action.waits_for_background || action.traits.disconnect_timeout.is_some()
+        };
+        if self.actions.values().any(is_of_sixth) {
             return Level::SIXTH;
         }
         let is_of_fifth = |action: &Action| {

@@ -162,6 +162,7 @@ impl Sender {
         ActionOffer {
             traits: ActionTraits {
                 on_worker_loss: OnWorkerLoss::Reclaim,
+                disconnect_timeout: None,
                 backoff: self.backoff,
                 has_children: false,
             },

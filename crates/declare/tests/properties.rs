@@ -119,6 +119,7 @@ fn action() -> impl Strategy<Value = Action> {
                 defaults,
                 declarations: Declarations { parameters, is_closed: false },
                 traits: ActionTraits {
+                    disconnect_timeout: is_abandoned.then(|| Span::from_ms(90_000)),
                     backoff,
                     has_children,
                     on_worker_loss: if is_abandoned {

@@ -90,7 +90,10 @@ impl Reach for Remote {
 
     fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>> {
         let (proposal, has_lines) = (encode_command(&command), command.line_count() > 0);
-        let is_vital = matches!(command, Command::Heartbeat { .. } | Command::Register(_));
+        let is_vital = matches!(
+            command,
+            Command::Heartbeat { .. } | Command::Register(_) | Command::Disconnect(_)
+        );
         Box::pin(async move {
             let _room = if has_lines {
                 self.output.acquire_many(wire::weight(&proposal)).await.ok()

@@ -2,6 +2,7 @@
 
 mod admission;
 mod compaction;
+mod downgrade;
 mod line;
 mod local;
 mod questions;
@@ -91,14 +92,15 @@ impl Dispatcher {
 impl Hub {
     async fn follow(self: Arc<Self>, mut events: Events) {
         let _closing = Closing(&self);
-        let (mut upkeep_at, mut has_profiles) = (Instant::now(), false);
+        let (mut upkeep_at, mut known_level) = (Instant::now(), Level::FIRST);
         let mut happened = Ok(Vec::new());
         loop {
             let now = Instant::now();
             // Told before the first offer of that level: a worker's labels have to be known by then.
-            if !has_profiles && self.replica.with_state(State::level) >= Level::FIFTH {
-                has_profiles = true;
-                self.seats.lock().tell(self.replica.id(), &News::Upgraded);
+            let level = self.replica.with_state(State::level);
+            if level > known_level && level >= Level::FIFTH {
+                known_level = level;
+                self.seats.lock().tell_all(&News::Upgraded);
             }
             if upkeep_at <= now {
                 self.keep_up(now);
@@ -109,7 +111,7 @@ impl Hub {
                 Err(stint_consensus::Error::Compacted { .. }) => self.dispatch(None, now),
                 Err(_) => return,
             };
-            let look_at = if has_profiles { upkeep_at } else { now + LEVEL_PAUSE };
+            let look_at = if known_level >= Level::SIXTH { upkeep_at } else { now + LEVEL_PAUSE };
             happened = tokio::select! {
                 biased;
                 happened = events.next() => happened,

@@ -89,7 +89,8 @@ pub(crate) fn news(news: News) -> Option<Kind> {
         News::Lost(lease) => Kind::Lost(lease.0),
         News::Declared => Kind::Declared(true),
         News::Stopped(Error::Revoked) => Kind::Revoked(true),
-        News::Stopped(_) | News::Upgraded | News::ClockAhead(_) => return None,
+        News::Upgraded => Kind::Upgraded(true),
+        News::Stopped(_) | News::ClockAhead(_) => return None,
     })
 }
 
@@ -119,6 +120,7 @@ pub(crate) fn news_of(kind: Kind) -> Option<News> {
         Kind::Canceled(lease) => News::Canceled(LeaseId(lease)),
         Kind::Lost(lease) => News::Lost(LeaseId(lease)),
         Kind::Declared(_) => News::Declared,
+        Kind::Upgraded(_) => News::Upgraded,
         Kind::Revoked(_) => News::Stopped(Error::Revoked),
         Kind::Answer(_)
         | Kind::Catalog(_)

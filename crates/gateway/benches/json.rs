@@ -27,6 +27,7 @@ impl Bench {
         let worker = WorkerId::new(1).expect("a small number");
         let mut bench = Self { state: State::default(), worker };
         bench.apply(Command::Register(Registration {
+            previous: stint_core::Previous::default(),
             worker,
             incarnation: Incarnation(1),
             capacity: CapacityMap::default(),

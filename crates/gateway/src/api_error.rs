@@ -333,6 +333,7 @@ impl From<Refusal> for ApiError {
             | Refusal::ClusterIsOpen
             | Refusal::NoMoreChildren(_)
             | Refusal::WorkerInUse(_)
+            | Refusal::WorkerAlive(_)
             | Refusal::NoWorkerFor(_)
             | Refusal::NotOver(_) => Self::Conflict(message),
             Refusal::Members(why) => Self::of_members(&why, message),

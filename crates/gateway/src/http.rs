@@ -114,6 +114,7 @@ async fn operate(
         Operation::ResumeWorker => workers::resume(api, &caller, &id).await,
         Operation::InviteWorker => workers::invite(api, &caller, request).await,
         Operation::RevokeWorker => workers::revoke(api, &caller, &id).await,
+        Operation::ConfirmWorkerOff => workers::confirm_off(api, &caller, &id).await,
         Operation::ListCrons => crons::list(api, &caller, query).await,
         Operation::PutCron => crons::put(api, &caller, request).await,
         Operation::GetCron => crons::get(api, &caller, &crons::key(&id, query)?).await,

@@ -58,6 +58,7 @@ operations! {
     ResumeWorker: Workers, POST "/workers/{id}/resume", Operator;
     InviteWorker: Workers, POST "/workers/invitations", Admin;
     RevokeWorker: Workers, POST "/workers/{id}/revoke", Admin;
+    ConfirmWorkerOff: Workers, POST "/workers/{id}/confirm-off", Admin;
     ListCrons: Crons, GET "/crons", Viewer;
     PutCron: Crons, POST "/crons", Operator;
     GetCron: Crons, GET "/crons/{id}", Viewer;

@@ -244,6 +244,11 @@ fn attempt(attempt: &Attempt) -> v0::Attempt {
         number: attempt.number,
         worker_id: attempt.worker.to_string(),
         lease: attempt.lease.0,
+        disconnect_timeout: attempt
+            .traits
+            .disconnect_timeout
+            .map(crate::parse::duration)
+            .unwrap_or_default(),
         started_at: Some(timestamp(attempt.started_at)),
         ended_at: attempt.end.as_ref().map(|(at, _)| timestamp(*at)),
         end: end.map_or("", reason::name).to_owned(),

@@ -17,6 +17,8 @@ const LEFT_OUT: &[&str] = &[
     "Job.pinned_worker_id",
     "Action.where",
     "Action.prefer",
+    "Action.disconnect_timeout",
+    "Attempt.disconnect_timeout",
     "Worker.revoked",
     "WaitDetail.label",
     "WaitDetail.where",

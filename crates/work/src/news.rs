@@ -38,7 +38,7 @@ pub enum News {
     Lost(LeaseId),
     /// The declared actions have changed.
     Declared,
-    /// The cluster has risen to a feature level at which workers have profiles.
+    /// The feature level has risen, so the cluster can keep more of the worker's offer.
     Upgraded,
     /// By how many minutes its clock is ahead of the cluster's.
     ClockAhead(i64),

@@ -24,6 +24,7 @@ use crate::run::{Context, sleep_until};
 
 mod answers;
 mod declared;
+mod disconnect;
 mod farewell;
 pub(crate) mod handover;
 mod life;
@@ -34,6 +35,7 @@ mod work;
 
 use answers::Answer;
 use declared::{Declared, Looked};
+use disconnect::Disconnects;
 use farewell::Farewell;
 use handover::Upgrade;
 use life::{Arrival, Life, Renewal};
@@ -63,6 +65,7 @@ pub(crate) struct Agent {
     last_epoch: Option<Epoch>,
     arrival: Option<Arrival>,
     renewal: Renewal,
+    disconnects: Disconnects,
     inventory: Inventory,
     load: Load,
     runs: JoinSet<Option<Exit>>,
@@ -157,6 +160,7 @@ impl Agent {
             untold: Untold::default(),
             findings: Findings::new(&config, context.cluster.host().is_none()),
             load: Load::new(&config),
+            disconnects: Disconnects::new(&config, context.cluster.host().is_none()),
             config,
             configs,
             heard,
@@ -269,6 +273,7 @@ impl Agent {
         }
         self.search(now);
         self.live(now);
+        self.enforce_timeouts(now);
         self.end_drain(now);
         self.report();
         self.look(now);
@@ -285,7 +290,7 @@ impl Agent {
         [self.paused_until, self.renewal_due(), self.search_due(), self.farewell_due()]
             .into_iter()
             .chain([self.drained_at, self.declared.look_due(), self.findings.inspection_due()])
-            .chain([self.load.due()])
+            .chain([self.load.due(), self.disconnects.next_kill()])
             .flatten()
             .min()
     }

@@ -21,6 +21,7 @@ use crate::webhook;
 /// How their jobs are treated.
 pub(crate) const TRAITS: ActionTraits = ActionTraits {
     on_worker_loss: OnWorkerLoss::Reclaim,
+    disconnect_timeout: None,
     backoff: Backoff::UNLESS_SAID,
     has_children: false,
 };

@@ -2,13 +2,16 @@
 //!
 //! Each run has a guardian, which is a process of its own and kills the run at the end of the lease
 //! (`guardian.rs`). Here the end is kept and passed on to all of them when it moves.
+//! The guardian of a run with a `disconnect_timeout` is given an end that is later by that timeout.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use rustix::time::{TimerfdClockId, TimerfdFlags, timerfd_create};
+use stint_core::LeaseId;
 use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -42,7 +45,21 @@ struct Held {
     until: Option<Boottime>,
     /// When it would have ended without its last renewal.
     former: Option<Boottime>,
-    runs: BTreeMap<Mark, Arc<dyn Told>>,
+    /// When it lapsed, if it has.
+    lapsed_at: Option<Boottime>,
+    /// The last lease that the cluster had granted when the worker last reconnected.
+    reconnected_at: LeaseId,
+    runs: BTreeMap<Mark, Guardian>,
+}
+
+/// The guardian of one run.
+#[derive(Debug)]
+struct Guardian {
+    link: Arc<dyn Told>,
+    /// How long its run may outlive the lease.
+    timeout: Duration,
+    /// When it kills its run, as it was last told.
+    until: Boottime,
 }
 
 /// A run whose guardian hears of the lease, until this is dropped.
@@ -85,7 +102,7 @@ impl Lease {
         if held.until.is_some_and(|end| end < until && end > self.now()) {
             held.former = held.until.replace(until);
             self.arm(until);
-            held.tell(&Order::Renew(until));
+            held.extend(until, self.now());
         }
     }
 
@@ -93,8 +110,40 @@ impl Lease {
     pub(crate) fn begin(&self, until: Boottime) {
         let mut held = lock(&self.held);
         assert!(held.runs.is_empty(), "a lease begins while {} runs have another", held.runs.len());
-        (held.until, held.former) = (Some(until), None);
+        *held = Held { until: Some(until), ..Held::default() };
         self.arm(until);
+    }
+
+    /// Ends a lease that has run out, and kills the runs without a timeout. Returns when it ran out.
+    pub(crate) fn lapse(&self) -> Boottime {
+        let mut held = lock(&self.held);
+        held.lapse();
+        held.lapsed_at.unwrap_or_else(|| self.now())
+    }
+
+    /// Continues a lapsed lease until then, unless that has passed too. Returns whether it did.
+    ///
+    /// No run up to `last_lease` starts from now on: the cluster may have given its job to another worker.
+    pub(crate) fn resume(&self, until: Boottime, last_lease: LeaseId) -> bool {
+        let (mut held, now) = (lock(&self.held), self.now());
+        if until <= now {
+            return false;
+        }
+        (held.until, held.former) = (Some(until), held.lapsed_at.take());
+        held.reconnected_at = held.reconnected_at.max(last_lease);
+        self.arm(until);
+        held.extend(until, now);
+        true
+    }
+
+    /// Checks whether this run was claimed before the worker last reconnected.
+    pub(crate) fn predates_reconnect(&self, run: LeaseId) -> bool {
+        run <= lock(&self.held).reconnected_at
+    }
+
+    /// Checks whether this run may be started now.
+    pub(crate) fn may_start(&self, run: LeaseId) -> bool {
+        lock(&self.held).valid_for(run, self.now()).is_some()
     }
 
     /// Whether there is a lease, and something may be started under it.
@@ -109,17 +158,18 @@ impl Lease {
         held.valid(now).is_none() || held.former.is_some_and(|end| end <= now)
     }
 
-    /// From now on this guardian hears of the lease, which lasts until what this returns; nothing
-    /// if it is over.
+    /// Passes renewals on to this guardian from now on, each extended by `timeout`. Returns when it has to
+    /// kill its run, or `None` if the run may not start.
     pub(crate) fn guard<T: Told + 'static>(
         &self,
         mark: Mark,
         link: &Arc<T>,
+        timeout: Duration,
     ) -> Option<(Guarded, Boottime)> {
         let mut held = lock(&self.held);
-        let until = held.valid(self.now())?;
+        let until = held.valid_for(mark.lease, self.now())?.plus(timeout);
         let link: Arc<T> = Arc::clone(link);
-        held.runs.insert(mark, link);
+        held.runs.insert(mark, Guardian { link, timeout, until });
         Some((Guarded { held: Arc::clone(&self.held), mark }, until))
     }
 
@@ -127,7 +177,7 @@ impl Lease {
     pub(crate) fn end(&self) {
         let mut held = lock(&self.held);
         held.until = None;
-        held.tell(&Order::Kill);
+        held.runs.values().for_each(|run| run.link.tell(&Order::Kill));
     }
 
     /// Returns when a lease has run out, once for each. Nothing is lost if this is dropped.
@@ -171,8 +221,7 @@ impl Lease {
         let mut held = lock(&self.held);
         let is_over = held.until.is_some_and(|until| until <= self.now());
         if is_over {
-            held.until = None;
-            held.tell(&Order::Kill);
+            held.lapse();
         }
         is_over
     }
@@ -202,8 +251,24 @@ impl Held {
         self.until.filter(|until| *until > now)
     }
 
-    fn tell(&self, order: &Order) {
-        self.runs.values().for_each(|link| link.tell(order));
+    fn valid_for(&self, run: LeaseId, now: Boottime) -> Option<Boottime> {
+        self.valid(now).filter(|_| run > self.reconnected_at)
+    }
+
+    /// Tells the guardians of a renewal, except those whose time is already up.
+    fn extend(&mut self, until: Boottime, now: Boottime) {
+        for run in self.runs.values_mut().filter(|run| run.until > now) {
+            run.until = until.plus(run.timeout);
+            run.link.tell(&Order::Renew(run.until));
+        }
+    }
+
+    fn lapse(&mut self) {
+        let Some(until) = self.until.take() else { return };
+        self.lapsed_at = Some(until);
+        for run in self.runs.values().filter(|run| run.timeout.is_zero()) {
+            run.link.tell(&Order::Kill);
+        }
     }
 }
 
@@ -214,9 +279,7 @@ fn lock(held: &Mutex<Held>) -> MutexGuard<'_, Held> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use stint_core::{JobId, LeaseId};
+    use stint_core::JobId;
 
     use super::*;
     use crate::testing::{heard, link};
@@ -231,10 +294,10 @@ mod tests {
     async fn a_guardian_hears_of_the_lease_while_its_run_goes_on() {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
-        assert!(lease.guard(MARK, &link).is_none(), "it may run without a lease");
+        assert!(lease.guard(MARK, &link, Duration::ZERO).is_none(), "it may run without a lease");
         let (first, last) = (soon(60_000), soon(120_000));
         lease.begin(first);
-        let (guarded, until) = lease.guard(MARK, &link).unwrap();
+        let (guarded, until) = lease.guard(MARK, &link, Duration::ZERO).unwrap();
         assert_eq!(until, first);
         lease.renew(last);
         lease.renew(first);
@@ -252,7 +315,7 @@ mod tests {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
         lease.begin(soon(50));
-        let (_guarded, _) = lease.guard(MARK, &link).unwrap();
+        let (_guarded, _) = lease.guard(MARK, &link, Duration::ZERO).unwrap();
         let end = soon(100);
         lease.renew(end);
         lease.lapsed().await;
@@ -276,6 +339,22 @@ mod tests {
         assert!(!lease.may_have_killed(), "this renewal came in time");
     }
 
+    #[tokio::test]
+    async fn a_run_with_a_timeout_survives_a_lapse() {
+        let (lease, (link, guardian)) = (Lease::new().unwrap(), link());
+        let (first, timeout) = (soon(500), Duration::from_hours(1));
+        lease.begin(first);
+        let (_guarded, until) = lease.guard(MARK, &link, timeout).unwrap();
+        assert_eq!(until, first.plus(timeout));
+        lease.lapsed().await;
+        assert_eq!((lease.lapse(), heard(&guardian)), (first, vec![]));
+        assert!(!lease.resume(first, LeaseId(7)), "a late answer revived the lease");
+        let next = soon(60_000);
+        assert!(lease.resume(next, LeaseId(7)));
+        assert_eq!(heard(&guardian), [Order::Renew(next.plus(timeout))]);
+        assert_eq!([7, 8].map(|run| lease.may_start(LeaseId(run))), [false, true]);
+    }
+
     async fn wait_until(at: Boottime) {
         while Boottime::now() < at {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -287,7 +366,7 @@ mod tests {
         let lease = Lease::new().unwrap();
         let (link, guardian) = link();
         lease.begin(soon(60_000));
-        let _guarded = lease.guard(MARK, &link).unwrap();
+        let _guarded = lease.guard(MARK, &link, Duration::ZERO).unwrap();
         drop(lease);
         assert_eq!(heard(&guardian), [Order::Kill]);
     }

@@ -13,6 +13,7 @@ mod admission;
 mod agent;
 mod builtin;
 mod cgroup;
+mod claim_count;
 mod clock;
 mod compaction;
 mod config;

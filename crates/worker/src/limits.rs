@@ -42,6 +42,24 @@ pub(crate) const BATCH_LINES_MAX: usize = 1_024;
 /// the log of its cluster.
 pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024;
 
+/// A run with a `disconnect_timeout` spools its output once a batch has been in flight for this long.
+pub(crate) const SPOOL_AFTER: Duration = Duration::from_secs(1);
+
+/// A full spool drops lines only after this long, so that an election or a slow disk loses no output.
+pub(crate) const SPOOL_DROP_AFTER: Duration = Duration::from_secs(5);
+
+/// Memory for one run's spool: about 100,000 lines of ordinary length.
+pub(crate) const SPOOL_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Memory for all spools of a worker. An outage must not make the host run out of memory.
+pub(crate) const SPOOLS_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// A spool grows by this much at a time.
+pub(crate) const SPOOL_STEP_BYTES: usize = 256 * 1024;
+
+/// Memory that a buffered line takes in addition to its text.
+pub(crate) const LINE_OVERHEAD_BYTES: usize = 64;
+
 /// Bytes of one read from a pipe.
 pub(crate) const READ_BYTES: usize = 8 * 1024;
 

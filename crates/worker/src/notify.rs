@@ -56,7 +56,7 @@ pub(crate) async fn send(
     if is_sent {
         return Some(Exit { cause: ExitCause::Own, code: 0, signal: None });
     }
-    if !context.lease.is_valid() {
+    if !context.lease.may_start(attempt.lease) {
         return None;
     }
     message.keep_output(sender.output_bytes_max.unwrap_or(MESSAGE_BYTES_MAX));

@@ -13,7 +13,8 @@ use tokio::net::unix::pipe;
 use tokio::time::Instant;
 
 use crate::limits::{
-    BATCH_BYTES_MAX, BATCH_LINES_MAX, PIECE_AFTER, PIECE_AFTER_MAX, PIPE_BYTES_MAX, READ_BYTES,
+    BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
+    PIPE_BYTES_MAX, READ_BYTES,
 };
 use crate::process::Pipes;
 use crate::run::sleep_until;
@@ -22,9 +23,11 @@ mod allowance;
 mod escape;
 mod saved;
 mod splitter;
+mod spool;
 
 use allowance::{Admission, Allowance};
 use splitter::Splitter;
+use spool::{Spool, Step};
 
 /// Bytes that are all there, as lines of standard output.
 pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
@@ -38,7 +41,7 @@ pub(crate) fn lines_of(bytes: &[u8], line_bytes_max: usize) -> Vec<Line> {
 /// The output of one run on its way from the pipes to the log.
 ///
 /// It reads no more than one batch ahead of what is taken from it, so that a process that writes
-/// faster than the cluster accepts is slowed by its full pipes.
+/// faster than the cluster accepts is slowed by its full pipes. A spool relaxes that during an outage.
 #[derive(Debug)]
 pub(crate) struct Output {
     sources: [Option<Source>; 2],
@@ -48,6 +51,7 @@ pub(crate) struct Output {
     waiting_bytes: usize,
     /// What is said of the run when all of its own has been read.
     last: Option<Line>,
+    spool: Option<Spool>,
     pulse: Arc<Pulse>,
 }
 
@@ -96,8 +100,14 @@ impl Output {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             last: None,
+            spool: None,
             pulse: Arc::default(),
         })
+    }
+
+    /// Keeps reading while the cluster accepts no output, so that the job is not blocked.
+    pub(crate) fn enable_spool(&mut self) {
+        self.spool.get_or_insert_with(Spool::new);
     }
 
     /// By which others know whether there is still something to read.
@@ -105,13 +115,10 @@ impl Output {
         Arc::clone(&self.pulse)
     }
 
-    /// Waits until there is more to take, or all is read. While there is no room it waits for ever:
+    /// Waits until there is more to take, or all is read. Without room or a spool it waits for ever:
     /// something must be taken first. Nothing is lost if this is dropped.
     pub(crate) async fn read(&mut self) {
-        self.pulse.is_held_up.store(!self.has_room(), Ordering::Relaxed);
-        if !self.has_room() {
-            std::future::pending::<()>().await;
-        }
+        self.wait_for_room().await;
         let [out, err] = &mut self.sources;
         let piece_at = [&*out, &*err].into_iter().flatten().filter_map(|source| source.piece_at);
         let piece_at = piece_at.min();
@@ -143,7 +150,8 @@ impl Output {
 
     /// The next lines in order: few enough for one entry. `None` if there are none now.
     pub(crate) fn take(&mut self) -> Option<Vec<Line>> {
-        let mut batch = Vec::new();
+        let memory = self.memory();
+        let mut batch = Vec::from_iter(self.spool.as_mut().and_then(|spool| spool.taken(memory)));
         let mut bytes = 0;
         while batch.len() < BATCH_LINES_MAX
             && let Some(line) = self.waiting.front()
@@ -187,6 +195,30 @@ impl Output {
         self.last = None;
         self.waiting.clear();
         self.waiting_bytes = 0;
+    }
+
+    async fn wait_for_room(&mut self) {
+        while !self.has_room() {
+            let memory = self.memory();
+            let until = match self.spool.as_mut().map(|spool| spool.step(memory)) {
+                Some(Step::Read) => break,
+                Some(Step::DropOldest) => {
+                    let bytes = self.waiting.pop_front().map_or(0, |line| line.text.len());
+                    self.waiting_bytes = self.waiting_bytes.saturating_sub(bytes);
+                    continue;
+                }
+                Some(Step::WaitUntil(at)) => Some(at),
+                None => None,
+            };
+            self.pulse.is_held_up.store(true, Ordering::Relaxed);
+            sleep_until(until).await;
+        }
+        self.pulse.is_held_up.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns the bytes of memory that the waiting lines take.
+    fn memory(&self) -> usize {
+        self.waiting_bytes + self.waiting.len() * LINE_OVERHEAD_BYTES
     }
 
     fn has_room(&self) -> bool {

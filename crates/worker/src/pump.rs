@@ -25,13 +25,16 @@ pub(crate) struct Channel {
     pub(crate) worker: WorkerId,
     pub(crate) epoch: Epoch,
     pub(crate) mark: Mark,
+    /// Whether output is buffered during an outage.
+    pub(crate) spools: bool,
 }
 
 impl Channel {
     /// That of this attempt of the job.
     pub(crate) fn of(cluster: &Cluster, job: JobId, attempt: &Attempt) -> Self {
         let Attempt { worker, epoch, lease, .. } = *attempt;
-        Self { cluster: Arc::clone(cluster), worker, epoch, mark: Mark { lease, job } }
+        let spools = attempt.traits.disconnect_timeout.is_some();
+        Self { cluster: Arc::clone(cluster), worker, epoch, mark: Mark { lease, job }, spools }
     }
 }
 
@@ -49,7 +52,10 @@ pub(crate) struct Pump {
 
 impl Pump {
     /// Creates a pump whose first line gets the number `first`.
-    pub(crate) fn new(channel: Channel, output: Output, first: u64) -> Self {
+    pub(crate) fn new(channel: Channel, mut output: Output, first: u64) -> Self {
+        if channel.spools {
+            output.enable_spool();
+        }
         Self { channel, output, next: first, batch: Vec::new(), append: None, is_closed: false }
     }
 

@@ -256,6 +256,11 @@ pub(crate) fn deadline(job: &Job) -> Option<Duration> {
     job.spec.deadline.as_ref().map(span).filter(|deadline| !deadline.is_zero())
 }
 
+/// Returns how long this run may outlive its worker's lease. Only the committed attempt decides that.
+pub(crate) fn disconnect_timeout(attempt: &Attempt) -> Duration {
+    Duration::from_millis(attempt.traits.disconnect_timeout.unwrap_or_default().as_ms())
+}
+
 pub(crate) fn stop_timeout(job: &Job) -> Duration {
     job.spec.stop_timeout.as_ref().map_or(STOP_TIMEOUT_DEFAULT, span)
 }

@@ -67,7 +67,8 @@ pub(crate) async fn command(
     }
     let channel = Channel::of(&context.cluster, job.id, &attempt);
     let (tell, told) = mpsc::unbounded_channel();
-    let (_guarded, until) = context.lease.guard(channel.mark, &Arc::new(Link(tell)))?;
+    let timeout = run::disconnect_timeout(&attempt);
+    let (_guarded, until) = context.lease.guard(channel.mark, &Arc::new(Link(tell)), timeout)?;
     let (pipes, output) = match pipes() {
         Ok(pipes) => pipes,
         Err(error) => return Some(could_not_start(format!("there is no pipe: {error}"))),

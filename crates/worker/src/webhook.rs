@@ -126,7 +126,7 @@ pub(crate) async fn deliver(
         Ok(delivery) => delivery,
         Err(reason) => return Some(run::could_not_start(reason)),
     };
-    if !context.lease.is_valid() {
+    if !context.lease.may_start(attempt.lease) {
         return None;
     }
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);

@@ -233,6 +233,8 @@ pub struct Hold {
     pub lease: LeaseId,
     pub worker: WorkerId,
     pub need: CapacityMap,
+    /// Whether the run has a `disconnect_timeout`.
+    pub outlives_lease: bool,
 }
 
 impl Hold {
@@ -245,6 +247,7 @@ impl Hold {
                 lease: attempt.lease,
                 worker: attempt.worker,
                 need: job.need(),
+                outlives_lease: attempt.traits.disconnect_timeout.is_some(),
             })
         });
         open.collect()

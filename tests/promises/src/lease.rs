@@ -76,12 +76,13 @@ impl Leases {
     }
 }
 
-/// What a worker runs is what its jobs say, and nothing if it is not alive.
+/// What a worker runs is what its jobs say, and only runs with a `disconnect_timeout` if it is not alive.
 fn check_runs(entry: &Entry, having: &Having, say: Say<'_>) {
     let Some((_, runs)) = &having.counted else { return };
     let own = entry.holds.iter().filter(|hold| hold.worker == having.worker);
+    let needs_lease = own.clone().any(|hold| !hold.outlives_lease);
     let own: BTreeMap<_, _> = own.map(|hold| (hold.job, hold.lease)).collect();
-    if *runs != own || having.status != WorkerStatus::Running && !runs.is_empty() {
+    if *runs != own || having.status != WorkerStatus::Running && needs_lease {
         let (worker, status) = (having.worker, having.status);
         say(format!(
             "worker {worker}, which is {status:?}, runs {runs:?}, and its jobs say {own:?}"

@@ -166,7 +166,7 @@ impl Fault {
 
 /// All that happens to replicas, also what operators and clients do: whatever is never drawn proves
 /// nothing.
-pub(crate) const KINDS: [&str; 30] = [
+pub(crate) const KINDS: [&str; 31] = [
     "power cut",
     "kill",
     "cut",
@@ -190,6 +190,7 @@ pub(crate) const KINDS: [&str; 30] = [
     "machine cut off",
     "machine half open",
     "machine held",
+    "disconnected run",
     "drain",
     "limits declared",
     "leader transfer",

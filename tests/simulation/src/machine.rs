@@ -49,7 +49,8 @@ impl Machine {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        let worker = Worker::start(connect(route, self.identity), worker(self.dir, &self.trace))?;
+        let worker =
+            Worker::start(connect(route, self.identity), worker(self.name, self.dir, &self.trace))?;
         let why = worker.failed().await;
         self.trace.violation(format!("liveness: {} gives up: {why}", self.name));
         std::future::pending().await

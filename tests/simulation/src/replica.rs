@@ -151,7 +151,8 @@ impl Host {
         };
         let _gateway =
             Gateway::start(net::listener(CLIENTS).await?, replica.clone(), gateway, None)?;
-        let worker = Worker::start(dispatcher.link(), worker(self.medium.dir(), &self.trace))?;
+        let worker =
+            Worker::start(dispatcher.link(), worker(&self.name, self.medium.dir(), &self.trace))?;
         tokio::select! {
             error = replica.failed() => Ok(error.to_string()),
             error = worker.failed() => Ok(error.to_string()),
@@ -208,12 +209,18 @@ impl Host {
 }
 
 /// The same in a replica and on a machine.
-pub(crate) fn worker(dir: PathBuf, trace: &Trace) -> stint_worker::Config {
+pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::Config {
     let mut config = stint_worker::Config::new(dir);
     let command =
         CommandLine::parse(&["/simulated".to_owned()]).expect("an absolute path is a command");
     for action in CRONS.map(|(action, _)| action).into_iter().chain([ACTION, NOTIFIER]) {
         config.actions.insert(action.to_owned(), Action::new(command.clone()));
+    }
+    // Some troubles end within this timeout, and some after it. Half of the workers go without one.
+    if ["two", "three", "forge"].contains(&name)
+        && let Some(action) = config.actions.get_mut(ACTION)
+    {
+        action.traits.disconnect_timeout = Some(stint_core::Span::from_ms(2_000));
     }
     config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
     config.ttl = TTL;

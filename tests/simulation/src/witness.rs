@@ -99,6 +99,13 @@ impl consensus::Witness for Eyes {
         drop(all);
         if is_new {
             self.check_pace(&seen);
+            let has_disconnected = |event: &stint_core::Event| {
+                matches!(event, stint_core::Event::WorkerChanged(worker)
+                    if state.disconnected_runs(worker).next().is_some())
+            };
+            if events.iter().any(has_disconnected) {
+                self.trace.count("disconnected run");
+            }
         }
         if let Some(differs) = differs {
             self.trace.violation(format!("{} at entry {index}: {differs}", self.name));

@@ -186,6 +186,8 @@ fn of_worker(worker: &Worker) -> usize {
         capacity_set,
         capacity_in_use,
         runs,
+        inherited_up_to: _,
+        claims: _,
         ttl: _,
         renewal: _,
         heartbeat_expiration: _,
@@ -198,7 +200,7 @@ fn of_worker(worker: &Worker) -> usize {
         of_strings(refused.keys().chain(refused.values()))
     });
     let profile = profile.as_deref().map_or(0, |profile| {
-        let Profile { labels, runs_max: _, version, warnings, place: _ } = profile;
+        let Profile { labels, runs_max: _, version, warnings, place: _, keeps_runs: _ } = profile;
         size_of::<Profile>() + of_labels(labels) + version.len() + of_strings(warnings)
     });
     let machine = machine.as_deref().map_or(0, |machine| {

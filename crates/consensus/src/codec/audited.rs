@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use stint_core::{
-    Bulk, Command, CronKey, Declare, DeclaredChange, JobId, MachinesChange, MembersChange, NewJob,
-    Refusal, Timestamp, TokenId,
+    Bulk, Command, CronKey, Declare, DeclaredChange, Disconnect, JobId, MachinesChange,
+    MembersChange, NewJob, Refusal, Timestamp, TokenId,
 };
 use stint_storage::Audited;
 
@@ -95,6 +95,11 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::Finish { worker, .. } => ("Finish", worker.to_string()),
         Command::Leave { worker, .. } => ("Leave", worker.to_string()),
         Command::Expire { worker, .. } => ("Expire", worker.to_string()),
+        Command::Disconnect(command) => match command {
+            Disconnect::Reconnect { worker, .. } => ("Reconnect", worker.to_string()),
+            Disconnect::Expire(run) => ("ExpireRun", run.job.to_string()),
+            Disconnect::ConfirmOff { worker } => ("ConfirmWorkerOff", worker.to_string()),
+        },
         Command::PutCron(new) => ("PutCron", cron(&new.key())),
         Command::DeleteCron { cron: of, .. } => ("DeleteCron", cron(of)),
         Command::Fire(_) => ("Fire", String::new()),

@@ -20,8 +20,9 @@ use super::job::{former, former_of, policy, policy_of, spec, spec_of};
 use super::placement::placement_of;
 use super::token::{hash_of, new_token, new_token_of, token_id, token_ref};
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, health, job_bytes, job_id,
-    job_id_if_any, lease, machines, members, missing, wire_level, work, worker_id, worker_ref,
+    Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, disconnect, health,
+    job_bytes, job_id, job_id_if_any, lease, machines, members, missing, wire_level, work,
+    worker_id, worker_ref,
 };
 use crate::codec::audited::Origin;
 use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
@@ -155,6 +156,7 @@ fn to_wire(command: &Command) -> Wire {
         Command::Expire { worker, epoch, renewal } => {
             Wire::Expire(pb::Expire { worker: worker.get(), epoch: epoch.0, renewal: *renewal })
         }
+        Command::Disconnect(command) => Wire::Disconnect(disconnect::to_wire(*command)),
         Command::PutCron(new) => Wire::PutCron(new_cron(new)),
         Command::DeleteCron { cron, undecided } => {
             Wire::DeleteCron(delete_cron(cron, undecided.as_deref()))
@@ -232,6 +234,7 @@ fn from_wire(command: Wire) -> Decoded<Command> {
             epoch: Epoch(expire.epoch),
             renewal: expire.renewal,
         },
+        Wire::Disconnect(command) => Command::Disconnect(disconnect::from_wire(command)?),
         Wire::PutCron(new) => Command::PutCron(Box::new(new_cron_of(new)?)),
         Wire::DeleteCron(delete) => {
             let (cron, undecided) = delete_cron_of(delete);

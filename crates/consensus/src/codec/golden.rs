@@ -148,6 +148,12 @@ fn what_came_with_the_fifth_level_is_encoded_as_the_golden_file_says() {
     assert_golden(MACHINES, &encoded);
 }
 
+#[test]
+fn disconnected_runs_need_level_six_and_round_trip() {
+    let (commands, parts) = (samples::disconnect::commands(), samples::disconnect::parts());
+    of_level(Level::SIXTH, commands, &parts);
+}
+
 /// The bytes of commands that need this level, and of the chunk of these parts. All come back.
 fn of_level(
     level: Level,

@@ -64,13 +64,13 @@ pub(super) fn machine_of(machine: pb::Machine) -> Decoded<Arc<Machine>> {
 }
 
 pub(super) fn profile(profile: &Profile) -> pb::Profile {
-    let Profile { labels, runs_max, version, warnings, place } = profile.clone();
-    pb::Profile { labels, runs_max, version, warnings, place }
+    let Profile { labels, runs_max, version, warnings, place, keeps_runs } = profile.clone();
+    pb::Profile { labels, runs_max, version, warnings, place, keeps_runs }
 }
 
 pub(super) fn profile_of(profile: pb::Profile) -> Arc<Profile> {
-    let pb::Profile { labels, runs_max, version, warnings, place } = profile;
-    Arc::new(Profile { labels, runs_max, version, warnings, place })
+    let pb::Profile { labels, runs_max, version, warnings, place, keeps_runs } = profile;
+    Arc::new(Profile { labels, runs_max, version, warnings, place, keeps_runs })
 }
 
 pub(super) fn refusal(no: &MachinesRefusal) -> peer::Refusal {

@@ -131,6 +131,7 @@ pub(super) fn traits(traits: ActionTraits) -> pb::ActionTraits {
         backoff_factor_percent: factor.unwrap_or(0),
         backoff_max_ms: backoff.max.map(Span::as_ms),
         backoff_jitter_percent: backoff.jitter_percent,
+        disconnect_timeout_ms: traits.disconnect_timeout.map(Span::as_ms),
         has_children: traits.has_children,
     }
 }
@@ -150,6 +151,7 @@ pub(super) fn traits_of(traits: pb::ActionTraits) -> Decoded<ActionTraits> {
             jitter_percent: traits.backoff_jitter_percent,
         },
         has_children: traits.has_children,
+        disconnect_timeout: traits.disconnect_timeout_ms.map(Span::from_ms),
     })
 }
 

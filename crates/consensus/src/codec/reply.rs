@@ -20,6 +20,7 @@ pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::Submitted(job)) => Wire::Submitted(to_wire(job)),
         Ok(Reply::SubmittedBefore(id)) => Wire::SubmittedBefore(job_bytes(*id)),
         Ok(Reply::Registered { epoch }) => Wire::Registered(epoch.0),
+        Ok(Reply::Reconnected { last_lease }) => Wire::Reconnected(last_lease.0),
         Ok(Reply::Claimed { count }) => Wire::Claimed(*count),
         Ok(Reply::LinesAppended { line_count }) => Wire::LinesAppended(*line_count),
         Ok(Reply::Finished(runs)) => Wire::Finished(each(runs)),
@@ -43,6 +44,7 @@ pub(crate) fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::Submitted(job) => Reply::Submitted(Arc::new(from_wire(job)?)),
         Wire::SubmittedBefore(id) => Reply::SubmittedBefore(job_id(&id)?),
         Wire::Registered(epoch) => Reply::Registered { epoch: Epoch(epoch) },
+        Wire::Reconnected(last) => Reply::Reconnected { last_lease: lease(last) },
         Wire::Claimed(count) => Reply::Claimed { count },
         Wire::LinesAppended(line_count) => Reply::LinesAppended { line_count },
         Wire::Finished(answers) => Reply::Finished(each_of(answers)?),
@@ -189,6 +191,7 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::Members(no) => members::refusal(no),
         Refusal::Machines(no) => machines::refusal(no),
         Refusal::WorkerInUse(id) => about_worker(500, *id, 0),
+        Refusal::WorkerAlive(id) => about_worker(620, *id, 0),
         Refusal::BadLabels(why) => about(501, why),
         Refusal::NoWorkerFor(action) => about(502, action),
         Refusal::InBatch { index, refusal: why } => in_batch(*index, why),
@@ -302,6 +305,7 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
             Refusal::InBatch { index: size(no.a), refusal: Box::new(refusal_of(*why)?) }
         }
         510..=519 => machines::refusal_of(&no)?.into(),
+        620 => Refusal::WorkerAlive(worker()?),
         140..=149 | 225..=229 => members::refusal_of(&no)?.into(),
         other => return Err(Garbled::new("refusal", other)),
     })

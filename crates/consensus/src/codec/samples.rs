@@ -3,6 +3,7 @@
 
 mod configuration;
 mod declared;
+pub(crate) mod disconnect;
 pub(crate) mod machines;
 mod members;
 mod refusals;
@@ -62,6 +63,7 @@ fn traits() -> ActionTraits {
         on_worker_loss: OnWorkerLoss::Abandon,
         backoff: Backoff::constant(Span::from_ms(1_500)),
         has_children: true,
+        disconnect_timeout: None,
     }
 }
 
@@ -133,6 +135,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Finish { .. } => "finish",
         Command::Leave { .. } => "leave",
         Command::Expire { .. } => "expire",
+        Command::Disconnect(_) => "disconnect",
         Command::PutCron(_) => "put_cron",
         Command::DeleteCron { .. } => "delete_cron",
         Command::Fire(_) => "fire",
@@ -275,6 +278,7 @@ fn of_jobs() -> Vec<Command> {
         Command::Delete { job },
         Command::SetCapacity { worker, capacity: capacity() },
         Command::Register(Registration {
+            previous: stint_core::Previous::default(),
             worker,
             incarnation: Incarnation(u64::MAX),
             capacity: capacity(),
@@ -386,6 +390,8 @@ pub(crate) fn job() -> Job {
 /// The parts of a checkpoint without its jobs, which stand in chunks.
 pub(crate) fn parts() -> Parts {
     let worker = |status| Worker {
+        inherited_up_to: LeaseId(0),
+        claims: stint_core::Claims::default(),
         id: worker_id(),
         epoch: Epoch(3),
         incarnation: Incarnation(5),

@@ -2,8 +2,8 @@
 
 use prost::Message as _;
 use stint_core::{
-    Draining, Epoch, FormerMachine, Generation, Incarnation, LeaseId, Level, ListKey, Parts,
-    QueuePause, Shared, Span, State, Timestamp, Worker, WorkerStatus,
+    Claims, Draining, Epoch, FormerMachine, Generation, Incarnation, LeaseId, Level, ListKey,
+    Parts, QueuePause, Shared, Span, State, Timestamp, Worker, WorkerStatus,
 };
 use stint_proto::log::v1 as pb;
 
@@ -319,6 +319,9 @@ fn worker_to_wire(worker: &Worker) -> pb::Worker {
             .map(|(job, lease)| pb::Run { job: job_bytes(*job), lease: lease.0 })
             .collect(),
         ttl_ms: worker.ttl.as_ms(),
+        inherited_up_to: worker.inherited_up_to.0,
+        claims_applied: worker.claims.applied,
+        claims_at_last_timeout: worker.claims.at_last_timeout,
         profile: worker.profile.as_deref().map(machines::profile),
         machine: worker.machine.as_deref().map(machines::machine),
         saturated: worker.saturated.as_deref().map(super::saturation::saturated),
@@ -356,6 +359,11 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             .map(|run| Ok((job_id(&run.job)?, lease(run.lease))))
             .collect::<Decoded<_>>()?,
         ttl: Span::from_ms(worker.ttl_ms),
+        inherited_up_to: lease(worker.inherited_up_to),
+        claims: Claims {
+            applied: worker.claims_applied,
+            at_last_timeout: worker.claims_at_last_timeout,
+        },
         profile: worker.profile.map(machines::profile_of),
         machine: worker.machine.map(machines::machine_of).transpose()?,
         saturated: worker.saturated.map(super::saturation::saturated_of).transpose()?,

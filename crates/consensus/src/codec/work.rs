@@ -2,7 +2,7 @@
 
 use stint_core::{
     Command, Compaction, Epoch, Exit, ExitCause, Finished, Incarnation, JobId, LeaseId, Line,
-    Offer, Registration, Retention, Span, TokenHash, WorkerId,
+    Offer, Previous, Registration, Retention, Span, TokenHash, WorkerId,
 };
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::proposal::Command as Wire;
@@ -87,6 +87,9 @@ pub(super) fn registration(new: &Registration) -> pb::Register {
         actions,
         offers,
         ttl_ms: new.ttl.as_ms(),
+        previous_epoch: new.previous.epoch.0,
+        recorded_epoch: new.previous.recorded_epoch.0,
+        recorded_claims: new.previous.recorded_claims,
         profile: new.profile.as_deref().map(profile),
     }
 }
@@ -98,6 +101,11 @@ pub(super) fn registration_of(new: pb::Register) -> Decoded<Registration> {
         capacity: capacity_of(new.capacity.unwrap_or_default()),
         actions: offers_of((new.actions, new.offers))?,
         ttl: Span::from_ms(new.ttl_ms),
+        previous: Previous {
+            epoch: Epoch(new.previous_epoch),
+            recorded_epoch: Epoch(new.recorded_epoch),
+            recorded_claims: new.recorded_claims,
+        },
         profile: new.profile.map(profile_of),
     })
 }
@@ -171,6 +179,7 @@ fn finished(run: &Finished) -> pb::Finished {
         ExitCause::Deadline => (2, ""),
         ExitCause::Shutdown => (3, ""),
         ExitCause::CouldNotStart(reason) => (4, reason.as_str()),
+        ExitCause::LeaseLost => (5, ""),
     };
     pb::Finished {
         job: job_bytes(run.job),
@@ -187,6 +196,7 @@ fn finished(run: &Finished) -> pb::Finished {
                 | ExitCause::Canceled
                 | ExitCause::Deadline
                 | ExitCause::Shutdown
+                | ExitCause::LeaseLost
                 | ExitCause::CouldNotStart(_) => None,
             },
         }),
@@ -201,6 +211,7 @@ fn finished_of(run: pb::Finished) -> Decoded<Finished> {
         2 => ExitCause::Deadline,
         3 => ExitCause::Shutdown,
         4 => ExitCause::CouldNotStart(exit.reason),
+        5 => ExitCause::LeaseLost,
         other => return Err(Garbled::new("cause of an exit", other)),
     };
     Ok(Finished {

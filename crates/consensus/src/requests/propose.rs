@@ -58,6 +58,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::CreateToken(_)
         | Command::RevokeToken { .. }
         | Command::Report { .. }
+        | Command::Disconnect(_)
         | Command::Compact(_) => false,
         Command::Tick
         | Command::Submit(_)

@@ -68,6 +68,7 @@ impl Need {
             | Command::Finish { .. }
             | Command::Leave { .. }
             | Command::Expire { .. }
+            | Command::Disconnect(_)
             | Command::DeleteCron { .. }
             | Command::PauseCron { .. }
             | Command::ResumeCron { .. }

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver as _;
 use stint_core::{Command, Epoch, WorkerId, WorkerStatus};
 use stint_failpoint::failpoint;
 use tokio::time::Instant;
 
 use crate::inner::Inner;
-use crate::limits::{DUE_LOOK, LEASE_LOOK};
+use crate::limits::{DISCONNECTED_CHECK, DISCONNECTED_CHECK_FOLLOWER, DUE_LOOK, LEASE_LOOK};
 
 mod crons;
+mod disconnected;
 
 /// The last renewal of each live worker, and when this leader saw it first, on its own clock. By id.
 type Seen = Vec<((WorkerId, Epoch, u64), Instant)>;
@@ -52,9 +54,23 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut invalid = crons::InvalidSchedules::new();
     let mut progress = inner.applied.progress();
     let mut server = inner.raft.server_metrics();
+    let mut timers = disconnected::Timers::default();
+    let (mut timers_checked, mut leads_since) = (Instant::now(), None);
     loop {
         let is_leader = server.borrow_and_update().state.is_leader();
         let leads = is_leader && inner.silence().is_none();
+        let now = Instant::now();
+        leads_since = leads.then(|| leads_since.unwrap_or(now));
+        if timers_checked + DISCONNECTED_CHECK <= now {
+            let led_for = leads_since.map_or(Duration::ZERO, |since| now.duration_since(since));
+            let expired = {
+                let view = inner.applied.read();
+                // Read after the state, so that no timer starts before the entry that it is for.
+                timers_checked = Instant::now();
+                timers.update(&view.state, timers_checked, led_for)
+            };
+            join_all(expired.into_iter().map(|run| disconnected::expire(&inner, run))).await;
+        }
         let pause = if leads {
             let applied = *progress.borrow_and_update();
             let now = Instant::now();
@@ -66,7 +82,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             tick(&inner, &mut invalid).await.min(until_look.unwrap_or(DUE_LOOK))
         } else {
             leases.forget();
-            if is_leader { LEASE_LOOK } else { Duration::MAX }
+            if is_leader { LEASE_LOOK } else { DISCONNECTED_CHECK_FOLLOWER }
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -138,7 +154,7 @@ async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
         }
     }
     // A cut network ends hundreds of leases at once, and ticks wait meanwhile.
-    futures_util::future::join_all(over.into_iter().map(|lease| end(inner, lease))).await;
+    join_all(over.into_iter().map(|lease| end(inner, lease))).await;
     ends.into_iter().min()
 }
 

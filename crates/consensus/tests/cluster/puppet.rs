@@ -23,6 +23,7 @@ impl Puppet {
     pub(crate) async fn register(replica: &Replica, ttl: Span) -> Self {
         let id = replica.id();
         let registration = Registration {
+            previous: stint_core::Previous::default(),
             worker: id,
             incarnation: Incarnation(1),
             capacity: [("slots".to_owned(), 1_000)].into_iter().collect(),

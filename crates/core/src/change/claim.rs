@@ -1,6 +1,6 @@
 //! A worker asks for jobs, and the log decides which it gets.
 
-use crate::change::advance;
+use crate::change::{advance, disconnect};
 use crate::record::{
     Answer, Attempt, Epoch, Event, Events, LeaseId, Refusal, Reply, Status, WorkerId, limits,
 };
@@ -26,10 +26,15 @@ pub(crate) fn claim(
         .pick(worker, max)
         .into_iter()
         .map(|job| {
-            let action = &state.expect_job(job).spec.action;
-            (job, state.offer_by(worker, action).map(|offer| offer.traits).unwrap_or_default())
+            let record = state.expect_job(job);
+            let offer = state.offer_by(worker, &record.spec.action);
+            let mut traits = offer.map(|offer| offer.traits).unwrap_or_default();
+            traits.disconnect_timeout = disconnect::timeout_for(state, worker, record);
+            (job, traits)
         })
         .collect();
+    let has_timeout = picked.iter().any(|(_, traits)| traits.disconnect_timeout.is_some());
+    disconnect::count_claim(state, id, has_timeout);
     let mut count = 0;
     for (job, traits) in &picked {
         if state.expect_job(*job).has_expired(state.now) {

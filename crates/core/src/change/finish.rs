@@ -24,7 +24,8 @@ pub(crate) fn finish(
         .map(|run| {
             state.job_under_lease(worker, epoch, run.job, run.lease)?;
             // A run that its worker's stop has cut short is run again, and that run has the result.
-            if let Some(result) = run.result.filter(|_| run.exit.cause != ExitCause::Shutdown) {
+            let is_cut_short = matches!(run.exit.cause, ExitCause::Shutdown | ExitCause::LeaseLost);
+            if let Some(result) = run.result.filter(|_| !is_cut_short) {
                 result_within_limits(&result)?;
                 state.parameter_bytes += count(result.text_bytes());
                 state.change(run.job, |job| job.result = Some(result));
@@ -65,6 +66,7 @@ fn finish_one(state: &mut State, events: &mut Events, id: JobId, exit: Exit) {
             fail(state, events, id);
         }
         ExitCause::Shutdown => lease::lose(state, events, id, lease::Loss::Shutdown),
+        ExitCause::LeaseLost => lease::lose(state, events, id, lease::Loss::Outage),
         ExitCause::CouldNotStart(mut reason) => {
             let end = reason.floor_char_boundary(limits::REASON_BYTES_MAX);
             reason.truncate(end);

@@ -4,15 +4,17 @@
 //! The worker counts from before it sent the renewal, and ends its runs a margin early. The leader counts
 //! from when it saw the renewal, and proposes the expiry a margin late. The expiry names that renewal, and
 //! is void if the log has a later one.
+//!
+//! Runs with a `disconnect_timeout` outlive the lease: see `disconnect`.
 
 use std::sync::Arc;
 
-use crate::change::{family, finish, machines, notify};
+use crate::change::{disconnect, family, finish, machines, notify};
 use crate::record::bounds::{at_most, capacity_within_limits, count, kept_profile};
 use crate::record::{
-    Answer, AttemptEnd, CapacityMap, Draining, Epoch, Event, Events, JobId, Occasion, OnWorkerLoss,
-    Refusal, Registration, Reply, Span, Status, Worker, WorkerId, WorkerStatus, limits,
-    offers_within_limits,
+    Answer, Attempt, AttemptEnd, CapacityMap, Claims, Draining, Epoch, Event, Events, JobId,
+    LeaseId, Occasion, OnWorkerLoss, Refusal, Registration, Reply, Span, Status, Worker, WorkerId,
+    WorkerStatus, limits, offers_within_limits,
 };
 use crate::state::State;
 
@@ -21,6 +23,9 @@ use crate::state::State;
 pub(crate) enum Loss {
     /// The worker's lease expired, or the worker started anew.
     Death,
+    /// The worker survived and killed the run itself, because the cluster did not renew its lease in time.
+    /// The job is not to blame, so this does not count toward [`limits::RECLAIMS_MAX`].
+    Outage,
     /// The worker was stopped gracefully.
     Shutdown,
 }
@@ -28,14 +33,14 @@ pub(crate) enum Loss {
 impl Loss {
     const fn status(self) -> Status {
         match self {
-            Self::Death => Status::WorkerDead,
+            Self::Death | Self::Outage => Status::WorkerDead,
             Self::Shutdown => Status::WorkerShutdown,
         }
     }
 
     const fn attempt_end(self) -> AttemptEnd {
         match self {
-            Self::Death => AttemptEnd::WorkerDead,
+            Self::Death | Self::Outage => AttemptEnd::WorkerDead,
             Self::Shutdown => AttemptEnd::WorkerShutdown,
         }
     }
@@ -57,12 +62,21 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     if is_machine && former.as_ref().is_none_or(|worker| worker.machine.is_none()) {
         return Err(Refusal::NoSuchWorker(new.worker));
     }
-    if former.as_ref().is_some_and(|worker| runs_elsewhere(worker, &new)) {
+    let is_in_use = |former: &Arc<Worker>| {
+        runs_elsewhere(former, &new) || disconnect::must_wait(state.level, former, &new)
+    };
+    if former.as_ref().is_some_and(is_in_use) {
         return Err(Refusal::WorkerInUse(new.worker));
     }
     within_limits(state, &new, former.is_none())?;
-    let profile = new.profile.map(kept_profile).transpose()?;
-    lose_runs(state, events, new.worker, Loss::Death);
+    let profile = new.profile.clone().map(kept_profile).transpose()?;
+    if let Some(former) = &former {
+        let loss = if new.previous.epoch == former.epoch { Loss::Outage } else { Loss::Death };
+        lose_runs(state, events, new.worker, loss, |run| disconnect::has_ended(former, &new, run));
+    }
+    let inherited = state.workers.get(&new.worker).map(|it| (&it.runs, &it.capacity_in_use));
+    let (runs, capacity_in_use) =
+        inherited.map(|(runs, in_use)| (runs.clone(), in_use.clone())).unwrap_or_default();
     let epoch = Epoch(former.as_ref().map_or(0, |worker| worker.epoch.0) + 1);
     let mut worker = Worker {
         id: new.worker,
@@ -75,8 +89,10 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
         offer_number: 0,
         capacity_declared: new.capacity,
         capacity_set: former.as_ref().and_then(|worker| worker.capacity_set.clone()),
-        capacity_in_use: CapacityMap::default(),
-        runs: std::collections::BTreeMap::new(),
+        capacity_in_use,
+        inherited_up_to: runs.values().copied().max().unwrap_or(LeaseId(0)),
+        claims: Claims::default(),
+        runs,
         ttl: new.ttl,
         renewal: former.as_ref().map_or(0, |worker| worker.renewal),
         heartbeat_expiration: state.now,
@@ -167,7 +183,7 @@ pub(crate) fn expire(
 
 /// The worker says goodbye.
 pub(crate) fn leave(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch) -> Answer {
-    state.worker_in(id, epoch)?;
+    state.run_holder(id, epoch)?;
     end_life(state, events, id, WorkerStatus::Shutdown);
     Ok(Reply::Ok)
 }
@@ -223,6 +239,11 @@ pub(crate) fn end_all(state: &mut State, events: &mut Events) {
     for id in live.map(|worker| worker.id).collect::<Vec<_>>() {
         end_life(state, events, id, WorkerStatus::Dead);
     }
+    // Disconnected runs may still be running, so they stay. But their workers have to register again.
+    let holders = state.workers.values().filter(|worker| !worker.runs.is_empty());
+    for id in holders.map(|worker| worker.id).collect::<Vec<_>>() {
+        state.change_worker(id, |worker| worker.is_confirmed = false);
+    }
 }
 
 fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: WorkerStatus) {
@@ -230,7 +251,11 @@ fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: Worker
         WorkerStatus::Shutdown => Loss::Shutdown,
         WorkerStatus::Dead | WorkerStatus::Running => Loss::Death,
     };
-    lose_runs(state, events, id, loss);
+    let epoch = state.workers.get(&id).map(|worker| worker.epoch);
+    lose_runs(state, events, id, loss, |run| {
+        let was_stopped = loss == Loss::Shutdown && Some(run.epoch) == epoch;
+        was_stopped || run.traits.disconnect_timeout.is_none()
+    });
     settle_resurrected(state, events, id);
     let now = state.now;
     state.relist_worker(id, |worker| {
@@ -244,20 +269,30 @@ fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: Worker
     machines::forget_if_shut_out(state, events, id);
 }
 
-/// Takes all its runs from a worker.
-fn lose_runs(state: &mut State, events: &mut Events, id: WorkerId, loss: Loss) {
+/// Takes the runs that have ended from a worker.
+fn lose_runs(
+    state: &mut State,
+    events: &mut Events,
+    id: WorkerId,
+    loss: Loss,
+    has_ended: impl Fn(&Attempt) -> bool,
+) {
     let runs = state.workers.get(&id).map(|worker| worker.runs.clone()).unwrap_or_default();
     for job in runs.into_keys() {
-        lose(state, events, job, loss);
+        if state.expect_job(job).run().is_some_and(&has_ended) {
+            lose(state, events, job, loss);
+        }
     }
 }
 
 /// Takes one run from its worker: the job ends, or somebody else can claim it.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     let job = finish::end_run(state, id, loss.attempt_end());
-    if let Some(worker) = job.worker.filter(|_| loss == Loss::Death) {
-        let detail = format!("worker {worker} died while it ran the job");
-        notify::tell_of(state, events, &job, Occasion::WorkerLost, detail);
+    let worker = job.worker.filter(|_| loss != Loss::Shutdown);
+    let what = if loss == Loss::Outage { "lost its lease" } else { "died" };
+    let detail = worker.map(|worker| format!("worker {worker} {what} while it ran the job"));
+    if let Some(detail) = &detail {
+        notify::tell_of(state, events, &job, Occasion::WorkerLost, detail.clone());
     }
     let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
     let (status, now) = (loss.status(), state.now);
@@ -276,7 +311,11 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
             job.reclaims += u32::from(loss == Loss::Death);
         });
         events.push(Event::WorkerLost(Arc::clone(&job)));
-        events.push(Event::Due(job));
+        events.push(Event::Due(Arc::clone(&job)));
+        // In the other cases the job was canceled, or its failure is reported anyway.
+        if let Some(detail) = detail {
+            disconnect::notify_lost(state, events, &job, detail);
+        }
     }
 }
 

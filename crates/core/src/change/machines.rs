@@ -1,7 +1,7 @@
 //! Machines are invited, admitted, revoked and forgotten.
 //!
 //! A revoked machine may be cut off and still run jobs. So it keeps its record and its runs until it says
-//! goodbye or its lease expires, which it cannot renew: only then can no two runs overlap.
+//! goodbye, or until its lease and each run's `disconnect_timeout` have expired: only then can no two runs overlap.
 
 use std::sync::Arc;
 
@@ -76,9 +76,10 @@ fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Re
     Ok(())
 }
 
-/// Forgets a revoked machine, or the worker of a removed replica, once it does not live.
+/// Forgets a revoked machine, or the worker of a removed replica, once it does not live and has no runs.
 pub(crate) fn forget_if_shut_out(state: &mut State, events: &mut Events, id: WorkerId) {
     let over = state.workers.get(&id).filter(|worker| worker.status != WorkerStatus::Running);
+    let over = over.filter(|worker| worker.runs.is_empty());
     if over.is_some_and(|worker| worker.is_revoked() || state.is_removed(id)) {
         forget(state, events, id);
     }

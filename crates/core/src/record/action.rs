@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::record::{
     ActionConfigId, Backoff, COMPACTION_ACTION, CapacityMap, Declarations, Parameters, Placement,
-    Selector, Timeout, Worker,
+    Selector, Span, Timeout, Worker,
 };
 
 /// The actions that every replica has without configuration.
@@ -53,6 +53,9 @@ pub struct ActionTraits {
     pub backoff: Backoff,
     /// Whether its processes get a token by which they can submit children.
     pub has_children: bool,
+    /// How long a run continues after its worker's lease has ended. On an action, `None` selects the default
+    /// and zero turns it off. On an attempt it is the value in force, and never zero.
+    pub disconnect_timeout: Option<Span>,
 }
 
 /// What becomes of a job whose worker is lost.

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, Alerts, Calendar, CapacityMap, DeclaredAction, DeclaredOffer, JobResult, JobSpec,
-    Parameters, Profile, Refusal, Rule, check_labels, limits,
+    ActionOffer, Alerts, Calendar, CapacityMap, DISCONNECT_TIMEOUT_MAX, DeclaredAction,
+    DeclaredOffer, JobResult, JobSpec, Parameters, Profile, Refusal, Rule, check_labels, limits,
 };
 
 pub(crate) fn at_most(what: &'static str, got: u64, limit: u64) -> Result<(), Refusal> {
@@ -162,6 +162,8 @@ fn offer_within_limits(offer: &ActionOffer) -> Result<(), Refusal> {
     let longest = declared.keys().map(String::len).max().unwrap_or(0);
     at_most("name of a parameter", count(longest), count(limits::NAME_BYTES_MAX))?;
     at_most("retries", u64::from(offer.defaults.retries), u64::from(limits::RETRIES_MAX))?;
+    let timeout = offer.traits.disconnect_timeout.unwrap_or_default().as_ms();
+    at_most("disconnect_timeout, in milliseconds,", timeout, DISCONNECT_TIMEOUT_MAX.as_ms())?;
     let backoff = offer.traits.backoff;
     let factor = u64::from(backoff.factor_percent);
     at_most("factor of a backoff, in percent,", factor, u64::from(limits::BACKOFF_FACTOR_MAX))?;

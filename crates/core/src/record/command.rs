@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer, Epoch,
-    Firing, Former, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level, Line, MachinesChange,
-    MembersChange, NewCron, NewToken, Parent, Policy, Profile, Report, Saturation, SettingsChange,
-    Span, Timestamp, TokenHash, TokenId, WorkerId,
+    ActionConfig, ActionOffer, CapacityMap, Compaction, CronKey, Declare, DeclaredOffer,
+    Disconnect, Epoch, Firing, Former, Incarnation, JobId, JobResult, JobSpec, LeaseId, Level,
+    Line, MachinesChange, MembersChange, NewCron, NewToken, Parent, Policy, Previous, Profile,
+    Report, Saturation, SettingsChange, Span, Timestamp, TokenHash, TokenId, WorkerId,
 };
 
 mod level;
@@ -158,6 +158,8 @@ pub enum Command {
         /// The last renewal that the leader saw.
         renewal: u64,
     },
+    /// A disconnected worker returns, or the wait for its runs ends.
+    Disconnect(Disconnect),
     /// A client wants an action to run by a schedule; takes the place of the action's former cron of
     /// this name.
     /// In a box, because it is rare and would make all commands larger.
@@ -349,6 +351,8 @@ pub struct Registration {
     pub actions: BTreeMap<String, ActionOffer>,
     /// How long its lease lasts after a renewal.
     pub ttl: Span,
+    /// Its evidence that its earlier runs have ended; the default below the sixth level.
+    pub previous: Previous,
     /// What else it says of itself; nothing below the fifth level.
     pub profile: Option<Arc<Profile>>,
 }
@@ -410,6 +414,8 @@ pub enum ExitCause {
     Deadline,
     /// Its worker ended it because the worker itself is being stopped.
     Shutdown,
+    /// Its worker killed it, or never started it, because the lease had lapsed.
+    LeaseLost,
     /// It could not be started, for this reason.
     CouldNotStart(String),
 }

@@ -96,6 +96,9 @@ impl Declare {
 impl DeclaredChange {
     fn needs_level(&self) -> Level {
         match self {
+            Self::PutAction { offer, .. } if offer.traits.disconnect_timeout.is_some() => {
+                Level::SIXTH
+            }
             Self::PutAction { offer, .. } if offer.placement.is_some() => Level::FIFTH,
             Self::PutCron(new) => new.needs_level(),
             Self::PutRule(rule) if matches!(**rule, Rule::Exclusive(_)) => Level::SIXTH,

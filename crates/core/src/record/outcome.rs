@@ -39,6 +39,12 @@ pub enum Reply {
         /// The life that has begun.
         epoch: Epoch,
     },
+    /// The worker's lease is renewed after a lapse.
+    Reconnected {
+        /// The last lease granted so far. The worker must not start a run up to this one: it may hear of a
+        /// claim before it hears that the claim expired.
+        last_lease: LeaseId,
+    },
     /// Jobs were claimed; also announced as [`Event::Claimed`], which is what a worker acts on.
     Claimed {
         /// How many.
@@ -354,11 +360,16 @@ pub enum Refusal {
     /// The machines stay as they are.
     #[error(transparent)]
     Machines(#[from] MachinesRefusal),
-    /// A machine registers while its former life runs in another place.
+    /// A machine registers while its previous epoch may still be running elsewhere.
     #[error(
-        "worker {0}: this id is in use on another machine; stop that worker, or let this one join with an identity of its own"
+        "worker {0}: this id is in use on another machine, or by a process that ended less than lease_ttl ago; if this persists, stop that worker, or let this one join with an identity of its own"
     )]
     WorkerInUse(WorkerId),
+    /// An administrator states that a host is off, but its worker's lease has not expired.
+    #[error(
+        "worker {0} still has its lease; if its host is off, wait until `stint worker list` shows it as dead"
+    )]
+    WorkerAlive(WorkerId),
     /// What [`crate::check_labels`] says.
     #[error("{0}")]
     BadLabels(String),

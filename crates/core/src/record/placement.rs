@@ -33,6 +33,11 @@ impl Placement {
             && self.selector.as_ref().is_none_or(|selector| selector.selects(worker))
     }
 
+    /// Checks whether it is pinned to a worker, or requires one value of the `host` label.
+    pub(crate) fn is_for_one_host(&self) -> bool {
+        self.worker.is_some() || self.selector.as_ref().is_some_and(|it| it.fixes("host"))
+    }
+
     /// Bytes that a user has written in it.
     pub(crate) fn bytes(&self) -> usize {
         self.selector.as_ref().map_or(0, |selector| selector.text().len())

@@ -44,6 +44,11 @@ impl Selector {
         self.0.1.holds(&|name| worker.label(name))
     }
 
+    /// Checks whether it requires `label == VALUE`, alone or in a conjunction.
+    pub(crate) fn fixes(&self, label: &str) -> bool {
+        self.0.1.fixes(label)
+    }
+
     /// The first label that it requires and none of these workers has, as `gpu` or `zone=eu`.
     pub(crate) fn missing(&self, workers: &[&Worker]) -> Option<String> {
         self.0.1.missing(workers)
@@ -58,6 +63,14 @@ impl Condition {
             Self::Not(other) => !other.holds(label),
             Self::All(all) => all.iter().all(|one| one.holds(label)),
             Self::Any(all) => all.iter().any(|one| one.holds(label)),
+        }
+    }
+
+    fn fixes(&self, label: &str) -> bool {
+        match self {
+            Self::Is(name, _) => name == label,
+            Self::All(all) => all.iter().any(|one| one.fixes(label)),
+            Self::Has(_) | Self::Not(_) | Self::Any(_) => false,
         }
     }
 

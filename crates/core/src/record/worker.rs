@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionOffer, CapacityMap, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId, Machine,
-    Saturated, Span, Timestamp, WorkerId,
+    ActionOffer, CapacityMap, Claims, DeclaredOffer, Epoch, Incarnation, JobId, Labels, LeaseId,
+    Machine, Saturated, Span, Timestamp, WorkerId,
 };
 
 /// Whether a worker can be relied upon.
@@ -13,7 +13,7 @@ use crate::record::{
 pub enum WorkerStatus {
     /// It renews its lease.
     Running,
-    /// Its lease expired.
+    /// Its lease expired. It keeps the runs that have a `disconnect_timeout`.
     Dead,
     /// It said goodbye.
     Shutdown,
@@ -57,6 +57,10 @@ pub struct Worker {
     pub capacity_in_use: CapacityMap,
     /// What it runs, and under which lease.
     pub runs: BTreeMap<JobId, LeaseId>,
+    /// Its runs up to this lease are disconnected runs of earlier epochs. 0 if it inherited none.
+    pub inherited_up_to: LeaseId,
+    /// Its claims in this epoch. Counted only for a machine with [`Profile::keeps_runs`].
+    pub claims: Claims,
     /// How long its lease lasts after a renewal.
     pub ttl: Span,
     /// How many renewals this worker has had in all its lives, registrations counted.
@@ -87,6 +91,8 @@ pub struct Profile {
     /// The same when it starts again where it was, and another where its identity was copied to.
     /// 0 for the worker of a replica.
     pub place: u64,
+    /// Whether it implements `disconnect_timeout`. Never set below the sixth level.
+    pub keeps_runs: bool,
 }
 
 /// A worker that takes no more jobs.
@@ -114,6 +120,8 @@ impl Worker {
             capacity_set: None,
             capacity_in_use: CapacityMap::default(),
             runs: BTreeMap::new(),
+            inherited_up_to: LeaseId::default(),
+            claims: Claims::default(),
             ttl: Span::default(),
             renewal: 0,
             heartbeat_expiration: machine.joined_at,

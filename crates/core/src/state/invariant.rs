@@ -36,7 +36,7 @@ pub enum Violation {
     /// Two live leases have one number, or a number was not given yet.
     #[error("lease {0}: given twice, or not given yet")]
     Lease(LeaseId),
-    /// A worker that does not live holds leases.
+    /// A worker that does not live holds leases of runs without a `disconnect_timeout`.
     #[error("worker {0}: it does not live, but holds leases")]
     DeadHolder(WorkerId),
     /// A worker's use of capacity is not the sum of its runs.
@@ -234,7 +234,9 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     if let Some(run) = job.run() {
         let holder = state.workers.get(&run.worker);
         let is_held = holder.is_some_and(|worker| {
-            worker.is_alive_in(run.epoch)
+            let may_be_disconnected = run.traits.disconnect_timeout.is_some()
+                && (run.epoch == worker.epoch || run.lease <= worker.inherited_up_to);
+            (worker.is_alive_in(run.epoch) || may_be_disconnected)
                 && worker.runs.get(&job.id) == Some(&run.lease)
                 && job.worker == Some(worker.id)
         });
@@ -380,7 +382,8 @@ fn check_tokens(state: &State) -> Result<(), Violation> {
 
 fn check_worker(state: &State, id: WorkerId) -> Result<(), Violation> {
     let Some(worker) = state.workers.get(&id) else { return Ok(()) };
-    if worker.status != WorkerStatus::Running && !worker.runs.is_empty() {
+    let is_live = worker.status == WorkerStatus::Running;
+    if !is_live && state.disconnected_runs(worker).count() != worker.runs.len() {
         return Err(Violation::DeadHolder(id));
     }
     let mut in_use = CapacityMap::default();

@@ -102,7 +102,7 @@ impl State {
             && former.iter().all(|one| !self.workers.contains_key(&one.id))
             && self
                 .workers()
-                .filter(|worker| worker.machine.is_some())
-                .all(|machine| machine.status == WorkerStatus::Running || !machine.is_revoked())
+                .filter(|worker| worker.is_revoked())
+                .all(|machine| machine.status == WorkerStatus::Running || !machine.runs.is_empty())
     }
 }

@@ -11,7 +11,7 @@ use crate::state::queue::behind;
 pub(crate) struct Roster {
     /// By the actions that workers have of their own.
     offering: BTreeMap<String, BTreeSet<Rank>>,
-    /// The machines that do not run, by since when.
+    /// The machines that do not run and have no disconnected runs, by since when.
     gone: BTreeSet<(Timestamp, WorkerId)>,
 }
 
@@ -57,7 +57,7 @@ impl Roster {
         for action in worker.actions.keys() {
             self.offering.entry(action.clone()).or_default().insert(rank);
         }
-        if rank.is_gone && rank.is_machine {
+        if rank.is_gone && rank.is_machine && worker.runs.is_empty() {
             self.gone.insert((worker.heartbeat_expiration, worker.id));
         }
     }

@@ -84,6 +84,7 @@ pub(crate) fn each_is_found(parts: &Parts, spoils: &[Spoil]) {
 
 pub(crate) fn registration(number: u64) -> Registration {
     Registration {
+        previous: stint_core::Previous::default(),
         worker: worker(number),
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),

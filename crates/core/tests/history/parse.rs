@@ -379,6 +379,7 @@ fn token(words: &mut Words<'_>, state: &State) -> Result<Command, String> {
 fn register(words: &mut Words<'_>) -> Result<Command, String> {
     let actions = words.named("actions").unwrap_or_default();
     Ok(Command::Register(Registration {
+        previous: stint_core::Previous::default(),
         worker: words.worker()?,
         incarnation: Incarnation(words.named_number("incarnation", 1)?),
         capacity: words.named("has").map_or(Ok(CapacityMap::default()), amounts)?,

@@ -75,6 +75,7 @@ impl Names {
                 format!("ok: {} was submitted before, and is over", self.of(*id))
             }
             Reply::Registered { epoch } => format!("ok: epoch {epoch}"),
+            Reply::Reconnected { last_lease } => format!("ok: last lease {last_lease}"),
             Reply::Claimed { count } => format!("ok: {count} claimed"),
             Reply::LinesAppended { line_count } => format!("ok: {line_count} lines"),
             Reply::Bulk(answers) => {

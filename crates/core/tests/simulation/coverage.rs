@@ -35,7 +35,7 @@ const NAMES: &str = "\
     NoSuchActionConfig NextRunTooEarly NoSuchToken TokenTaken LastAdmin TokenExpiresTooEarly \
     BadUser ClusterIsOpen OtherRetention OtherDeclarations Change BuiltInAction \
     NoSuchCalendar CalendarInUse \
-    Ok Submitted SubmittedBefore Registered Claimed LinesAppended Finished Bulk \
+    Ok Submitted SubmittedBefore Registered Reconnected WorkerAlive Claimed LinesAppended Finished Bulk \
     +AwaitsChildren +Retried +QueuePaused +QueueResumed +Submitted +Due +Claimed \
     +CancelRequested +WorkerLost +WorkerReturned +Resurrected +Ended +Deleted +Compacted \
     +LinesAppended +WorkerChanged +CronChanged +CronDeleted +CronTicked +ActionConfigChanged \

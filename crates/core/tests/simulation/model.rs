@@ -21,6 +21,7 @@ mod actions;
 mod claims;
 pub(crate) mod configuration;
 mod declared;
+mod disconnect;
 mod family;
 mod members;
 mod policies;
@@ -129,6 +130,7 @@ impl Model {
             Command::Finish { worker, epoch, runs } => self.finish(*worker, *epoch, runs),
             Command::Leave { worker, epoch } => self.leave(*worker, *epoch),
             Command::Expire { worker, epoch, renewal } => self.expire(*worker, *epoch, *renewal),
+            Command::Disconnect(command) => self.disconnect(*command),
             Command::PutCron(new) => self.put_cron(new),
             Command::DeleteCron { cron, undecided } => self.delete_cron(cron, undecided.as_deref()),
             Command::Fire(firings) => self.fire(firings),

@@ -1,9 +1,9 @@
 //! From the part that a step plays to the command that plays it, as things stand.
 
 use stint_core::{
-    CapacityMap, Command, Compaction, Epoch, Exit, ExitCause, Finished, Incarnation, Job, JobId,
-    JobSpec, LeaseId, Line, NewJob, Parameters, Parent, Registration, Retention, Span, Stream,
-    Timeout, Timestamp, WorkerId, limits,
+    CapacityMap, Command, Compaction, Disconnect, DisconnectedRun, Epoch, Exit, ExitCause,
+    Finished, Incarnation, Job, JobId, JobSpec, LeaseId, Line, NewJob, Parameters, Parent,
+    Previous, Profile, Registration, Retention, Span, Stream, Timeout, Timestamp, WorkerId, limits,
 };
 
 use super::model::Model;
@@ -66,6 +66,7 @@ pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
             Command::Leave { worker, epoch }
         }
         Op::Expire { speaker, is_renewed } => expire(model, speaks(speaker), *is_renewed),
+        Op::Disconnect(speaker, choice) => disconnect(model, speaks(speaker), *choice),
         Op::PutCron { .. }
         | Op::PutCronAgain { .. }
         | Op::DeleteCron(_)
@@ -113,6 +114,17 @@ fn expire(model: &Model, (worker, epoch): (WorkerId, Epoch), is_renewed: bool) -
     let renewal = model.worker(worker).map_or(1, |w| model.workers[w].renewal);
     let renewal = renewal.saturating_sub(u64::from(is_renewed));
     Command::Expire { worker, epoch, renewal }
+}
+
+fn disconnect(model: &Model, (worker, epoch): (WorkerId, Epoch), choice: u64) -> Command {
+    let (_, (job, lease)) = of_run(model, Some(worker), choice / 8, Lie::None);
+    let renewal = model.worker(worker).map_or(1, |w| model.workers[w].renewal);
+    Command::Disconnect(match choice % 8 {
+        0..3 => Disconnect::Reconnect { worker, epoch },
+        3..6 => Disconnect::Expire(DisconnectedRun { job, lease, renewal }),
+        6 => Disconnect::Expire(DisconnectedRun { job, lease, renewal: renewal - 1 }),
+        _ => Disconnect::ConfirmOff { worker },
+    })
 }
 
 pub(crate) fn worker_id(number: u64) -> WorkerId {
@@ -254,6 +266,10 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
     let worker = worker_id(*worker);
     let former = model.worker(worker).map(|w| model.workers[w].incarnation);
     let actions = actions::offered(*actions);
+    let keeps_runs = Profile { keeps_runs: true, runs_max: u32::MAX, ..Profile::default() };
+    let profile = ttl.is_multiple_of(3).then(|| keeps_runs.into());
+    let survived = model.worker(worker).filter(|_| ttl % 7 == 3);
+    let epoch = survived.map_or(Epoch(0), |w| model.workers[w].epoch);
     let ttl = Span::from_ms(
         [500, 1_000, 10_000, 30_000, 499, 600_001][match ttl % 41 {
             0 => 4,
@@ -263,12 +279,13 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
     );
     let incarnation = incarnation.map(Incarnation).or(former).unwrap_or(Incarnation(1));
     Some(Registration {
+        previous: Previous { epoch, ..Previous::default() },
         worker,
         incarnation,
         capacity: offer(*capacity),
         actions,
         ttl,
-        profile: None,
+        profile,
     })
 }
 
@@ -357,6 +374,7 @@ fn exit(number: u64) -> Exit {
         6 => own(0, Some(9)),
         7 | 8 => not_own(ExitCause::Canceled),
         9 => not_own(ExitCause::Deadline),
+        10 if number.is_multiple_of(5) => not_own(ExitCause::LeaseLost),
         10 => not_own(ExitCause::Shutdown),
         // Its length is no multiple of its letters', and more than is kept.
         _ if number.is_multiple_of(5) => not_own(ExitCause::CouldNotStart("\u{20ac}".repeat(400))),

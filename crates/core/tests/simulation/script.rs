@@ -112,6 +112,7 @@ pub(crate) enum Op {
     Finish { runs: Vec<(u64, u64)>, lie: Lie, is_twice: bool },
     Leave(Speaker),
     Expire { speaker: Speaker, is_renewed: bool },
+    Disconnect(Speaker, u64),
     PutCron { id: u64, kind: u64, need: u64, retries: u32, ticks: u64 },
     // A cron that is there is put again, as it is or not quite.
     PutCronAgain { number: u64, is_altered: bool },
@@ -319,6 +320,8 @@ fn leave_or_expire(rng: &mut Rng, worker: u64) -> Op {
     let speaker = speaker(rng, worker);
     if rng.one_in(3) {
         Op::Leave(speaker)
+    } else if rng.one_in(2) {
+        Op::Disconnect(speaker, rng.next())
     } else {
         Op::Expire { speaker, is_renewed: rng.one_in(5) }
     }

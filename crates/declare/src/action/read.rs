@@ -7,7 +7,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use stint_core::{
-    ActionTraits, Backoff, Declaration, Declarations, Defaults, Placement, Span, limits,
+    ActionTraits, Backoff, DISCONNECT_TIMEOUT_MAX, Declaration, Declarations, Defaults, Placement,
+    Span, limits,
 };
 use toml::Spanned;
 
@@ -67,6 +68,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
     let confinement = confinement(&mut reading, &written);
     let reuse = reuse(&mut reading, command.as_ref(), &written);
     let container = container(&mut reading, &written);
+    let disconnect_timeout = disconnect_timeout(&mut reading, &written);
     let backoff = written.backoff.map(|written| {
         backoff(*written.get_ref(), |what| reading.wrong(&written, "backoff", what))
     });
@@ -96,6 +98,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
         traits: ActionTraits {
             on_worker_loss: written.on_worker_loss.into(),
             has_children: written.children,
+            disconnect_timeout,
             backoff: backoff.unwrap_or(Backoff::UNLESS_SAID),
         },
         output: OutputLimits {
@@ -173,6 +176,15 @@ fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Wri
         reading.wrong(reuse, "reuse", &what);
     }
     reading.in_range("reuse", Some(reuse), 0..=REUSE_MAX).unwrap_or(0)
+}
+
+fn disconnect_timeout(reading: &mut Reading<'_>, written: &Written) -> Option<Span> {
+    let written = written.disconnect_timeout.as_ref()?;
+    let timeout = span(written.get_ref().0);
+    if timeout > DISCONNECT_TIMEOUT_MAX {
+        reading.wrong(written, "disconnect_timeout", "too long: the maximum is 7d");
+    }
+    Some(timeout)
 }
 
 /// Keys that an engine cannot honour are refused.

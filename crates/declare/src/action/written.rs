@@ -44,6 +44,7 @@ pub struct Written {
     pub(super) capacity: Option<BTreeMap<Spanned<String>, Spanned<u64>>>,
     #[serde(default)]
     pub(super) on_worker_loss: OnLoss,
+    pub(super) disconnect_timeout: Option<Spanned<Length>>,
     pub(super) backoff: Option<Spanned<Backoff>>,
     #[serde(default)]
     pub(super) children: bool,

@@ -8,7 +8,7 @@ use stint_consensus::Replica;
 use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
 use stint_work::{Background, Call, Catalog, Compacted, Host, Reach, Want};
 
-use super::{Seat, compaction, failed, questions};
+use super::{Seat, compaction, downgrade, failed, questions};
 
 pub(super) struct Local(pub(super) Seat);
 
@@ -24,7 +24,9 @@ impl Reach for Local {
     }
 
     fn propose(&self, mut command: Command) -> Call<'_, Result<Reply, Refusal>> {
-        if self.replica().with_state(State::level) < Level::FIFTH {
+        let level = self.replica().with_state(State::level);
+        downgrade::below_sixth(level, &mut command);
+        if level < Level::FIFTH {
             for_older_replicas(&mut command);
         }
         Box::pin(async move { self.replica().propose(command).await.map_err(failed) })

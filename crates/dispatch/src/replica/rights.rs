@@ -1,7 +1,7 @@
 //! What a machine may propose: the commands of a worker, in its own name. That the leases in them are its own is
 //! checked where they are applied.
 
-use stint_core::{Command, WorkerId};
+use stint_core::{Command, Disconnect, WorkerId};
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "a new command is forbidden until it is named")]
 pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
@@ -14,6 +14,7 @@ pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
         Command::Offer(new) => new.worker,
         Command::Confirm { worker, .. }
         | Command::Heartbeat { worker, .. }
+        | Command::Disconnect(Disconnect::Reconnect { worker, .. })
         | Command::Claim { worker, .. }
         | Command::ReportSaturation { worker, .. }
         | Command::AppendLines { worker, .. }

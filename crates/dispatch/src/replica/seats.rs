@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stint_consensus::Replica;
-use stint_core::{Event, Job, LeaseId, Level, State, Status, Timestamp, Worker, WorkerId};
+use stint_core::{
+    Event, Job, LeaseId, Level, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
+};
 use stint_work::{Error, News, Standing, Want};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -85,7 +87,12 @@ impl Seats {
             Event::WorkerLost(job) | Event::AwaitsChildren(job) | Event::Ended(job) => {
                 self.tell_holder(job, News::Lost);
             }
-            Event::WorkerChanged(worker) => self.tell(worker.id, &standing(worker, time)),
+            Event::WorkerChanged(worker) => {
+                self.tell(worker.id, &standing(worker, time));
+                if has_outdated_offer(state, worker) {
+                    self.tell(worker.id, &News::Upgraded);
+                }
+            }
             Event::WorkerRemoved(worker) if worker.machine.is_some() => {
                 // Their streams end, and they are told why when they come again.
                 self.of(worker.id).into_iter().for_each(|seat| self.detach(seat));
@@ -100,11 +107,7 @@ impl Seats {
             }
             Event::QueueResumed(action) => self.line.open(action),
             Event::LimitFreed | Event::RulesDeclared => self.line.open_all(),
-            Event::ActionsDeclared { .. } => {
-                for seat in self.listeners.keys().copied().collect::<Vec<_>>() {
-                    self.send(seat, News::Declared);
-                }
-            }
+            Event::ActionsDeclared { .. } => self.tell_all(&News::Declared),
             _ => {}
         }
     }
@@ -155,7 +158,13 @@ impl Seats {
         self.line.lapse_at()
     }
 
-    pub(super) fn tell(&mut self, worker: WorkerId, news: &News) {
+    pub(super) fn tell_all(&mut self, news: &News) {
+        for seat in self.listeners.keys().copied().collect::<Vec<_>>() {
+            self.send(seat, news.clone());
+        }
+    }
+
+    fn tell(&mut self, worker: WorkerId, news: &News) {
         for seat in self.of(worker) {
             self.send(seat, news.clone());
         }
@@ -173,6 +182,9 @@ impl Seats {
             return self.send(seat, News::Declared);
         };
         self.send(seat, standing(worker, time));
+        if has_outdated_offer(state, worker) {
+            self.send(seat, News::Upgraded);
+        }
         // The oldest has to come first: a worker takes no lease below the last that it has heard of.
         let runs: BTreeMap<_, _> = worker.runs.iter().map(|(job, lease)| (*lease, *job)).collect();
         self.send(seat, News::Anew { epoch: worker.epoch, leases: runs.keys().copied().collect() });
@@ -217,6 +229,13 @@ fn standing(worker: &Worker, time: Timestamp) -> News {
     let stops_in =
         stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
     News::Standing(Standing { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+/// Checks whether the worker's offer may have been cut down for a lower level. An older worker ignores the news.
+fn has_outdated_offer(state: &State, worker: &Worker) -> bool {
+    state.level() >= Level::SIXTH
+        && worker.status == WorkerStatus::Running
+        && worker.profile.as_ref().is_some_and(|profile| !profile.keeps_runs)
 }
 
 fn has_preference(state: &State, job: &Job) -> bool {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream};
 use stint_consensus::wire::{decode_command, encode_answer};
-use stint_core::{Command, JobId, TokenHash, WorkerId};
+use stint_core::{Command, JobId, State, TokenHash, WorkerId};
 use stint_proto::work::v1::{self as pb, from_worker, to_worker::Kind};
 use stint_work::{Background, Error, News, Want};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
-use super::{Dispatcher, Hub, Seat, admission, compaction, failed, questions, rights};
+use super::{Dispatcher, Hub, Seat, admission, compaction, downgrade, failed, questions, rights};
 use crate::limits::{
     CALLS_MAX, OUTPUT_BYTES_PER_WORKER_MAX, PATIENCE_MAX, PATIENCE_MIN, PATIENCE_PART,
     PULSE_ALONG_PART, PULSE_LEAD,
@@ -165,8 +165,9 @@ impl Session {
 
     fn propose(&mut self, call: u64, proposal: &[u8]) -> Result<(), Error> {
         let (hub, caller) = (Arc::clone(self.seat.hub()), self.caller);
-        let command = decode_command(proposal).map_err(Error::Refused)?;
+        let mut command = decode_command(proposal).map_err(Error::Refused)?;
         rights::check(caller.worker, &command).map_err(Error::Refused)?;
+        downgrade::below_sixth(hub.replica.with_state(State::level), &mut command);
         if let Command::Heartbeat { worker, epoch } = command {
             return self.begin(call, 2 * CALLS_MAX, async move {
                 let answer = hub.renewals.renew((worker, epoch), caller.lease(&hub)).await?;

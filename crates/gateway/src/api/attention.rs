@@ -210,7 +210,11 @@ impl Attention {
                 worker: Some(id),
                 ..AttentionItem::default()
             };
-            if workers::is_missed(status, worker) {
+            if let Some(says) = workers::disconnected(state, worker) {
+                let since =
+                    (worker.status == WorkerStatus::Dead).then_some(worker.heartbeat_expiration);
+                self.add(Trouble::Dead, || item(&says, since));
+            } else if workers::is_missed(status, worker) {
                 let says = if worker.machine.is_some() {
                     "is dead: bring the machine back, or revoke it"
                 } else {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, Labels, MachinesChange, Timeout, WORKER_REFUSED, Worker, WorkerId,
-    WorkerStatus, check_labels,
+    CapacityMap, Command, Disconnect, Labels, MachinesChange, Timeout, WORKER_REFUSED, Worker,
+    WorkerId, WorkerStatus, check_labels,
 };
 
 use super::jobs::{at_most, bytes_of};
@@ -104,6 +104,15 @@ impl Api {
         worker: WorkerId,
     ) -> Result<(), ApiError> {
         self.order(caller, Command::Machines(Box::new(MachinesChange::Revoke { worker }))).await
+    }
+
+    /// Releases the disconnected runs of a worker whose host is off.
+    pub(crate) async fn confirm_worker_off(
+        &self,
+        caller: &Caller,
+        worker: WorkerId,
+    ) -> Result<(), ApiError> {
+        self.order(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await
     }
 
     /// Changes what a worker has; it stays so when the worker starts anew.

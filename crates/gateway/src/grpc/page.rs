@@ -96,6 +96,7 @@ mod tests {
             number: u32::MAX,
             worker_id: text(12),
             lease: u64::MAX,
+            disconnect_timeout: text(16),
             started_at: token.created_at,
             ended_at: token.created_at,
             end: text(32),

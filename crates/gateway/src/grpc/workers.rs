@@ -22,6 +22,7 @@ service!(Workers for Service {
     resume_worker(v0::ResumeWorkerRequest) -> v0::ResumeWorkerResponse;
     invite_worker(v0::InviteWorkerRequest) -> v0::InviteWorkerResponse;
     revoke_worker(v0::RevokeWorkerRequest) -> v0::RevokeWorkerResponse;
+    confirm_worker_off(v0::ConfirmWorkerOffRequest) -> v0::ConfirmWorkerOffResponse;
 });
 
 impl Service {
@@ -61,6 +62,15 @@ impl Service {
         let caller = caller(&request)?;
         self.0.revoke_worker(&caller, parse::worker_id(&request.get_ref().id)?).await?;
         Ok(Response::new(v0::RevokeWorkerResponse {}))
+    }
+
+    async fn confirm_worker_off(
+        &self,
+        request: Request<v0::ConfirmWorkerOffRequest>,
+    ) -> Result<Response<v0::ConfirmWorkerOffResponse>, Status> {
+        let caller = caller(&request)?;
+        self.0.confirm_worker_off(&caller, parse::worker_id(&request.get_ref().id)?).await?;
+        Ok(Response::new(v0::ConfirmWorkerOffResponse {}))
     }
 
     async fn set_worker_capacity(

@@ -72,3 +72,12 @@ pub(super) async fn revoke(api: &Api, caller: &Caller, id: &str) -> Result<Respo
     api.revoke_worker(caller, parse::worker_id(id)?).await?;
     Ok(answer::empty(StatusCode::ACCEPTED))
 }
+
+pub(super) async fn confirm_off(
+    api: &Api,
+    caller: &Caller,
+    id: &str,
+) -> Result<Response, ApiError> {
+    api.confirm_worker_off(caller, parse::worker_id(id)?).await?;
+    Ok(answer::empty(StatusCode::ACCEPTED))
+}

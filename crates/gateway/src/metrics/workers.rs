@@ -23,7 +23,10 @@ pub(super) fn all(page: &mut Page, state: &State) {
     page.by("stint_workers", "status", counts);
     page.one("stint_workers_draining", number(draining.count()));
     page.one("stint_workers_warning", number(warning.count()));
-    page.one("stint_jobs_running", number(live().map(|worker| worker.runs.len()).sum::<usize>()));
+    page.one(
+        "stint_jobs_running",
+        number(state.workers().map(|worker| worker.runs.len()).sum::<usize>()),
+    );
     page.by("stint_capacity", "name", sums(live().map(|worker| worker.capacity())));
     page.by("stint_capacity_in_use", "name", sums(live().map(|worker| &worker.capacity_in_use)));
 }

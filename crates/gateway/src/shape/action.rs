@@ -19,6 +19,7 @@ pub(crate) fn action(view: ActionView) -> v0::Action {
         is_built_in,
         workers: workers.iter().map(ToString::to_string).collect(),
         on_worker_loss: on_worker_loss(offer.traits.on_worker_loss).to_owned(),
+        disconnect_timeout: offer.traits.disconnect_timeout.map(duration).unwrap_or_default(),
         backoff: Some(v0::Backoff {
             first: duration(backoff.first),
             factor_percent: backoff.factor_percent,

@@ -149,8 +149,13 @@ fn viewers_change_nothing_and_only_admins_manage_tokens() {
             .iter()
             .any(|inner| path.starts_with(inner));
         let is_of_admins = is_inner && !is_for_all
-            || [Operation::CreateCheckUrl, Operation::InviteWorker, Operation::RevokeWorker]
-                .contains(&operation);
+            || [
+                Operation::CreateCheckUrl,
+                Operation::InviteWorker,
+                Operation::RevokeWorker,
+                Operation::ConfirmWorkerOff,
+            ]
+            .contains(&operation);
         let expected = match (is_of_admins, method == http::Method::GET) {
             (true, _) => Role::Admin,
             (false, true) => Role::Viewer,

@@ -306,6 +306,7 @@ async fn crons_too_large_for_one_message_come_in_several_and_in_json_piece_by_pi
     let actions: Vec<_> = (0..20).map(|i| format!("wide-{i:02}")).collect();
     let worker = house.replica.id();
     let registration = stint_core::Registration {
+        previous: stint_core::Previous::default(),
         worker,
         incarnation: stint_core::Incarnation(1),
         capacity: stint_core::CapacityMap::default(),

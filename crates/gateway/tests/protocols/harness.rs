@@ -207,6 +207,7 @@ impl<'a> Puppet<'a> {
     pub(crate) async fn register(house: &'a House, capacity: &[(&str, u64)]) -> Self {
         let id = house.replica.id();
         let registration = Registration {
+            previous: stint_core::Previous::default(),
             worker: id,
             incarnation: Incarnation(1),
             capacity: capacity.iter().map(|(name, n)| ((*name).to_owned(), *n)).collect(),

@@ -21,6 +21,7 @@ const ACTIONS: usize = 2_000;
 async fn register(house: &House, worker: u64) {
     let name = |n: usize| format!("{worker:02}-{n:04}-{}", "x".repeat(112));
     let registration = Registration {
+        previous: stint_core::Previous::default(),
         worker: WorkerId::new(worker).expect("a small number"),
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),

@@ -31,6 +31,14 @@ pub(crate) enum Call {
         /// The worker's id: 12 hexadecimal digits.
         id: String,
     },
+    /// State that the host of a dead worker is off. Requires an administrator's token.
+    ///
+    /// Its jobs stop waiting for their `disconnect_timeout`. If the host is only unreachable, these jobs can
+    /// then run twice at the same time.
+    ConfirmOff {
+        /// The worker's id: 12 hexadecimal digits.
+        id: String,
+    },
     /// What a worker has and what is in use; with NAME=AMOUNT set what it has, in place of what its
     /// configuration says.
     Capacity {

@@ -31,6 +31,11 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
             caller.client.revoke_worker(&id).await?;
             caller.printer.done(&format!("worker {id} is revoked"));
         }
+        Call::ConfirmOff { id } => {
+            let id = ids::worker(&id);
+            caller.client.confirm_worker_off(&id).await?;
+            caller.printer.done(&format!("the disconnected runs of worker {id} are released"));
+        }
         Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
             caller.printer.capacity(&find(caller, &ids::worker(&id)).await?)?;
         }

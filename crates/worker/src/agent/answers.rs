@@ -8,7 +8,7 @@ use stint_work::{Error, Host, renewal_wait};
 use tokio::time::Instant;
 
 use crate::clock::Boottime;
-use crate::limits::{PAUSE_MAX, PAUSE_MIN, REFUSED_PAUSE, RENEWAL_TRIES_PER_LEASE};
+use crate::limits::{PAUSE_MAX, PAUSE_MIN, RENEWAL_TRIES_PER_LEASE};
 
 use super::Agent;
 use super::life::Life;
@@ -19,6 +19,7 @@ pub(super) enum Ask {
     Register,
     Confirm,
     Renew { sent: Boottime },
+    Reconnect { sent: Boottime },
     Claim,
     Finish(Vec<Finished>),
     Offer,
@@ -38,7 +39,11 @@ impl Agent {
     pub(super) fn propose(&mut self, place: Result<(), Injected>, ask: Ask, command: Command) {
         let (cluster, epoch) = (Arc::clone(self.cluster()), self.life.epoch());
         let is_unfit = self.is_unfit_for(&ask);
+        let claims = self.disconnects.claims.clone().filter(|_| matches!(ask, Ask::Claim));
         self.proposals.spawn(async move {
+            if let Some((claims, epoch)) = claims.zip(epoch) {
+                claims.add(epoch).await;
+            }
             let result = match place {
                 Ok(()) if is_unfit => Err(Error::Unavailable("its disk hangs".to_owned())),
                 Ok(()) => cluster.propose(command).await,
@@ -53,7 +58,7 @@ impl Agent {
     fn is_unfit_for(&self, ask: &Ask) -> bool {
         self.cluster().host().and_then(Host::disk_hangs_for).is_some_and(|hangs| match ask {
             Ask::Register | Ask::Claim => true,
-            Ask::Renew { .. } => hangs >= self.config.ttl,
+            Ask::Renew { .. } | Ask::Reconnect { .. } => hangs >= self.config.ttl,
             Ask::Confirm | Ask::Finish(_) | Ask::Offer | Ask::Leave => false,
         })
     }
@@ -65,13 +70,20 @@ impl Agent {
         }
         match answer.ask {
             Ask::Register | Ask::Confirm | Ask::Leave => self.in_flight.is_life = false,
-            Ask::Renew { .. } => self.in_flight.renewals -= 1,
+            Ask::Renew { .. } | Ask::Reconnect { .. } => self.in_flight.renewals -= 1,
             Ask::Claim => self.in_flight.is_claim = false,
             Ask::Finish(_) => self.in_flight.is_finish = false,
             Ask::Offer => {}
         }
         match answer.result {
             Ok(Ok(reply)) => self.accepted(answer.ask, &reply),
+            // The cluster has declared the worker dead. Only the answer to a reconnect says whether that is final.
+            Ok(Err(refusal @ Refusal::StaleEpoch { .. }))
+                if self.outlives_lease()
+                    && !matches!(answer.ask, Ask::Reconnect { .. } | Ask::Leave) =>
+            {
+                self.failed(answer.ask, &Error::Unavailable(refusal.to_string()));
+            }
             Ok(Err(refusal)) => self.refused(&answer.ask, &refusal),
             Err(error) => self.failed(answer.ask, &error),
         }
@@ -97,10 +109,16 @@ impl Agent {
                 self.upgrade.renewed(sent);
                 self.fall_into_step();
             }
+            Ask::Reconnect { sent } => {
+                if let Reply::Reconnected { last_lease } = reply {
+                    self.reconnected(sent, *last_lease);
+                }
+            }
             // What it has got is in the news.
             Ask::Claim => {}
             Ask::Finish(runs) => {
                 self.inventory.forget(&runs);
+                self.disconnects.forget(&runs);
                 if let Reply::Finished(answers) = reply {
                     for refusal in answers.iter().filter_map(|answer| answer.as_ref().err()) {
                         // Said twice, because the first answer was lost; or no longer ours to say.
@@ -118,11 +136,7 @@ impl Agent {
 
     fn refused(&mut self, ask: &Ask, refusal: &Refusal) {
         match (ask, refusal) {
-            (Ask::Register, _) => {
-                tracing::error!(%refusal, "the cluster does not take this worker; trying again");
-                self.arrival = None;
-                self.paused_until = Instant::now().checked_add(REFUSED_PAUSE);
-            }
+            (Ask::Register, _) => self.not_registered(refusal),
             (Ask::Leave, _) => self.left(),
             (Ask::Claim, Refusal::NotConfirmed(_)) => {
                 self.life = self.life.epoch().map_or(self.life, Life::Arrived);
@@ -131,7 +145,15 @@ impl Agent {
                 self.untold.answered(true);
                 tracing::error!(%refusal, "the cluster does not take what the worker offers now");
             }
-            (Ask::Confirm | Ask::Renew { .. } | Ask::Claim | Ask::Finish(_) | Ask::Offer, _) => {
+            (
+                Ask::Confirm
+                | Ask::Renew { .. }
+                | Ask::Reconnect { .. }
+                | Ask::Claim
+                | Ask::Finish(_)
+                | Ask::Offer,
+                _,
+            ) => {
                 self.end_life(&refusal.to_string());
             }
         }
@@ -147,7 +169,7 @@ impl Agent {
         tracing::debug!(?ask, %error, "a proposal of the worker failed; trying again");
         let now = Instant::now();
         match ask {
-            Ask::Renew { .. } => {
+            Ask::Renew { .. } | Ask::Reconnect { .. } => {
                 // The lease does not wait: nothing else makes this one pause.
                 let next = now + self.config.ttl / RENEWAL_TRIES_PER_LEASE;
                 self.renewal.at = self.renewal.at.min(next);

@@ -80,7 +80,7 @@ impl Agent {
                 self.propose(place, Ask::Leave, Command::Leave { worker: self.me, epoch });
             }
             // What a former life left is ended first, though it was not this one's doing.
-            Life::Settling | Life::Arrived(_) | Life::Living(_) => {}
+            Life::Settling | Life::Arrived(_) | Life::Living(_) | Life::Disconnected(_) => {}
         }
     }
 

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
 use stint_core::{Epoch, LeaseId};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -151,6 +152,7 @@ impl Agent {
         };
         let is_ready = outgoing.parked.len() == self.inventory.running().len()
             && self.inventory.is_reported()
+            && self.disconnects.is_reported()
             && !self.in_flight.is_claim;
         if is_ready && outgoing.ready_at.is_none() {
             outgoing.ready_at = Some(self.context.lease.now());
@@ -180,6 +182,7 @@ impl Agent {
             renewed_at: renewed_at.into(),
             last_lease: self.last_lease.0,
             offer_number: self.untold.number,
+            disconnect_timeouts_ms: self.disconnects.timeouts_ms(),
             runs: outgoing.parked.values_mut().map(take).collect::<io::Result<_>>()?,
         };
         outgoing.request.parcel.put(&worker, outgoing.parked.values().map(|parked| &parked.files))
@@ -219,7 +222,11 @@ impl Agent {
             let has_process = guardian.is_some();
             let files = files.split_front(saved.file_count);
             let (sender, orders) = watch::channel(Orders::default());
-            let run = run::adopt(self.context.clone(), (epoch, mark), (saved, files), orders);
+            let timeout = worker.disconnect_timeouts_ms.get(&mark.lease.0).copied();
+            let timeout = Duration::from_millis(timeout.unwrap_or(0));
+            self.disconnects.add(mark.lease, timeout, has_process);
+            let run =
+                run::adopt(self.context.clone(), (epoch, mark, timeout), (saved, files), orders);
             self.inventory.begin(mark, sender, self.runs.spawn(run).id(), has_process);
         }
         process::reap_children_except(&guardians)?;

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use stint_core::{Command, Epoch, Incarnation, LeaseId, Registration, Span};
+use stint_core::{Command, Disconnect, Epoch, Incarnation, LeaseId, Refusal, Registration, Span};
 use stint_failpoint::failpoint;
 use stint_work::renewal_wait;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::clock::Boottime;
 use crate::limits::{
     LEASE_MARGIN_PART, LEFTOVER_LOG_INTERVAL, LEFTOVER_PAUSE, LEFTOVER_PAUSE_MAX, PAUSE_MAX,
-    RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_REST,
+    REFUSED_PAUSE, RENEWALS_IN_FLIGHT_MAX, RENEWALS_PER_LEASE, SWEEP_PAUSE, SWEEP_REST,
 };
 
 use super::answers::Ask;
@@ -28,13 +28,15 @@ pub(super) enum Life {
     Arrived(Epoch),
     /// It may claim.
     Living(Epoch),
+    /// Its lease has lapsed, but runs with a `disconnect_timeout` continue.
+    Disconnected(Epoch),
 }
 
 impl Life {
     pub(super) fn epoch(self) -> Option<Epoch> {
         match self {
             Self::Settling | Self::Absent => None,
-            Self::Arrived(epoch) | Self::Living(epoch) => Some(epoch),
+            Self::Arrived(epoch) | Self::Living(epoch) | Self::Disconnected(epoch) => Some(epoch),
         }
     }
 }
@@ -55,11 +57,13 @@ pub(super) struct Renewal {
     pub(super) at: Instant,
     /// Whether the lease of this life has begun.
     has_begun: bool,
+    /// Since when its registration is refused because the previous epoch still has a lease.
+    in_use_since: Option<Instant>,
 }
 
 impl Renewal {
     pub(super) fn new() -> Self {
-        Self { at: Instant::now(), has_begun: false }
+        Self { at: Instant::now(), has_begun: false, in_use_since: None }
     }
 }
 
@@ -73,7 +77,7 @@ impl Agent {
                 self.renew(now, epoch);
                 self.confirm(epoch);
             }
-            Life::Living(epoch) => self.renew(now, epoch),
+            Life::Living(epoch) | Life::Disconnected(epoch) => self.renew(now, epoch),
         }
     }
 
@@ -90,6 +94,7 @@ impl Agent {
         self.context.cool();
         self.inventory.order_all(|orders| orders.is_lost = true);
         self.inventory.forget_all();
+        self.disconnects.clear();
         self.proposals.abort_all();
         self.in_flight = InFlight::default();
         self.life = Life::Settling;
@@ -108,9 +113,15 @@ impl Agent {
     /// Ends this life if its lease is over. That a former life's lease ran out may be heard late,
     /// and means nothing to a life with a lease of its own or with none yet.
     pub(super) fn check_lease(&mut self) {
-        let has_life = self.life.epoch().is_some();
-        if has_life && self.renewal.has_begun && !self.context.lease.is_valid() {
-            self.end_life("it could not renew its lease in time");
+        if !self.renewal.has_begun || self.context.lease.is_valid() {
+            return;
+        }
+        match self.life {
+            Life::Living(epoch) if self.outlives_lease() => self.disconnect(epoch),
+            Life::Arrived(_) | Life::Living(_) => {
+                self.end_life("it could not renew its lease in time")
+            }
+            Life::Settling | Life::Absent | Life::Disconnected(_) => {}
         }
     }
 
@@ -142,15 +153,32 @@ impl Agent {
             actions: self.config.offers(),
             profile: Some(self.profile()),
             ttl: Span::from_ms(ttl_ms),
+            previous: self.previous(),
         };
         let place = failpoint!("worker::life::register");
         self.propose(place, Ask::Register, Command::Register(registration));
+    }
+
+    /// Schedules another registration after a refusal.
+    pub(super) fn not_registered(&mut self, refusal: &Refusal) {
+        let now = Instant::now();
+        self.arrival = None;
+        // After a crash this is expected, and ends when the lease of the previous process expires.
+        let is_expected = matches!(refusal, Refusal::WorkerInUse(_))
+            && now < *self.renewal.in_use_since.get_or_insert(now) + 2 * self.config.ttl;
+        if is_expected {
+            tracing::warn!(%refusal, "waiting for the previous lease to expire");
+        } else {
+            tracing::error!(%refusal, "the cluster does not take this worker; trying again");
+        }
+        self.paused_until = now.checked_add(if is_expected { PAUSE_MAX } else { REFUSED_PAUSE });
     }
 
     /// The registration is in the log.
     pub(super) fn arrived(&mut self, epoch: Epoch) {
         tracing::info!(worker = %self.me, %epoch, "the worker is registered");
         self.life = Life::Arrived(epoch);
+        self.renewal.in_use_since = None;
         self.declared.note();
         if self.declared.offer().is_some() {
             // A registration says nothing of them.
@@ -182,16 +210,28 @@ impl Agent {
         if self.renewal_due().is_some_and(|at| at <= now) {
             self.renewal.at = now + self.renewal_pause();
             self.in_flight.renewals += 1;
-            let ask = Ask::Renew { sent: self.context.lease.now() };
-            let place = failpoint!("worker::life::renew");
-            self.propose(place, ask, Command::Heartbeat { worker: self.me, epoch });
+            let (worker, sent) = (self.me, self.context.lease.now());
+            let (ask, command) = if self.life == Life::Disconnected(epoch) {
+                (
+                    Ask::Reconnect { sent },
+                    Command::Disconnect(Disconnect::Reconnect { worker, epoch }),
+                )
+            } else {
+                (Ask::Renew { sent }, Command::Heartbeat { worker, epoch })
+            };
+            self.propose(failpoint!("worker::life::renew"), ask, command);
         }
+    }
+
+    /// Returns when the lease ends after a renewal that was sent then.
+    pub(super) fn lease_end(&self, sent: Boottime) -> Boottime {
+        let margin = self.config.ttl / LEASE_MARGIN_PART;
+        sent.plus(self.config.ttl.saturating_sub(margin))
     }
 
     /// A renewal that was sent then is in the log.
     pub(super) fn renewed(&mut self, sent: Boottime) {
-        let margin = self.config.ttl / LEASE_MARGIN_PART;
-        let until = sent.plus(self.config.ttl.saturating_sub(margin));
+        let until = self.lease_end(sent);
         if self.renewal.has_begun {
             self.context.lease.renew(until);
         } else if until > self.context.lease.now() {

@@ -5,6 +5,7 @@ use stint_core::{Command, Offer};
 use crate::worker::warn_of_limits;
 
 use super::answers::Ask;
+use super::life::Life;
 use super::{Agent, shared};
 
 /// What the cluster has not heard yet of what the worker offers.
@@ -80,7 +81,7 @@ impl Agent {
     /// Tells the cluster what it offers, under the life that it has: another registration would
     /// begin a new one, and end what runs.
     pub(super) fn offer(&mut self) {
-        let Some(epoch) = self.life.epoch() else { return };
+        let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
         let may_offer = self.paused_until.is_none() && self.upgrade.knows_its_actions();
         if !may_offer || !self.untold.take() {
             return;

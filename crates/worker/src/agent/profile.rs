@@ -81,6 +81,7 @@ impl Agent {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             warnings: warnings.cloned().collect(),
             place: *place,
+            keeps_runs: true,
         })
     }
 

@@ -138,7 +138,7 @@ async fn an_agent_that_crashes_kills_what_it_runs() {
     let (link, guardian) = link();
     // As long as somebody has the lease, it is not dropped with the agent.
     let lease = Arc::clone(&agent.context.lease);
-    let _guarded = lease.guard(MARK, &link).unwrap();
+    let _guarded = lease.guard(MARK, &link, std::time::Duration::ZERO).unwrap();
     drop(agent);
     assert_eq!(heard(&guardian), [Order::Kill]);
 }

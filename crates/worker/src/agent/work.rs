@@ -48,7 +48,7 @@ impl Agent {
 
     /// Says how runs ended.
     pub(super) fn report(&mut self) {
-        let Some(epoch) = self.life.epoch() else { return };
+        let (Life::Arrived(epoch) | Life::Living(epoch)) = self.life else { return };
         if self.in_flight.is_finish || self.paused_until.is_some() {
             return;
         }
@@ -92,11 +92,11 @@ impl Agent {
 
     /// A run has ended.
     pub(super) fn hear_end(&mut self, task: Id, result: Result<Option<Exit>, JoinError>) {
-        let Some(ended) = self.inventory.end(task) else { return };
-        let left = self.context.take_result(ended.mark.lease);
         // A run that the guardian has killed may be heard of before that its lease ran out: the
         // signal that ended it is not its own result.
         self.check_lease();
+        let Some(ended) = self.inventory.end(task) else { return };
+        let left = self.context.take_result(ended.mark.lease);
         self.load.admission.ended(ended.mark.lease, Instant::now());
         self.context.roots.remove(ended.mark.lease);
         if self.life == Life::Settling {
@@ -105,6 +105,11 @@ impl Agent {
         }
         if ended.has_process && self.context.notes.has(ended.mark.lease) {
             self.ended_marks.insert(ended.mark);
+        }
+        if let Ok(exit) = &result
+            && self.ends_as_lost(ended.mark, exit.is_some(), ended.is_lost)
+        {
+            return;
         }
         match result {
             Ok(Some(exit)) => self.inventory.report(ended.mark, exit, left),
@@ -126,6 +131,9 @@ impl Agent {
         }
         self.last_lease = attempt.lease;
         let mark = Mark { lease: attempt.lease, job: job.id };
+        if self.declines(mark) {
+            return;
+        }
         if self.farewell.is_some() {
             let exit = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
             self.inventory.report(mark, exit, None);
@@ -172,6 +180,7 @@ impl Agent {
         } else {
             self.load.admission.started_built_in(false, Instant::now());
         }
+        self.disconnects.add(mark.lease, run::disconnect_timeout(attempt), has_process);
         self.inventory.begin(mark, sender, task.id(), has_process);
     }
 
@@ -203,7 +212,10 @@ impl Agent {
             self.drained_at = standing.stops_in.and_then(|left| Instant::now().checked_add(left));
         } else if self.farewell.is_some() && standing.status == WorkerStatus::Shutdown {
             self.left();
-        } else {
+        } else if standing.epoch > epoch
+            || standing.status != WorkerStatus::Dead
+            || !self.outlives_lease()
+        {
             self.end_life("the cluster says so");
         }
     }

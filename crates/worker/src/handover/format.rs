@@ -5,6 +5,7 @@
 //! builds refuse to take over. The guardians of adopted runs can be of any earlier release, so the format also
 //! covers the orders `Renew`, `Terminate` and `Kill`, all reports (`guardian/wire.rs`), and the notes of runs.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
@@ -28,6 +29,9 @@ pub(crate) struct Worker {
     pub(crate) last_lease: u64,
     pub(crate) offer_number: u64,
     pub(crate) runs: Vec<Run>,
+    /// By lease, for the runs that have one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) disconnect_timeouts_ms: BTreeMap<u64, u64>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

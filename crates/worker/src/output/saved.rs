@@ -20,6 +20,7 @@ impl Output {
             is_errs_turn: _,
             waiting_bytes: _,
             last: _,
+            spool: _,
             pulse: _,
         } = self;
         let mut save =
@@ -42,6 +43,7 @@ impl Output {
             waiting_bytes: waiting.iter().map(|line| line.text.len()).sum(),
             waiting: waiting.into(),
             last: None,
+            spool: None,
             pulse: Arc::default(),
         })
     }

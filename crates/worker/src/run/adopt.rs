@@ -1,6 +1,7 @@
 //! Saving a run for the next program, and continuing a run of the previous one.
 
 use std::io;
+use std::time::Duration;
 
 use rustix::process::Pid;
 use stint_core::{Epoch, Exit};
@@ -32,13 +33,14 @@ pub(crate) struct Running {
 /// Continues a run that the previous program has saved. Returns like [`command`](super::command).
 pub(crate) async fn adopt(
     context: Context,
-    (epoch, mark): (Epoch, Mark),
+    (epoch, mark, timeout): (Epoch, Mark, Duration),
     (saved, mut files): (format::Run, Files),
     mut orders: watch::Receiver<Orders>,
 ) -> Option<Exit> {
     let stop = Stop::restore(saved.stop);
     let continuing = async {
-        let mut restore = |saved| Running::restore(&context, (epoch, mark), saved, &mut files);
+        let mut restore =
+            |saved| Running::restore(&context, (epoch, mark, timeout), saved, &mut files);
         io::Result::Ok(match saved.work {
             format::Work::Sleep { end } => {
                 let end = end.map(Into::into);
@@ -89,29 +91,35 @@ impl Running {
 
     fn restore(
         context: &Context,
-        (epoch, mark): (Epoch, Mark),
+        (epoch, mark, timeout): (Epoch, Mark, Duration),
         saved: format::Guarded,
         files: &mut Files,
     ) -> io::Result<Self> {
         let slot = Slot::restore(saved.result);
-        let guardian = Guardian::adopt(context, &saved.guardian, files)?;
+        let guardian = Guardian::adopt(context, &saved.guardian, timeout, files)?;
         context.roots.insert(mark.lease, guardian.process.guardian());
         let cluster = std::sync::Arc::clone(&context.cluster);
-        let channel = Channel { worker: cluster.me(), cluster, epoch, mark };
+        let channel =
+            Channel { worker: cluster.me(), cluster, epoch, mark, spools: !timeout.is_zero() };
         let lines = Lines::new(Pump::restore(channel, saved.pump, files)?);
         Ok(Self { mark, guardian, lines, slot })
     }
 }
 
 impl Guardian {
-    fn adopt(context: &Context, saved: &format::Guardian, files: &mut Files) -> io::Result<Self> {
+    fn adopt(
+        context: &Context,
+        saved: &format::Guardian,
+        disconnect_timeout: Duration,
+        files: &mut Files,
+    ) -> io::Result<Self> {
         let pid = Pid::from_raw(saved.pid).ok_or(io::ErrorKind::InvalidData)?;
         let process = Process::adopt(pid, files.take(saved.socket)?)?;
         let mark = saved.mark.parse()?;
-        let guarded = context.lease.guard(mark, process.link());
+        let guarded = context.lease.guard(mark, process.link(), disconnect_timeout);
         let (guarded, until) = guarded.ok_or_else(|| io::Error::other("the lease has expired"))?;
         // The agent may have renewed the lease before this task started.
         process.link().tell(&Order::Renew(until));
-        Ok(Self { process, mark, has_own_pids: false, _guarded: guarded })
+        Ok(Self { process, mark, has_own_pids: false, disconnect_timeout, _guarded: guarded })
     }
 }

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::os::fd::OwnedFd;
+use std::time::Duration;
 
 use stint_core::Exit;
 use stint_failpoint::failpoint;
 
 use super::warm::{self, Warm};
-use super::{Context, Run, could_not_start};
+use super::{Context, Run, could_not_start, disconnect_timeout};
 use crate::guardian::launch::Launch;
 use crate::lease::Guarded;
 use crate::proc::Mark;
@@ -27,6 +28,9 @@ pub(crate) struct Guardian {
     /// Under which its processes are noted: for a warm process that of its first job.
     pub(super) mark: Mark,
     pub(super) has_own_pids: bool,
+    /// The timeout that its kill time includes. A guardian never moves that time back, so it can be reused
+    /// only for runs with the same timeout.
+    pub(super) disconnect_timeout: Duration,
     pub(super) _guarded: Guarded,
 }
 
@@ -66,7 +70,7 @@ pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     let mut invocation = run.invocation()?;
     let slot = Slot::for_process(&notes.dir, run.attempt.lease, invocation.account.as_ref())?;
     invocation.environment.insert(result::VARIABLE.to_owned(), slot.path());
-    if !lease.is_valid() {
+    if !lease.may_start(run.attempt.lease) {
         return Err(NotStarted::TooLate);
     }
     let is_reused = run.action.reuse > 0;
@@ -98,6 +102,7 @@ pub(crate) fn guard(
     files: &[OwnedFd],
 ) -> Result<Guardian, NotStarted> {
     let (Context { lease, notes, .. }, mark) = (&run.context, run.mark());
+    let disconnect_timeout = disconnect_timeout(&run.attempt);
     let failed = |what: &str, error: io::Error| {
         notes.end(mark.lease);
         NotStarted::Failed(format!("{what}: {error}"))
@@ -109,26 +114,34 @@ pub(crate) fn guard(
         .map_err(|error| failed("its worker cannot note that it runs", error))?;
     let process = failpoint!("worker::run::guardian")
         .map_err(io::Error::from)
-        .and_then(|()| spare_or_new(&run.context, &launch))
+        .and_then(|()| spare_or_new(&run.context, &launch, disconnect_timeout))
         .map_err(|error| failed("its guardian cannot be started", error))?;
     // Whatever the guardian starts, the next life of this worker can find by this.
     notes
         .guarded(mark, process.guardian())
         .map_err(|error| failed("its worker cannot note its guardian", error))?;
-    let (guarded, until) = lease.guard(mark, process.link()).ok_or(NotStarted::TooLate)?;
+    let (guarded, until) =
+        lease.guard(mark, process.link(), disconnect_timeout).ok_or(NotStarted::TooLate)?;
     launch.until = until;
     // One that has not heard all starts nothing.
     failpoint!("worker::run::launch")
         .map_err(io::Error::from)
         .and_then(|()| process.launch(&launch, files))
         .map_err(|error| failed("its guardian does not listen", error))?;
-    Ok(Guardian { process, mark, has_own_pids: launch.has_own_pids, _guarded: guarded })
+    Ok(Guardian {
+        process,
+        mark,
+        has_own_pids: launch.has_own_pids,
+        disconnect_timeout,
+        _guarded: guarded,
+    })
 }
 
-fn spare_or_new(context: &Context, launch: &Launch) -> io::Result<Process> {
+fn spare_or_new(context: &Context, launch: &Launch, timeout: Duration) -> io::Result<Process> {
     let fits = |spare: &Guardian| {
         launch.container.is_none()
             && spare.has_own_pids == launch.has_own_pids
+            && spare.disconnect_timeout == timeout
             && spare.process.is_unchanged()
     };
     context

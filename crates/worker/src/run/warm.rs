@@ -68,6 +68,7 @@ pub(super) fn resume(run: &Run, invocation: &Invocation) -> Option<(Guardian, Wa
             run.context.warm.take(|(_, warm)| warm.reuse.as_ref().is_some_and(fits))?;
         if let Some(reuse) = &mut warm.reuse
             && reuse.action == run.action
+            && guardian.disconnect_timeout == super::disconnect_timeout(&run.attempt)
             && lasting(&reuse.invocation) == lasting(invocation)
             && guardian.process.is_unchanged()
             && let Ok(pipes) = reuse.pipes.try_clone()

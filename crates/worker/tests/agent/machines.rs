@@ -79,6 +79,7 @@ impl Yard {
     async fn puppet(&self, number: u64) -> Link {
         let (link, worker) = (self.link(number).await, id(number));
         let registration = Registration {
+            previous: stint_core::Previous::default(),
             worker,
             incarnation: Incarnation(number),
             capacity: CapacityMap::default(),

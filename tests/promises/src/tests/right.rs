@@ -155,6 +155,7 @@ pub(super) fn right() -> History {
     for number in [1, 2] {
         let actions = [ACTION, BEAT].map(|name| (name.to_owned(), ActionOffer::default()));
         story.apply(Command::Register(Registration {
+            previous: stint_core::Previous::default(),
             worker: worker(number),
             incarnation: Incarnation(number),
             capacity: [(PLACE.to_owned(), 2)].into_iter().collect(),

@@ -102,6 +102,7 @@ fn state() -> State {
     let mut state = State::default();
     let worker = WorkerId::new(1).unwrap();
     let register = Command::Register(Registration {
+        previous: stint_core::Previous::default(),
         worker,
         incarnation: Incarnation(1),
         capacity: CapacityMap::default(),

@@ -26,7 +26,14 @@ fn placement(prefer: Prefer) -> Arc<Placement> {
 
 fn profile() -> Arc<Profile> {
     let (version, warnings) = ("0.2.0".into(), vec!["no cgroups".into()]);
-    Arc::new(Profile { labels: labels(), runs_max: 4, version, warnings, place: 77 })
+    Arc::new(Profile {
+        labels: labels(),
+        runs_max: 4,
+        version,
+        warnings,
+        place: 77,
+        keeps_runs: false,
+    })
 }
 
 fn placed(prefer: Prefer) -> NewJob {
@@ -142,5 +149,6 @@ pub(super) fn refusals() -> Vec<Refusal> {
         MachinesRefusal::Revoked(worker_id()).into(),
         MachinesRefusal::Forgotten(worker_id()).into(),
         MachinesRefusal::NotAMachine(worker_id()).into(),
+        Refusal::WorkerAlive(worker_id()),
     ]
 }

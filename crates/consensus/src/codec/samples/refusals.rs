@@ -57,10 +57,11 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::NoWorkerFor(_) => 55,
         Refusal::InBatch { .. } => 56,
         Refusal::Machines(no) => 57 + machines::refusal_number(no),
+        Refusal::WorkerAlive(_) => 67,
     }
 }
 
-pub(crate) const REFUSALS: usize = 67;
+pub(crate) const REFUSALS: usize = 68;
 
 pub(crate) fn refusals() -> Vec<Refusal> {
     let (job, worker) = (JOB, worker_id());

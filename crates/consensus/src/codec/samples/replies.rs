@@ -19,10 +19,11 @@ pub(crate) fn reply_number(reply: &Reply) -> usize {
         Reply::Bulk(_) => 7,
         Reply::Renewed(_) => 8,
         Reply::SubmittedAll(_) => 9,
+        Reply::Reconnected { .. } => 10,
     }
 }
 
-pub(crate) const REPLIES: usize = 10;
+pub(crate) const REPLIES: usize = 11;
 
 pub(crate) fn replies() -> Vec<Reply> {
     vec![
@@ -36,5 +37,6 @@ pub(crate) fn replies() -> Vec<Reply> {
         Reply::Bulk(vec![Ok(JOB), Err(Refusal::NoSuchJob(JOB))]),
         Reply::Renewed(vec![Err(Refusal::ClusterIsOpen), Ok(())]),
         Reply::SubmittedAll([true, false].map(|is_new| Accepted { id: JOB, is_new }).into()),
+        Reply::Reconnected { last_lease: LeaseId(7) },
     ]
 }

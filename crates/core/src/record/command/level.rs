@@ -2,14 +2,30 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::{ActionOffer, Bulk, Change, Command, Firing, Level, NewJob};
+use crate::record::{
+    ActionOffer, Bulk, Change, Command, ExitCause, Firing, Level, NewJob, Previous, Profile,
+};
 
 impl Command {
     /// The level that the cluster must have before this may be in its log: a version that knows
     /// only lower ones would not know it, or would understand it otherwise.
     pub fn needs_level(&self) -> Level {
         match self {
-            Self::ReportSaturation { .. } => Level::SIXTH,
+            Self::ReportSaturation { .. } | Self::Disconnect(_) => Level::SIXTH,
+            Self::Register(new)
+                if new.previous != Previous::default()
+                    || has_disconnect(new.profile.as_deref(), &new.actions) =>
+            {
+                Level::SIXTH
+            }
+            Self::Offer(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
+                Level::SIXTH
+            }
+            Self::Finish { runs, .. }
+                if runs.iter().any(|run| run.exit.cause == ExitCause::LeaseLost) =>
+            {
+                Level::SIXTH
+            }
             Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
@@ -94,4 +110,9 @@ impl NewJob {
 
 fn is_placed(actions: &BTreeMap<String, ActionOffer>) -> bool {
     actions.values().any(|offer| offer.placement.is_some())
+}
+
+fn has_disconnect(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOffer>) -> bool {
+    profile.is_some_and(|profile| profile.keeps_runs)
+        || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
 }

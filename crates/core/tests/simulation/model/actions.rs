@@ -17,6 +17,7 @@ impl Model {
         }
         capacity_limits(&new.capacity)?;
         self.workers[w].offer_number = new.number;
+        self.workers[w].profile.clone_from(&new.profile);
         self.workers[w].actions = new.actions.clone().into();
         self.workers[w].declared.clone_from(&new.declared);
         self.workers[w].capacity_declared = new.capacity.clone();

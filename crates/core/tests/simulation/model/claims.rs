@@ -20,7 +20,10 @@ impl Model {
         for i in &chosen {
             let lease = self.next_lease();
             let offer = self.offer_to(&self.workers[w], &self.jobs[*i].job.spec.action);
-            let traits = offer.map(|offer| offer.traits);
+            let mut traits = offer.expect("the worker has the action").traits;
+            if self.workers[w].profile.is_none() {
+                traits.disconnect_timeout = None;
+            }
             self.set_status(*i, Status::Running);
             let job = &mut self.jobs[*i].job;
             job.worker = Some(id);
@@ -31,7 +34,7 @@ impl Model {
                 worker: id,
                 epoch,
                 lease,
-                traits: traits.expect("the worker has the action"),
+                traits,
                 started_at: Timestamp::from_ms(self.now),
                 end: None,
             });

@@ -224,7 +224,7 @@ impl Model {
     pub(super) fn compact(&mut self, step: &Compaction) -> Answer {
         let size = |n: usize| u64::try_from(n).expect("few");
         over_limit(size(step.jobs.len()), size(limits::COMPACTED_PER_ENTRY_MAX))?;
-        self.living(step.worker, step.epoch)?;
+        self.holding(step.worker, step.epoch)?;
         self.held(step.worker, step.job, step.lease)?;
         let settings = &self.configuration.settings;
         let age = settings.job_history_max_age.as_ref().map(Timeout::span);

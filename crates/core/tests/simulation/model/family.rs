@@ -15,7 +15,7 @@ impl Model {
         (job, lease): (JobId, LeaseId),
         hash: TokenHash,
     ) -> Answer {
-        self.living(worker, epoch)?;
+        self.holding(worker, epoch)?;
         let i = self.held(worker, job, lease)?;
         let has_it = |other: &Job| other.id != job && other.token == Some(hash);
         if self.live_jobs().any(has_it) || self.tokens.all.iter().any(|token| token.hash == hash) {

@@ -44,7 +44,7 @@ impl Model {
         first: u64,
         lines: &[Line],
     ) -> Answer {
-        self.living(worker, epoch)?;
+        self.holding(worker, epoch)?;
         let i = self.held(worker, job, lease)?;
         let had = self.jobs[i].job.line_count;
         if first > had {
@@ -123,12 +123,13 @@ impl Model {
                 self.close(i, AttemptEnd::CouldNotStart(kept));
                 self.fail(i);
             }
-            ExitCause::Shutdown => self.lose(i, Status::WorkerShutdown),
+            ExitCause::Shutdown => self.lose(i, Status::WorkerShutdown, false),
+            ExitCause::LeaseLost => self.lose(i, Status::WorkerDead, false),
         }
     }
 
     /// The job is taken from its worker, which is dead or was stopped.
-    pub(super) fn lose(&mut self, i: usize, how: Status) {
+    pub(super) fn lose(&mut self, i: usize, how: Status, counts: bool) {
         let is_death = how == Status::WorkerDead;
         self.close(i, if is_death { AttemptEnd::WorkerDead } else { AttemptEnd::WorkerShutdown });
         let job = &self.jobs[i].job;
@@ -139,12 +140,12 @@ impl Model {
         } else if run.traits.on_worker_loss == OnWorkerLoss::Abandon {
             self.end(i, how);
         } else if job.attempt_count >= limits::ATTEMPTS_MAX
-            || is_death && job.reclaims == limits::RECLAIMS_MAX
+            || counts && job.reclaims == limits::RECLAIMS_MAX
         {
             self.fail(i);
         } else {
             self.set_status(i, how);
-            self.jobs[i].job.reclaims += u32::from(is_death);
+            self.jobs[i].job.reclaims += u32::from(counts);
             self.tell(Event::WorkerLost, i);
             self.tell(Event::Due, i);
         }

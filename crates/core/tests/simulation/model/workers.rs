@@ -54,7 +54,10 @@ impl Model {
             let (got, limit) = (new.ttl.as_ms(), limits::TTL_MIN.as_ms());
             return Err(Refusal::LeaseTooShort { got, limit });
         }
-        self.lose_all(new.worker, Status::WorkerDead);
+        let has_survived = former.as_ref().is_some_and(|former| former.epoch == new.previous.epoch);
+        for i in self.runs_of(new.worker) {
+            self.lose(i, Status::WorkerDead, !has_survived);
+        }
         let epoch = Epoch(former.as_ref().map_or(1, |former| former.epoch.0 + 1));
         let now = Timestamp::from_ms(self.now);
         let worker = Worker {
@@ -76,7 +79,9 @@ impl Model {
             heartbeat_expiration: now.plus(new.ttl),
             draining: former.as_ref().and_then(|former| former.draining),
             machine: None,
-            profile: None,
+            profile: new.profile.clone(),
+            inherited_up_to: stint_core::LeaseId(0),
+            claims: stint_core::Claims::default(),
         };
         match self.worker(new.worker) {
             Some(w) => self.workers[w] = worker,
@@ -131,7 +136,7 @@ impl Model {
     }
 
     pub(super) fn leave(&mut self, id: WorkerId, epoch: Epoch) -> Answer {
-        let w = self.living(id, epoch)?;
+        let w = self.holding(id, epoch)?;
         self.bury(w, WorkerStatus::Shutdown, Status::WorkerShutdown);
         Ok(Reply::Ok)
     }
@@ -146,6 +151,9 @@ impl Model {
                 self.bury(w, WorkerStatus::Dead, Status::WorkerDead);
             }
         }
+        for w in 0..self.workers.len() {
+            self.workers[w].is_confirmed &= self.runs_of(self.workers[w].id).is_empty();
+        }
         for number in [&mut self.last_lease, &mut self.configuration.cron_count] {
             *number += limits::NUMBERS_PASSED_OVER;
         }
@@ -155,7 +163,12 @@ impl Model {
 
     fn bury(&mut self, w: usize, as_what: WorkerStatus, jobs_as: Status) {
         let id = self.workers[w].id;
-        self.lose_all(id, jobs_as);
+        for i in self.runs_of(id) {
+            let run = self.jobs[i].job.attempts.last().expect("it runs");
+            if as_what == WorkerStatus::Shutdown || run.traits.disconnect_timeout.is_none() {
+                self.lose(i, jobs_as, as_what == WorkerStatus::Dead);
+            }
+        }
         // Whether it has confirmed or not: after its lease, and after its goodbye, nothing runs.
         self.free_resurrected(id);
         self.workers[w].status = as_what;
@@ -165,16 +178,10 @@ impl Model {
 
     /// Nobody looks for the workers of replicas that are none any more, unless they live.
     pub(super) fn forget_removed(&mut self) {
-        let is_removed = |id| self.check_not_removed(id).is_err();
+        let is_removed = |id| self.check_not_removed(id).is_err() && self.runs_of(id).is_empty();
         let gone: Vec<_> = self.workers.iter().map(|w| w.id).filter(|id| is_removed(*id)).collect();
         self.workers
             .retain(|worker| worker.status == WorkerStatus::Running || !gone.contains(&worker.id));
-    }
-
-    fn lose_all(&mut self, id: WorkerId, how: Status) {
-        for i in self.runs_of(id) {
-            self.lose(i, how);
-        }
     }
 
     /// In the order of lists, which no rule asks for; it only has to be the same everywhere.

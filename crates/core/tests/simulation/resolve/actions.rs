@@ -20,7 +20,10 @@ pub(super) fn offered(actions: u64) -> BTreeMap<String, ActionOffer> {
         }
         "slow" if actions >> 5 & 1 == 1 => tuned(),
         "slow" => ActionTraits { backoff: growing(), ..Default::default() }.into(),
-        "scan" => ActionTraits { has_children: true, ..Default::default() }.into(),
+        "scan" => {
+            let disconnect_timeout = Some(Span::from_ms(60_000));
+            ActionTraits { has_children: true, disconnect_timeout, ..Default::default() }.into()
+        }
         _ => ActionOffer::default(),
     };
     known.map(|(_, name)| (name.to_owned(), offer(name))).collect()

@@ -158,6 +158,7 @@ fn a_learner_has_a_minute_before_it_is_told() {
 fn work() -> State {
     let mut state = State::default();
     let registration = Registration {
+        previous: stint_core::Previous::default(),
         worker: id(1),
         incarnation: Incarnation(1),
         capacity: [("scan".to_owned(), 1)].into_iter().collect(),

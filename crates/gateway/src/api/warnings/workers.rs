@@ -11,7 +11,7 @@ use crate::limits::WORKERS_WARNED_MAX;
 pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     let dead = each(state, "are dead", |worker| {
         let says = "is dead: its lease is over, and it runs nothing";
-        is_missed(status, worker).then(|| says.to_owned())
+        disconnected(state, worker).or_else(|| is_missed(status, worker).then(|| says.to_owned()))
     });
     let draining = each(state, "are draining", |worker| {
         (worker.status == WorkerStatus::Running && worker.draining.is_some()).then(|| {
@@ -39,6 +39,24 @@ fn each(state: &State, of_many: &str, says: impl Fn(&Worker) -> Option<String>) 
 pub(in crate::api) fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
     worker.status == WorkerStatus::Dead
         && (worker.machine.is_some() || status.members.iter().any(|member| member.id == worker.id))
+}
+
+/// Describes the worker's disconnected runs, if it has any.
+pub(in crate::api) fn disconnected(state: &State, worker: &Worker) -> Option<String> {
+    let runs = match state.disconnected_runs(worker).count() {
+        0 => return None,
+        1 => "1 run".to_owned(),
+        count => format!("{count} runs"),
+    };
+    let (id, what) = match worker.status {
+        WorkerStatus::Dead => (worker.id, format!("is disconnected and keeps {runs}")),
+        WorkerStatus::Running | WorkerStatus::Shutdown => {
+            (worker.id, format!("cannot confirm the end of {runs} from before its restart, kept"))
+        }
+    };
+    Some(format!(
+        "{what} until disconnect_timeout; if the host that ran them is off, run `stint worker confirm-off {id}`"
+    ))
 }
 
 /// What a live worker warns of.

@@ -32,6 +32,7 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
         Operation::ResumeWorker => (202, "It takes jobs from now on.", &[]),
         Operation::InviteWorker => (201, "It is for `stint worker run`, and told this once.", &[]),
         Operation::RevokeWorker => (202, "It is shut out.", &[409]),
+        Operation::ConfirmWorkerOff => (202, "Its disconnected runs are released.", &[409]),
         Operation::ListQueues => (200, "Queues, in the order of their actions.", &[]),
         Operation::PauseQueue | Operation::ResumeQueue => (200, "The queue as it is now.", &[]),
         Operation::ListCrons => (200, "The crons.", &[]),

@@ -36,6 +36,7 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
     row("where", plain(&action.r#where));
     row("prefer", plain(&action.prefer));
     row("on worker loss", plain(&action.on_worker_loss));
+    row("disconnect timeout", plain(&action.disconnect_timeout));
     row("backoff", action.backoff.as_ref().map(backoff).unwrap_or_default());
     row("deadline", plain(&action.deadline));
     row("stop timeout", plain(&action.stop_timeout));

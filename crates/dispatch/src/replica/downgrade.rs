@@ -1,0 +1,33 @@
+//! Removes from a worker's commands what the cluster's feature level does not have yet.
+//!
+//! The worker is told to repeat its offer when the level has risen.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use stint_core::{ActionOffer, Command, Level, Previous, Profile};
+
+/// Makes `command` acceptable to a cluster below level 6. Its runs then end with the worker's lease.
+pub(super) fn below_sixth(level: Level, command: &mut Command) {
+    if level >= Level::SIXTH {
+        return;
+    }
+    if let Command::Register(new) = command {
+        new.previous = Previous::default();
+        without_timeouts(&mut new.profile, &mut new.actions);
+    } else if let Command::Offer(new) = command {
+        without_timeouts(&mut new.profile, &mut new.actions);
+    }
+}
+
+fn without_timeouts(
+    profile: &mut Option<Arc<Profile>>,
+    actions: &mut BTreeMap<String, ActionOffer>,
+) {
+    if let Some(profile) = profile {
+        Arc::make_mut(profile).keeps_runs = false;
+    }
+    for offer in actions.values_mut() {
+        offer.traits.disconnect_timeout = None;
+    }
+}

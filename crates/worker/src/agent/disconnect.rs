@@ -1,0 +1,182 @@
+//! Keeps runs with a `disconnect_timeout` going after the lease has lapsed.
+//!
+//! A worker without such runs ends its epoch when the lease lapses. A worker with such runs kills only the others,
+//! stays in its epoch, and asks to reconnect. The guardians enforce the timeouts, so a worker that is frozen or
+//! killed meanwhile cannot extend them. Exit statuses are kept until the cluster accepts or refuses the worker.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_core::{Epoch, Exit, ExitCause, Finished, LeaseId, Previous};
+use tokio::time::Instant;
+
+use super::Agent;
+use super::life::Life;
+use crate::claim_count::ClaimCount;
+use crate::clock::Boottime;
+use crate::config::Config;
+use crate::proc::Mark;
+
+/// The agent's bookkeeping for runs that outlive the lease.
+#[derive(Debug)]
+pub(super) struct Disconnects {
+    /// The runs with a timeout, from their claim until the cluster has their result.
+    kept: BTreeMap<LeaseId, Kept>,
+    /// The running runs that were ordered to die because their time was up.
+    killed: BTreeSet<LeaseId>,
+    /// Lost runs that are reported as soon as none of their processes is left.
+    lost: Vec<Mark>,
+    /// Only remote workers have to prove that their earlier runs have ended.
+    pub(super) claims: Option<Arc<ClaimCount>>,
+}
+
+#[derive(Debug)]
+struct Kept {
+    timeout: Duration,
+    has_guardian: bool,
+    /// When the agent ends a run that has no guardian. Set while it is disconnected.
+    kill_at: Option<Instant>,
+}
+
+impl Disconnects {
+    pub(super) fn new(config: &Config, is_remote: bool) -> Self {
+        Self {
+            kept: BTreeMap::new(),
+            killed: BTreeSet::new(),
+            lost: Vec::new(),
+            claims: is_remote.then(|| ClaimCount::open(config)),
+        }
+    }
+
+    /// Notes a run's timeout. Zero means that the run ends with the lease.
+    pub(super) fn add(&mut self, lease: LeaseId, timeout: Duration, has_guardian: bool) {
+        if !timeout.is_zero() {
+            self.kept.insert(lease, Kept { timeout, has_guardian, kill_at: None });
+            self.claims.iter().for_each(ClaimCount::sync);
+        }
+    }
+
+    /// Forgets runs whose results the cluster has received.
+    pub(super) fn forget(&mut self, runs: &[Finished]) {
+        for run in runs {
+            self.kept.remove(&run.lease);
+        }
+    }
+
+    /// Forgets all runs at the end of an epoch.
+    pub(super) fn clear(&mut self) {
+        self.kept.clear();
+        self.killed.clear();
+        self.lost.clear();
+    }
+
+    /// Checks that no lost run waits to be reported.
+    pub(super) fn is_reported(&self) -> bool {
+        self.lost.is_empty() && self.killed.is_empty()
+    }
+
+    /// Returns the timeouts by lease, for a handover.
+    pub(super) fn timeouts_ms(&self) -> BTreeMap<u64, u64> {
+        let ms = |run: &Kept| u64::try_from(run.timeout.as_millis()).unwrap_or(u64::MAX);
+        self.kept.iter().map(|(lease, run)| (lease.0, ms(run))).collect()
+    }
+
+    pub(super) fn next_kill(&self) -> Option<Instant> {
+        self.kept.values().filter_map(|run| run.kill_at).min()
+    }
+}
+
+impl Agent {
+    /// Checks whether this epoch is worth keeping after the lease has lapsed.
+    pub(super) fn outlives_lease(&self) -> bool {
+        !self.disconnects.kept.is_empty() || matches!(self.life, Life::Disconnected(_))
+    }
+
+    /// Returns the evidence for a registration that this worker's earlier runs have ended.
+    pub(super) fn previous(&self) -> Previous {
+        let recorded = self.disconnects.claims.as_deref().map(ClaimCount::at_start);
+        let (recorded_epoch, recorded_claims) = recorded.unwrap_or((Epoch(0), 0));
+        Previous { epoch: self.last_epoch.unwrap_or(Epoch(0)), recorded_epoch, recorded_claims }
+    }
+
+    /// Kills the runs that end with the lease, and keeps the others.
+    pub(super) fn disconnect(&mut self, epoch: Epoch) {
+        let ended_at = self.context.lease.lapse();
+        self.life = Life::Disconnected(epoch);
+        self.renewal.at = Instant::now();
+        self.context.cool();
+        self.load.admission.lost_lease();
+        let (kept, others): (Vec<_>, Vec<_>) =
+            self.inventory.running().partition(|lease| self.disconnects.kept.contains_key(lease));
+        tracing::warn!(
+            %epoch,
+            kept = kept.len(),
+            killed = others.len(),
+            "the worker is disconnected; runs with a disconnect_timeout continue"
+        );
+        for lease in others {
+            self.kill_lapsed(lease);
+        }
+        let now = self.context.lease.now();
+        for run in self.disconnects.kept.values_mut().filter(|run| !run.has_guardian) {
+            run.kill_at = Some(Instant::now() + ended_at.plus(run.timeout).since(now));
+        }
+    }
+
+    /// Handles the cluster's acceptance of a reconnect that was sent at `sent`.
+    pub(super) fn reconnected(&mut self, sent: Boottime, last_lease: LeaseId) {
+        let Life::Disconnected(epoch) = self.life else { return self.renewed(sent) };
+        self.enforce_timeouts(Instant::now());
+        if self.context.lease.resume(self.lease_end(sent), last_lease) {
+            tracing::info!(%epoch, "the worker has reconnected");
+            self.life = Life::Living(epoch);
+            self.disconnects.kept.values_mut().for_each(|run| run.kill_at = None);
+        }
+    }
+
+    /// Ends the runs without a guardian whose timeout has passed, and reports lost runs that are gone.
+    pub(super) fn enforce_timeouts(&mut self, now: Instant) {
+        if matches!(self.life, Life::Disconnected(_)) {
+            let is_due = |(lease, run): (&LeaseId, &mut Kept)| {
+                run.kill_at.take_if(|at| *at <= now).map(|_| *lease)
+            };
+            for lease in self.disconnects.kept.iter_mut().filter_map(is_due).collect::<Vec<_>>() {
+                self.kill_lapsed(lease);
+            }
+        }
+        // The report lets another worker start the job at once.
+        for mark in self.disconnects.lost.extract_if(.., |mark| !self.ended_marks.contains(mark)) {
+            let exit = Exit { cause: ExitCause::LeaseLost, code: 0, signal: None };
+            self.inventory.report(mark, exit, None);
+        }
+    }
+
+    fn kill_lapsed(&mut self, lease: LeaseId) {
+        self.disconnects.killed.insert(lease);
+        self.inventory.order(lease, |orders| orders.is_lost = true);
+    }
+
+    /// Declines a job whose claim may have expired during a disconnect. Returns whether it did.
+    pub(super) fn declines(&mut self, mark: Mark) -> bool {
+        let is_doubtful = matches!(self.life, Life::Disconnected(_))
+            || self.context.lease.predates_reconnect(mark.lease);
+        if is_doubtful {
+            self.disconnects.lost.push(mark);
+        }
+        is_doubtful
+    }
+
+    /// Handles the end of a run if it was lost and the epoch continues. Returns whether it did.
+    pub(super) fn ends_as_lost(&mut self, mark: Mark, has_exit: bool, was_ordered: bool) -> bool {
+        let was_killed = self.disconnects.killed.remove(&mark.lease);
+        if was_killed || !has_exit && !was_ordered && self.outlives_lease() {
+            self.disconnects.lost.push(mark);
+            return true;
+        }
+        if !has_exit {
+            self.disconnects.kept.remove(&mark.lease);
+        }
+        false
+    }
+}

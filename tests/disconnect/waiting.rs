@@ -1,0 +1,98 @@
+//! The worker is away, and the cluster waits for its runs.
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::{assert_first_attempt, beating, cluster, start_beat, submit};
+use crate::fencing::beats::Beats;
+use crate::harness::guardians::{guardians, signal};
+use crate::harness::wait_for;
+
+const HOUR: &str = "disconnect_timeout = '1h'\n";
+
+#[test]
+fn a_dead_worker_keeps_its_runs_and_their_limits() {
+    let cluster = cluster(1);
+    let beats = Beats::new(cluster.dir());
+    let machine = beating(&cluster, &beats, "a", HOUR);
+    cluster.apply("actions.beat.max_running = 2");
+    let [kept, canceled] = ["a || b"; 2].map(|place| start_beat(&cluster, &beats, place));
+    let _spare = beating(&cluster, &beats, "b", HOUR);
+    let refused = cluster.stint(&["worker", "confirm-off", &machine.id()]);
+    assert!(refused.err.contains("still has its lease"), "{refused:?}");
+
+    machine.signal(Signal::STOP);
+    assert_eq!(machine.wait_until(&cluster, "dead")["running"], 2);
+    let third = submit(&cluster, &json!({"action": "beat", "where": "b"}));
+    assert_eq!(cluster.job(0, &third)["waitDetail"]["kind"], "limit");
+    let status = cluster.stint(&["status"]).out;
+    assert!(status.contains("is disconnected and keeps 2 runs"), "{status}");
+    cluster.post(0, &format!("/api/v0/jobs/{canceled}/cancel"), "").unwrap();
+    assert_first_attempt(&cluster.job(0, &canceled), "cancel_request");
+
+    machine.signal(Signal::CONT);
+    assert_first_attempt(&cluster.wait_for_status(0, &canceled, "cancel"), "cancel");
+    beats.wait_for(&third);
+    assert_eq!(machine.wait_until(&cluster, "running")["epoch"], 1);
+    assert_first_attempt(&cluster.job(0, &kept), "running");
+    assert!(!beats.alive(&kept).is_empty());
+}
+
+#[test]
+fn a_run_is_gone_and_reported_when_its_timeout_passes() {
+    let mut cluster = cluster(3);
+    let beats = Beats::new(cluster.dir());
+    let machine = beating(&cluster, &beats, "a", "disconnect_timeout = '5s'\n");
+    cluster.apply(
+        "notifiers.ops.action = 'page'\nactions.page.command = ['true']\nactions.beat.notify.failure = 'ops'",
+    );
+    let id = start_beat(&cluster, &beats, "a || b");
+    let _spare = beating(&cluster, &beats, "b", "");
+
+    let guardians = guardians(machine.pid());
+    machine.signal(Signal::STOP);
+    signal(&guardians, Signal::STOP);
+    machine.wait_until(&cluster, "dead");
+    assert!(!beats.alive(&id).is_empty(), "it was killed with the lease");
+    cluster.kill(cluster.leader());
+
+    beats.are_fenced(&cluster.wait_for_status(cluster.any(), &id, "done"));
+    let told = wait_for("a notification", || {
+        cluster.list(cluster.any(), "action=page")?.pop().ok_or_else(String::new)
+    });
+    assert!(told["parameters"].to_string().contains("worker_lost"), "{told}");
+}
+
+#[test]
+fn a_restarted_worker_ends_the_wait_for_its_runs() {
+    let cluster = cluster(1);
+    let beats = Beats::new(cluster.dir());
+    let mut machine = beating(&cluster, &beats, "a", HOUR);
+    let id = start_beat(&cluster, &beats, "a");
+    machine.kill();
+    machine.wait_until(&cluster, "dead");
+    assert_first_attempt(&cluster.job(0, &id), "running");
+    machine.spawn(&cluster);
+    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+}
+
+#[test]
+fn a_revoked_worker_keeps_its_runs_until_its_host_is_off() {
+    let cluster = cluster(1);
+    let beats = Beats::new(cluster.dir());
+    let mut machine = beating(&cluster, &beats, "a", HOUR);
+    let id = start_beat(&cluster, &beats, "a || b");
+    let _spare = beating(&cluster, &beats, "b", HOUR);
+    machine.signal(Signal::STOP);
+    cluster.tell(&["worker", "revoke", &machine.id()]);
+    machine.wait_until(&cluster, "dead");
+    assert_first_attempt(&cluster.job(0, &id), "running");
+
+    machine.kill();
+    wait_for("its run to end", || beats.alive(&id).is_empty().then_some(()).ok_or("it runs"));
+    cluster.tell(&["worker", "confirm-off", &machine.id()]);
+    beats.are_fenced(&cluster.wait_for_status(0, &id, "done"));
+    machine.wait_for(&cluster, "its record to go", serde_json::Value::is_null);
+    let audit = cluster.tell(&["audit"]);
+    assert!(audit.contains("ConfirmWorkerOff"), "{audit}");
+}
