@@ -29,6 +29,9 @@ const ONE_JUMPS: i64 = 3_600;
 /// By how much most clocks jump: that is the time, and it stands still for so long afterwards.
 const MOST_JUMP: i64 = 5;
 
+/// The jobs of an overload.
+const BURST: usize = 256;
+
 /// Whom a target means now.
 pub(super) fn victims(site: &Site, target: Target, dice: &mut Dice) -> Vec<usize> {
     let leader = site.cluster.leader();
@@ -69,7 +72,7 @@ fn mishap(fault: Fault) -> Mishap {
         Fault::Loss => Mishap::Lossy,
         Fault::Clock => Mishap::Jumped(ONE_JUMPS),
         Fault::Restart => Mishap::Terminated,
-        Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back => {
+        Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back | Fault::Overload => {
             panic!("no machine has {fault}")
         }
     }
@@ -90,6 +93,8 @@ impl Inflicted {
         if target == Target::Machine {
             let machine = &mut site.machines[made.victims[0]];
             made.of_machine = Some(mishap(fault).befall(machine, &site.cluster));
+        } else if fault == Fault::Overload {
+            site.cluster.submit_many(BURST, &serde_json::json!({"action": "spin"}));
         } else if is_of_worker {
             made.befall_worker(site);
         } else {
@@ -103,7 +108,7 @@ impl Inflicted {
         for &i in &self.victims {
             let others = all.iter().copied().filter(|other| *other != i);
             match self.fault {
-                Fault::Kill | Fault::Restart => {}
+                Fault::Kill | Fault::Restart | Fault::Overload => {}
                 Fault::Stop => site.cluster.pause(i),
                 Fault::KillWhole | Fault::StopWhole => {
                     let guardians = guardians(site.cluster.pid(i));
@@ -186,7 +191,8 @@ impl Inflicted {
             | Fault::Hang
             | Fault::Eio
             | Fault::Wipe
-            | Fault::Back => panic!("no worker has {} for itself", self.fault),
+            | Fault::Back
+            | Fault::Overload => panic!("no worker has {} for itself", self.fault),
         }
     }
 
@@ -194,6 +200,9 @@ impl Inflicted {
     pub(super) fn heal(mut self, site: &mut Site) {
         if let Some(befallen) = self.of_machine {
             return befallen.heal(&mut site.machines[self.victims[0]], &site.cluster);
+        }
+        if self.fault == Fault::Overload {
+            return cancel_burst(site);
         }
         self.frozen.clear();
         signal(&self.stopped, Signal::CONT);
@@ -207,7 +216,7 @@ impl Inflicted {
             match self.fault {
                 Fault::Kill | Fault::KillWhole | Fault::Restart => site.cluster.spawn(i),
                 Fault::Stop | Fault::StopWhole => site.cluster.resume(i),
-                Fault::Freeze => {}
+                Fault::Freeze | Fault::Overload => {}
                 Fault::Partition | Fault::OneWay | Fault::Bridge | Fault::Loss => {
                     (0..site.count()).for_each(|i| site.cluster.hosts().hear(i));
                 }
@@ -230,6 +239,15 @@ impl Inflicted {
             }
         }
     }
+}
+
+fn cancel_burst(site: &Site) {
+    let body = r#"{"operation":"cancel","filter":{"action":"spin"}}"#;
+    wait_for("the burst to be canceled", || {
+        let answer = site.cluster.post(0, "/api/v0/jobs/bulk", body)?;
+        let is_done = answer.status == 200 && answer.json()["matched"] == 0;
+        if is_done { Ok(()) } else { Err(format!("{answer:?}")) }
+    });
 }
 
 /// Asks until it is done.

@@ -37,6 +37,8 @@ pub(super) enum Fault {
     Back,
     /// SIGTERM, and a start. Of a worker: it is drained, and resumed.
     Restart,
+    /// A burst of jobs that compute without end.
+    Overload,
 }
 
 /// Whom it befalls.
@@ -56,7 +58,7 @@ pub(super) enum Target {
 /// One fault and one target.
 pub(super) type Cell = (Fault, Target);
 
-pub(super) const FAULTS: [Fault; 16] = [
+pub(super) const FAULTS: [Fault; 17] = [
     Fault::Kill,
     Fault::Stop,
     Fault::KillWhole,
@@ -73,6 +75,7 @@ pub(super) const FAULTS: [Fault; 16] = [
     Fault::Wipe,
     Fault::Back,
     Fault::Restart,
+    Fault::Overload,
 ];
 
 pub(super) const TARGETS: [Target; 6] = [
@@ -85,7 +88,7 @@ pub(super) const TARGETS: [Target; 6] = [
 ];
 
 /// Each fault once, and each target at least once: for each commit.
-pub(super) const SUBSET: [Cell; 16] = [
+pub(super) const SUBSET: [Cell; 17] = [
     (Fault::Kill, Target::All),
     (Fault::Stop, Target::Worker),
     (Fault::KillWhole, Target::Follower),
@@ -102,6 +105,7 @@ pub(super) const SUBSET: [Cell; 16] = [
     (Fault::Wipe, Target::Follower),
     (Fault::Back, Target::Follower),
     (Fault::Restart, Target::Machine),
+    (Fault::Overload, Target::All),
 ];
 
 /// Why there is no such cell.
@@ -127,6 +131,9 @@ pub(super) fn senseless(cell: Cell) -> Option<&'static str> {
         }
         (Fault::Full | Fault::Hang | Fault::Eio | Fault::Wipe | Fault::Back, Target::Machine) => {
             Some("a machine's disk has nothing of the cluster")
+        }
+        (Fault::Overload, target) if target != Target::All => {
+            Some("all hosts share the processors of the test machine: see all")
         }
         _ => None,
     }

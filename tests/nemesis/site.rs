@@ -29,7 +29,8 @@ impl Site {
         let disks: Vec<_> = (0..4).map(|_| Disk::new()).collect();
         let actions = format!(
             "{}[actions.say]\ncommand = [\"sh\", \"-c\", \"for i in 1 2 3 4 5 6 7 8; do echo line $i of $STINT_JOB_ID; sleep 0.1; done\"]\n\
-             [actions.tick]\ncommand = [\"true\"]\n[actions.tock]\ncommand = [\"true\"]\n",
+             [actions.tick]\ncommand = [\"true\"]\n[actions.tock]\ncommand = [\"true\"]\n\
+             [actions.spin]\nshell = 'while :; do :; done'\n",
             beat_actions(beats)
         );
         let capacity = format!("{{ slots = {SLOTS} }}");

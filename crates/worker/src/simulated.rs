@@ -28,6 +28,11 @@ type Running = Pin<Box<dyn Future<Output = i32> + Send>>;
 pub trait Runner: Debug + Send + Sync {
     /// Begins this run.
     fn run(&self, job: &Job, attempt: &Attempt, output: RunOutput) -> Running;
+
+    /// Returns whether the machine is overloaded, so that all runs wait for a CPU.
+    fn is_overloaded(&self) -> bool {
+        false
+    }
 }
 
 /// What a run writes to.

@@ -39,6 +39,8 @@ pub(crate) enum Fault {
     Freeze(usize),
     /// All that the machine does takes up to so many milliseconds longer.
     SlowReplica(usize, u64),
+    /// The same slowdown, caused by load: the worker sees all its runs wait for a CPU.
+    Overload(usize, u64),
     /// Its disk takes nothing, and says nothing: the machine goes on otherwise.
     HungDisk(usize),
     /// So many bytes are left on its disk.
@@ -122,7 +124,10 @@ impl Fault {
             }
             9 => Self::Loss(one, other),
             10 => Self::Freeze(one),
-            11 => Self::SlowReplica(one, dice.between(30, 400)),
+            11 => match dice.between(30, 400) {
+                ms if ms % 2 == 0 => Self::Overload(one, ms),
+                ms => Self::SlowReplica(one, ms),
+            },
             // Nothing new is taken with less than 64 MiB, and nothing at all with less than 32.
             12 => Self::FullDisk(one, dice.of(&[48, 20]) << 20),
             13 => {
@@ -166,7 +171,7 @@ impl Fault {
 
 /// All that happens to replicas, also what operators and clients do: whatever is never drawn proves
 /// nothing.
-pub(crate) const KINDS: [&str; 31] = [
+pub(crate) const KINDS: [&str; 32] = [
     "power cut",
     "kill",
     "cut",
@@ -181,6 +186,7 @@ pub(crate) const KINDS: [&str; 31] = [
     "loss",
     "freeze",
     "slow replica",
+    "overload",
     "hung disk",
     "full disk",
     "short write",
@@ -217,6 +223,7 @@ pub(crate) fn kind(fault: &Fault) -> &'static str {
         Fault::Loss(..) => "loss",
         Fault::Freeze(_) => "freeze",
         Fault::SlowReplica(..) => "slow replica",
+        Fault::Overload(..) => "overload",
         Fault::HungDisk(_) => "hung disk",
         Fault::FullDisk(..) => "full disk",
         Fault::ShortWrite { .. } => "short write",

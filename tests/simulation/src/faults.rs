@@ -146,6 +146,10 @@ impl Hand {
             Fault::SlowNetwork(ms) => sim.set_max_message_latency(Duration::from_millis(*ms)),
             Fault::Freeze(one) => self.freeze(sim, *one, true),
             Fault::SlowReplica(one, ms) => self.slow_down(sim, *one, *ms),
+            Fault::Overload(one, ms) => {
+                self.trace.seen().overloaded.insert(self.name(*one));
+                self.slow_down(sim, *one, *ms);
+            }
             Fault::SlowDisk(..)
             | Fault::HungDisk(_)
             | Fault::FullDisk(..)
@@ -244,7 +248,8 @@ impl Hand {
                 sim.set_max_message_latency(Duration::from_millis(self.mood.latency_ms));
             }
             Fault::Freeze(one) => self.freeze(sim, *one, false),
-            Fault::SlowReplica(one, _) => {
+            Fault::SlowReplica(one, _) | Fault::Overload(one, _) => {
+                self.trace.seen().overloaded.remove(&self.name(*one));
                 self.slow_down(sim, *one, self.mood.latency_ms);
                 self.at(*one).inspect(|host| host.medium.set_slowest(self.mood.sync_ms));
             }

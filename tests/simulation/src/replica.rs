@@ -224,7 +224,7 @@ pub(crate) fn worker(name: &str, dir: PathBuf, trace: &Trace) -> stint_worker::C
     }
     config.capacity = [(CAPACITY.0.to_owned(), CAPACITY.1)].into_iter().collect();
     config.ttl = TTL;
-    config.runner = Some(Arc::new(Work { trace: trace.clone() }));
+    config.runner = Some(Arc::new(Work { host: name.to_owned(), trace: trace.clone() }));
     config
 }
 
@@ -247,10 +247,15 @@ fn skewed(by_ms: i64) -> SystemTime {
 /// Runs jobs: each for as long as its parameter says, with a line now and then.
 #[derive(Debug)]
 struct Work {
+    host: String,
     trace: Trace,
 }
 
 impl Runner for Work {
+    fn is_overloaded(&self) -> bool {
+        self.trace.seen().overloaded.contains(&self.host)
+    }
+
     fn run(
         &self,
         job: &Job,

@@ -1,7 +1,7 @@
 //! What happened, in one order: the trace that the same seed always has, and all that the checkers
 //! look at.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Write as _, stdout};
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,6 +31,8 @@ pub(crate) struct Seen {
     pub(crate) is_changing: bool,
     /// How often each kind of thing has gone wrong, or was done on purpose.
     pub(crate) faults: BTreeMap<&'static str, u64>,
+    /// The hosts that are overloaded now.
+    pub(crate) overloaded: BTreeSet<String>,
     /// How many states were compared with one that was there before.
     pub(crate) compared: u64,
     /// What must not have happened.

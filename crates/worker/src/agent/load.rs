@@ -153,7 +153,8 @@ impl Agent {
             let roots = Arc::clone(&self.context.roots);
             load.tasks.spawn_blocking(move || LoadEvent::Sampled(host.sample(&roots, leases)));
         } else {
-            let sample = Sample::simulated(leases, false);
+            let is_overloaded = self.context.runner.as_ref().is_some_and(|one| one.is_overloaded());
+            let sample = Sample::simulated(leases, is_overloaded);
             load.tasks.spawn(async { LoadEvent::Sampled(sample) });
         }
     }
