@@ -1,3 +1,5 @@
+//! Tests of the admission policy on a simulated machine.
+
 use super::*;
 use crate::cgroup::Space;
 
