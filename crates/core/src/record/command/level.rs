@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::record::{
-    ActionOffer, Bulk, Change, Command, ExitCause, Firing, Level, NewJob, Previous, Profile,
+    ActionOffer, Bulk, Change, Command, ExitCause, Finished, Firing, Level, NewJob, Previous,
+    Profile,
 };
 
 impl Command {
@@ -12,20 +13,14 @@ impl Command {
     pub fn needs_level(&self) -> Level {
         match self {
             Self::ReportSaturation { .. } | Self::Disconnect(_) => Level::SIXTH,
-            Self::Register(new)
-                if new.previous != Previous::default()
-                    || has_disconnect(new.profile.as_deref(), &new.actions) =>
-            {
+            Self::Register(new) if new.previous != Previous::default() => Level::SIXTH,
+            Self::Register(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
             Self::Offer(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
             }
-            Self::Finish { runs, .. }
-                if runs.iter().any(|run| run.exit.cause == ExitCause::LeaseLost) =>
-            {
-                Level::SIXTH
-            }
+            Self::Finish { runs, .. } if runs.iter().any(has_lost_its_lease) => Level::SIXTH,
             Self::SubmitAll(_) | Self::Renew(_) | Self::Machines(_) => Level::FIFTH,
             Self::Register(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
             Self::Offer(new) if new.profile.is_some() || is_placed(&new.actions) => Level::FIFTH,
@@ -74,10 +69,7 @@ impl Command {
             | Self::PauseCron { cron }
             | Self::ResumeCron { cron }
             | Self::RunCron { cron, .. } => cron.needs_level(),
-            Self::Fire(firings) => {
-                let needs = firings.iter().map(Firing::needs_level);
-                needs.max().unwrap_or(Level::FIRST)
-            }
+            Self::Fire(all) => all.iter().map(Firing::needs_level).max().unwrap_or(Level::FIRST),
             Self::PutSettings(change) => {
                 change.compaction_cron.as_ref().map_or(Level::FIRST, |new| new.needs_level())
             }
@@ -115,4 +107,8 @@ fn is_placed(actions: &BTreeMap<String, ActionOffer>) -> bool {
 fn has_disconnect(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOffer>) -> bool {
     profile.is_some_and(|profile| profile.keeps_runs)
         || actions.values().any(|offer| offer.traits.disconnect_timeout.is_some())
+}
+
+fn has_lost_its_lease(run: &Finished) -> bool {
+    run.exit.cause == ExitCause::LeaseLost
 }
