@@ -51,7 +51,9 @@ fn runs_with_a_timeout_survive_the_loss_of_all_replicas() {
     machine.writes("log", "is disconnected");
     machine.write("go", "");
     // Neither a full pipe nor a full spool blocks a job, and deadlines need no cluster.
-    ["written", "flooded", "terminated"].iter().for_each(|file| machine.writes(file, "yes"));
+    for file in ["written", "flooded", "terminated"] {
+        machine.writes(file, "yes");
+    }
     assert_eq!(beats.alive(&ordinary), Vec::<String>::new());
     (0..3).for_each(|i| cluster.spawn(i));
 

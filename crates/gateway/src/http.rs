@@ -78,6 +78,7 @@ async fn answer(api: Arc<Api>, operation: Operation, id: Id, request: Request) -
     response
 }
 
+#[expect(clippy::too_many_lines, reason = "one line for each operation")]
 async fn operate(
     api: &Arc<Api>,
     operation: Operation,

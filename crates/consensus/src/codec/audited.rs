@@ -60,6 +60,7 @@ impl AuditRecord {
 }
 
 /// What a command does, and to what.
+#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 fn subject(command: &Command) -> (&'static str, String) {
     match command {
         Command::Tick => ("Tick", String::new()),

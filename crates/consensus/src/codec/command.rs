@@ -194,6 +194,7 @@ fn pause_queue(action: &str, by: &str, reason: &str) -> Wire {
     Wire::PauseQueue(pb::PauseQueue { action, by, reason })
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 fn from_wire(command: Wire) -> Decoded<Command> {
     let by = |by: &pb::WorkerRef| Ok((worker_id(by.worker)?, Epoch(by.epoch)));
     Ok(match command {

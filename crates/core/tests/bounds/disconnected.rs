@@ -23,7 +23,7 @@ impl Cluster {
 
     fn restarting(&self, timeout: Option<Span>, previous: Previous) -> Command {
         let mut new = Registration { previous, ..self.life_of(1, "host=a", 1) };
-        Arc::make_mut(new.profile.as_mut().unwrap()).keeps_runs = true;
+        Arc::make_mut(new.profile.as_mut().expect("it exists")).keeps_runs = true;
         let mut offer = ActionOffer::default();
         offer.traits.disconnect_timeout = timeout;
         new.actions = [(ACTION.to_owned(), offer)].into();
@@ -43,7 +43,7 @@ impl Cluster {
     }
 
     fn timeout_of(&self, id: JobId) -> Option<Span> {
-        self.live(id).run().unwrap().traits.disconnect_timeout
+        self.live(id).run().expect("it exists").traits.disconnect_timeout
     }
 }
 

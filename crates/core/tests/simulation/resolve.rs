@@ -19,6 +19,7 @@ mod policies;
 mod tokens;
 
 /// The command; nothing if the step is a question.
+#[expect(clippy::too_many_lines, reason = "one arm for each operation")]
 pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     let speaks = |speaker: &Speaker| (worker_id(speaker.worker), epoch(model, speaker));
     Some(match op {

@@ -119,7 +119,7 @@ impl Agent {
         match self.life {
             Life::Living(epoch) if self.outlives_lease() => self.disconnect(epoch),
             Life::Arrived(_) | Life::Living(_) => {
-                self.end_life("it could not renew its lease in time")
+                self.end_life("it could not renew its lease in time");
             }
             Life::Settling | Life::Absent | Life::Disconnected(_) => {}
         }

@@ -107,20 +107,20 @@ impl Load {
 
     /// Measures how much of each period claims were blocked.
     fn track(&mut self, now: Instant) {
-        let blocker = self.admission.slots(now).err();
+        let obstacle = self.admission.slots(now).err();
         if let Some(period) = &mut self.period {
             let elapsed = now - std::mem::replace(&mut period.checked_at, now);
             period.blocked += self.blocked_since.map_or(Duration::ZERO, |_| elapsed);
-            period.bottleneck = blocker.unwrap_or(period.bottleneck);
+            period.bottleneck = obstacle.unwrap_or(period.bottleneck);
         }
-        self.blocked_since = blocker.and(self.blocked_since.or(Some(now)));
+        self.blocked_since = obstacle.and(self.blocked_since.or(Some(now)));
         if let Some(period) = self.period.take_if(|period| period.end <= now) {
             self.bottleneck = (period.blocked >= PERIOD / 2).then_some(period.bottleneck);
             if self.bottleneck == Some(Bottleneck::Memory) {
                 self.set_oversized(now);
             }
         }
-        if let Some(bottleneck) = blocker.or(self.bottleneck) {
+        if let Some(bottleneck) = obstacle.or(self.bottleneck) {
             let (end, blocked) = (now + PERIOD, Duration::ZERO);
             self.period.get_or_insert(Period { end, blocked, checked_at: now, bottleneck });
         }

@@ -160,6 +160,7 @@ fn a_batch_has_whole_entries_and_goes_on_where_it_ended() {
 fn the_bytes_of_a_worker_grow_with_what_it_says_of_itself() {
     let bytes = |capacities: usize| {
         let registration = Registration {
+            previous: stint_core::Previous::default(),
             worker: WorkerId::new(1).unwrap(),
             incarnation: Incarnation(1),
             capacity: (0..capacities).map(|i| (format!("capacity {i}"), 1)).collect(),
