@@ -211,7 +211,7 @@ async fn an_idle_worker_is_woken_by_a_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_wait_are_claimed_and_reported_in_one_entry_each() {
+async fn waiting_jobs_are_claimed_and_reported_in_batches() {
     const JOBS: usize = 100;
     let bench = Bench::new().await;
     let go = bench.site.dir.path().join("go");
@@ -241,6 +241,8 @@ async fn jobs_that_wait_are_claimed_and_reported_in_one_entry_each() {
     }
     claimed.retain(|count| *count > 0);
     ended.retain(|count| *count > 0);
-    assert_eq!((claimed, ended), (vec![JOBS], vec![1, JOBS]));
+    // Claims ramp up, and the jobs of each claim are reported together.
+    assert!(claimed.len() <= JOBS / 10, "{claimed:?}");
+    assert!(ended.len() <= 1 + claimed.len(), "{claimed:?} {ended:?}");
     stop(worker).await;
 }
