@@ -30,8 +30,10 @@ pub(crate) struct Connections {
 /// The place of one connection. Dropping it makes room for the next.
 #[derive(Debug)]
 pub(crate) struct Connected {
-    _permit: OwnedSemaphorePermit,
+    /// Dropped before the permit. Otherwise the connection that gets the permit could find this share still
+    /// taken, and be refused.
     _share: Option<Share>,
+    _permit: OwnedSemaphorePermit,
 }
 
 /// What anyone can cause as often as he likes is logged once in a while.
@@ -65,7 +67,7 @@ impl Connections {
     ) -> Result<Connected, ApiError> {
         let client = Client::new(None, address);
         match self.by_address.take(client.clone()) {
-            Ok(share) => Ok(Connected { _permit: permit, _share: Some(share) }),
+            Ok(share) => Ok(Connected { _share: Some(share), _permit: permit }),
             Err(taken) => {
                 self.refused.add_one();
                 let why = too_many(&client, taken);
@@ -83,7 +85,7 @@ impl Connections {
     /// A place for a connection that has turned out to be a worker's, unless all are taken.
     pub(crate) fn of_worker(&self) -> Option<Connected> {
         let permit = Arc::clone(&self.of_workers).try_acquire_owned().ok()?;
-        Some(Connected { _permit: permit, _share: None })
+        Some(Connected { _share: None, _permit: permit })
     }
 
     /// How many clients have.
