@@ -32,7 +32,7 @@ pub(super) fn late_ticks(rng: &mut Rng) -> Vec<Op> {
             worker,
             incarnation: Some(rng.next()),
             actions: 1,
-            capacity: 0,
+            capacity: 1,
             ttl: 2,
         };
         ops.extend((0..WORKERS).map(without));
