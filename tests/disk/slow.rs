@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::House;
+use crate::harness::disk::Disk;
 use crate::harness::{http, wait_for};
 
 #[test]
@@ -69,4 +70,28 @@ fn a_hung_follower_stays_alive_while_a_founder_starts() {
     house.warns(0, "it hangs or is overloaded");
     house.disks[0].thaw();
     house.works(0);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_stall_of_all_disks_causes_no_election() {
+    let mut house = House::with_leases(3, "10s");
+    house.make_leader(0);
+    house.works(1);
+    let term = house.status(0).expect("a status")["term"].clone();
+    house.disks.iter_mut().for_each(Disk::freeze);
+    let address = house.cluster.replicas[0].address.clone();
+    // This write leaves a sync pending on every replica.
+    let write = std::thread::spawn(move || {
+        http::post(&address, "/api/v0/jobs", r#"{"action":"say"}"#).map(|answer| answer.status)
+    });
+    house.warns(0, "it hangs or is overloaded");
+    for replica in 0..3 {
+        let read = house.cluster.get(replica, "/api/v0/workers").expect("an answer");
+        assert_eq!(read.status, 200, "{read:?}");
+    }
+    house.disks.iter_mut().for_each(Disk::thaw);
+    assert_eq!(write.join().expect("the write"), Ok(202));
+    house.works(1);
+    assert_eq!(house.status(0).expect("a status")["term"], term);
 }

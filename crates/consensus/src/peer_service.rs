@@ -26,6 +26,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{APPEND_ELECTIONS, REFUSAL_LOG_INTERVAL};
 use crate::peers::inbound::Sender;
+use crate::raft::heartbeat;
 use crate::snapshot::SnapshotData;
 
 /// The peer service of one replica. Connections outlive a replica that stops, and must not keep
@@ -228,6 +229,7 @@ impl PeerService {
     ) -> Answered<Appended> {
         let sender = Sender::of(&request);
         let inner = self.inner()?;
+        let is_heartbeat_stream = heartbeat::is_heartbeat_stream(&request);
         let asked = Arc::clone(&inner);
         // What is refused ends the stream, and the leader is told why: it takes an end without a reason for
         // a pause.
@@ -254,10 +256,17 @@ impl PeerService {
         let appends = appends.take_while(|append| std::future::ready(append.is_some()));
         // Raft waits for the next of them, which may come for as long as the leader lives.
         let appends = appends.filter_map(std::future::ready).take_until(inner.failure.stopped());
-        let answers = inner.raft.stream_append(Box::pin(appends)).map(|answer| match answer {
-            Ok(answer) => Ok(append_answer(&answer)),
-            Err(fatal) => Err(failed(fatal)),
-        });
+        let answers = if is_heartbeat_stream {
+            let inner = Arc::clone(&inner);
+            let answer = move |request| {
+                let inner = Arc::clone(&inner);
+                async move { heartbeat::answer(&inner, request).await }
+            };
+            appends.then(answer).boxed()
+        } else {
+            inner.raft.stream_append(Box::pin(appends)).map(|answer| answer.map_err(failed)).boxed()
+        };
+        let answers = answers.map(|answer| answer.map(|answer| append_answer(&answer)));
         let end = futures_util::stream::once(async move { told.get().cloned().map(Err) });
         let answers = answers.chain(end.filter_map(std::future::ready));
         Ok(Response::new(Box::pin(answers.take_until(inner.failure.stopped()))))

@@ -45,6 +45,14 @@ impl Inner {
         leader.ok().flatten()
     }
 
+    /// Returns whether the voter that would lead next has synced the log up to this index.
+    pub(crate) fn next_leader_has(&self, index: Option<u64>) -> bool {
+        let Some(next) = self.next_leader() else { return false };
+        let metrics = self.metrics();
+        let matched = metrics.replication.as_ref().and_then(|all| all.get(&next)?.as_ref());
+        matched.map(|id| id.index) >= index
+    }
+
     /// The other voter that is least behind, as the leader knows.
     fn next_leader(&self) -> Option<u64> {
         let us = self.id.get();

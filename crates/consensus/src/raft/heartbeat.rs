@@ -1,14 +1,56 @@
-//! Heartbeats over one stream, for as long as each of them is answered.
+//! Heartbeats, on both the leader's and the follower's side.
 //!
-//! A call of its own for each costs more than all else that an idle cluster does: its headers, its task
-//! at the peer, its end.
+//! They share one stream for as long as each is answered. A separate call for each heartbeat would cost more
+//! than everything else that an idle cluster does.
 
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use stint_proto::peer::v1 as pb;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::metadata::MetadataValue;
+use tonic::{Request, Status, Streaming};
 
+use crate::codec::raft::Types;
+use crate::inner::Inner;
+use crate::limits::APPEND_ELECTIONS;
 use crate::peers::Client;
+
+/// The header that marks a stream of heartbeats. Older releases neither send nor read it.
+const HEADER: &str = "stint-heartbeats";
+
+/// Returns whether the leader has marked this call as a stream of heartbeats.
+pub(crate) fn is_heartbeat_stream<T>(request: &Request<T>) -> bool {
+    request.metadata().contains_key(HEADER)
+}
+
+/// Answers a heartbeat, even while the log waits for a slow disk.
+///
+/// openraft answers only after all earlier entries are synced. If jobs saturate the disks of a majority, the
+/// leader then loses its quorum, reads stall, and an election adds more syncs. But the answer to a heartbeat
+/// acknowledges no entries: it only confirms that the follower has not voted in a later term. A disk that
+/// hangs for [`APPEND_ELECTIONS`] election timeouts still makes the follower look unreachable.
+pub(crate) async fn answer(
+    inner: &Inner,
+    heartbeat: AppendEntriesRequest<Types>,
+) -> Result<StreamAppendResult<Types>, Status> {
+    let (vote, position) = (heartbeat.vote, heartbeat.prev_log_id);
+    let without_disk = async {
+        // openraft goes first: it also detects a log that has lost entries.
+        tokio::time::sleep(inner.timing.heartbeat / 8).await;
+        let is_hung = inner.log.waits_for() >= inner.timing.election_max * APPEND_ELECTIONS;
+        let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
+        !is_hung && follows.await.unwrap_or(false)
+    };
+    let has_entries = !heartbeat.entries.is_empty();
+    tokio::select! {
+        biased;
+        answer = inner.raft.append_entries(heartbeat) => {
+            let answer = answer.map_err(|fatal| Status::unavailable(fatal.to_string()))?;
+            Ok(answer.into_stream_result(position, position))
+        }
+        true = without_disk, if !has_entries => Ok(Ok(position)),
+    }
+}
 
 /// A stream of heartbeats, of which each is answered before the next is sent.
 pub(crate) struct Session {
@@ -24,7 +66,9 @@ impl Session {
     ) -> Result<(Self, pb::AppendEntriesResponse), Status> {
         let (requests, to_send) = mpsc::channel(1);
         send(&requests, first)?;
-        let answers = client.append_entries(ReceiverStream::new(to_send)).await?.into_inner();
+        let mut call = Request::new(ReceiverStream::new(to_send));
+        call.metadata_mut().insert(HEADER, MetadataValue::from_static("1"));
+        let answers = client.append_entries(call).await?.into_inner();
         let mut session = Self { requests, answers };
         let answer = session.answer().await?;
         Ok((session, answer))

@@ -20,6 +20,8 @@ pub(crate) async fn run(inner: Arc<Inner>, keep: Keep) {
     looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut purge = Purge::new(keep);
     let mut handed_over: Option<Instant> = None;
+    // The end of the log when the disk was first found to be slow.
+    let mut slow_at: Option<Option<u64>> = None;
     loop {
         looks.tick().await;
         inner.peers.outgoing.expire();
@@ -32,7 +34,10 @@ pub(crate) async fn run(inner: Arc<Inner>, keep: Keep) {
         {
             tracing::warn!(slow, "what is written waits");
         }
-        if !is_recent && inner.raft.is_leader() && (is_full || is_slow.is_some()) {
+        // Another leader helps only if its disk is faster. Replicas may share a disk, or the same load.
+        slow_at = is_slow.map(|_| slow_at.unwrap_or_else(|| inner.metrics().last_log_index));
+        let is_slowest = slow_at.is_some_and(|index| inner.next_leader_has(index));
+        if !is_recent && inner.raft.is_leader() && (is_full || is_slowest) {
             tracing::warn!(is_full, "the disk does not keep up: another replica shall lead");
             inner.hand_over().await;
             handed_over = Some(Instant::now());
