@@ -20,9 +20,9 @@ mod sample;
 mod tests;
 
 use limits::{
-    ADJUST_PERIOD, BONUS_LIFETIME, BONUS_MAX, BUSY_MIN, BUSY_PER_CORE, HEAVY_AGE, HEAVY_CPU,
-    INSTANT_BONUS_MAX, MEMORY_PROBE_PAUSE, PROBE_PAUSE, PROBE_PAUSE_MAX, SAMPLE_PAUSE_MAX,
-    SAMPLE_PAUSE_MIN, SAMPLE_PAUSE_PER_RUN, SLOW_RENEWAL, UNSEEN_START,
+    ADJUST_PERIOD, BONUS_LIFETIME, BONUS_MAX, BUSY_MIN, BUSY_MIN_IO, BUSY_PER_CORE, HEAVY_AGE,
+    HEAVY_CPU, INSTANT_BONUS_MAX, IO_HOLD, MEMORY_PROBE_PAUSE, PROBE_PAUSE, PROBE_PAUSE_MAX,
+    SAMPLE_PAUSE_MAX, SAMPLE_PAUSE_MIN, SAMPLE_PAUSE_PER_RUN, SLOW_RENEWAL, UNSEEN_START,
 };
 use memory::Memory;
 pub(crate) use sample::{Roots, Sample, Sampler};
@@ -33,7 +33,7 @@ use sample::{Stalls, Usage};
 pub(crate) struct Admission {
     /// The runs that have processes.
     runs: BTreeMap<LeaseId, Run>,
-    /// The limit on busy runs, from [`BUSY_MIN`] to `busy_ceiling`.
+    /// The limit on busy runs, from [`BUSY_MIN_IO`] to `busy_ceiling`.
     busy_max: usize,
     busy_ceiling: usize,
     /// Extra slots earned by light runs, and when the last one was earned.
@@ -43,6 +43,8 @@ pub(crate) struct Admission {
     instant_bonus: usize,
     /// The pressure found at the last adjustment.
     pressure: Option<Bottleneck>,
+    /// The limit does not grow before this time, because of recent I/O pressure.
+    io_calm_at: Instant,
     /// The stall counters at the last adjustment, and its time.
     stalls: Option<Stalls>,
     adjusted_at: Instant,
@@ -80,6 +82,7 @@ impl Admission {
             bonus_at: now,
             instant_bonus: 0,
             pressure: None,
+            io_calm_at: now,
             stalls: None,
             adjusted_at: now,
             sampled_at: now,
@@ -170,7 +173,7 @@ impl Admission {
             latency > self.fastest_renewal.saturating_add(batching + SLOW_RENEWAL);
         self.fastest_renewal = self.fastest_renewal.min(latency);
         if self.is_renewal_slow {
-            (self.busy_max, self.bonus) = (BUSY_MIN, 0);
+            (self.busy_max, self.bonus) = (self.busy_max.min(BUSY_MIN), 0);
         }
         let grow = |max: usize| max.checked_add(if self.is_renewal_slow { 1 } else { max });
         self.recovery_max = self.recovery_max.and_then(grow);
@@ -264,8 +267,14 @@ impl Admission {
         self.adjusted_at = now;
         let step = self.busy_max.div_ceil(4);
         if self.pressure.is_some() {
-            self.busy_max = (self.busy_max - step).max(BUSY_MIN);
-        } else if self.runs.values().filter(|run| run.is_busy).count() + step > self.busy_max {
+            if self.pressure == Some(Bottleneck::Io) {
+                self.io_calm_at = now + IO_HOLD;
+            }
+            let floor = if now < self.io_calm_at { BUSY_MIN_IO } else { BUSY_MIN };
+            self.busy_max = (self.busy_max - step).max(floor);
+        } else if now >= self.io_calm_at
+            && self.runs.values().filter(|run| run.is_busy).count() + step > self.busy_max
+        {
             self.busy_max = (self.busy_max + step).min(self.busy_ceiling);
         }
         if self.pressure == Some(Bottleneck::Memory) {

@@ -2,8 +2,16 @@
 
 use std::time::Duration;
 
-/// Busy runs that are allowed under any pressure, and at the start of a ramp.
+/// Busy runs that are allowed at the start of a ramp, and under CPU or memory pressure.
 pub(super) const BUSY_MIN: usize = 2;
+
+/// Busy runs that are allowed under I/O pressure. One writer can saturate a disk, and each further one
+/// only lengthens the queue in which a replica's syncs wait.
+pub(super) const BUSY_MIN_IO: usize = 1;
+
+/// The limit does not grow for this long after I/O pressure. A writer fills the page cache before it
+/// reaches the disk, so a short calm proves nothing.
+pub(super) const IO_HOLD: Duration = Duration::from_secs(2);
 
 /// The most busy runs per core. A run counts as busy from a quarter of a core on.
 pub(super) const BUSY_PER_CORE: usize = 4;

@@ -93,9 +93,23 @@ fn pressure_shrinks_the_limit_and_is_named() {
         machine.run("a", COMPUTING, Duration::from_secs(3));
         machine.end_all();
         machine.run("a", COMPUTING, Duration::from_secs(1));
-        assert_eq!(machine.runs.len(), BUSY_MIN);
+        let floor = if bottleneck == Bottleneck::Io { BUSY_MIN_IO } else { BUSY_MIN };
+        assert_eq!(machine.runs.len(), floor);
         assert_eq!(machine.admission.slots(machine.now), Err(bottleneck));
     }
+}
+
+#[test]
+fn the_limit_grows_only_after_the_disk_has_been_calm() {
+    let mut machine = Machine::new(8);
+    machine.pressure = Some(Bottleneck::Io);
+    machine.run("a", COMPUTING, HEAVY_AGE * 7 / 4);
+    machine.end_all();
+    machine.pressure = None;
+    machine.run("a", COMPUTING, IO_HOLD / 2);
+    assert_eq!(machine.runs.len(), BUSY_MIN_IO);
+    machine.run("a", COMPUTING, IO_HOLD);
+    assert!(machine.runs.len() > BUSY_MIN, "{} runs", machine.runs.len());
 }
 
 #[test]
