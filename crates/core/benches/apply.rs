@@ -1,5 +1,5 @@
-//! What the specification costs: each step in the life of a job, over a queue of 10,000; and that a claim
-//! costs the same for any length of the queue, with concurrency keys as without.
+//! Benchmarks the state machine: each step of a job's lifecycle with 10,000 jobs queued, and the cost of a
+//! claim for different queue lengths, with and without concurrency keys.
 //!
 //! `cargo bench -p stint-core --bench apply`
 
@@ -22,16 +22,16 @@ use stint_core::{
 
 const QUEUED: u64 = 10_000;
 
-/// As many as a claim gives at most under load.
+/// The most jobs that one claim returns under load.
 const BATCH: u32 = 64;
 
-/// A state with a worker and a queue, and what the next job is.
+/// A state with one worker and a queue, and a generator of jobs.
 struct Bench {
     state: State,
     next: u64,
-    /// How many kinds of capacity maps its jobs have.
+    /// The number of distinct capacity maps among the jobs.
     shapes: u64,
-    /// For how many customers they are; with none they have no parameters.
+    /// The number of distinct `customer` values. If zero, the jobs have no parameters.
     customers: u64,
     worker: WorkerId,
 }
@@ -160,8 +160,8 @@ fn queues(criterion: &mut Criterion) {
     }
 }
 
-/// The same 100,000 jobs of 10,000 customers, without a limit and with one job at a time for each. The two take
-/// turns, so that whatever else the machine does meets both alike.
+/// Compares 100,000 jobs of 10,000 customers without a limit, and with a limit of one running job per
+/// customer. The two cases alternate, so that background load affects both equally.
 fn keys(_: &mut Criterion) {
     let mut both = [false, true].map(|has_keys| {
         let mut bench = Bench { customers: 10_000, ..Bench::new(0, 1) };

@@ -1,10 +1,10 @@
-//! What a stint cluster is, and every way it may change.
+//! The deterministic state machine of a stint cluster.
 //!
-//! The crate is a function of the log: commands go in, replies (or refusals) and events come out.
-//! It knows no clock, no randomness, no I/O and no async; whoever calls it brings the time and the
-//! ids. Two replicas that apply the same commands hold the same state, byte for byte.
+//! Commands from the log go in, and replies, refusals and events come out. The crate has no clock,
+//! randomness, I/O or async code: the caller supplies timestamps and ids. Replicas that apply the same
+//! commands hold the same state, byte for byte.
 //!
-//! # The life of a job
+//! # Job lifecycle
 //!
 //! ```text
 //!                      cancel, delete
@@ -22,31 +22,30 @@
 //!          worker is back
 //! ```
 //!
-//! # What always holds
+//! # Invariants
 //!
 //! 1. Log time never goes back ([`State::now`]).
-//! 2. A job has at most one live lease, and lease numbers only grow ([`LeaseId`]).
+//! 2. A job has at most one live lease, and lease numbers only increase ([`LeaseId`]).
 //! 3. A result, an output line or a renewal under an older lease or epoch is refused.
-//! 4. The capacity that running jobs hold is never more than it was allowed to be at their claim.
-//! 5. A change of status is a row of [`Status::may_become`], or it is a bug and the replica stops.
-//! 6. Whatever a client can send ends in a [`Refusal`], never in a panic.
-//! 7. Of an action and a unique key, at most one job is alive ([`Policy`]).
-//! 8. No attempt of a job begins at or after its `expires_at`.
-//! 9. No claim exceeds a [`Limit`] that is declared at its entry.
-//! 10. A job that fails for good is told once by each of its notifiers, alone or counted in a [`Storm`].
-//! 11. A job is claimed only by a worker that its [`Placement`] and that of its action allow.
+//! 4. A claim never exceeds the capacity that the worker has at that moment.
+//! 5. Every status change is allowed by [`Status::may_become`]. Any other is a bug and stops the replica.
+//! 6. Invalid input produces a [`Refusal`], never a panic.
+//! 7. At most one live job has a given action and unique key ([`Policy`]).
+//! 8. No attempt starts at or after its job's `expires_at`.
+//! 9. No claim exceeds a [`Limit`] that is in force when the claim is applied.
+//! 10. Each notifier reports a job's final failure once, individually or in a [`Storm`] summary.
+//! 11. A job is only claimed by a worker that its own and its action's [`Placement`] allow.
 //!
-//! [`invariant::check`] states them as code.
+//! [`invariant::check`] verifies these in code.
 //!
-//! # Where things are
+//! # Layout
 //!
-//! - `change`: what each command does to the state
-//! - `state`: [`State`] with its indexes, how it is read, and what always holds of it
-//! - `record`: plain types: commands, jobs, crons, workers, replies, events and the [`limits`]
+//! - `change`: the command handlers
+//! - `state`: [`State`] with its indexes, queries and invariants
+//! - `record`: plain data types (commands, jobs, crons, workers, replies, events) and the [`limits`]
 //!
-//! Each imports only those below it. Start at [`Command`], then [`State::apply`] in `change.rs`, then
-//! `change/claim.rs`, `lease.rs` and `finish.rs`.
-#![deny(missing_docs)]
+//! Each module imports only those listed after it. Start with [`Command`], then [`State::apply`] in
+//! `change.rs`, then `change/claim.rs`, `lease.rs` and `finish.rs`.
 
 mod change;
 mod record;

@@ -1,4 +1,4 @@
-//! The state of the cluster: its records, and the indexes that follow from them.
+//! The replicated state: its records and the indexes derived from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,10 +58,10 @@ pub use retained::RetainedRule;
 pub use shared::Shared;
 pub use wait::{Stuck, WaitReason, Waits};
 
-/// Everything that the cluster agrees on and that is not over yet.
+/// The replicated state of the cluster, excluding finished jobs.
 ///
-/// What is over leaves it as [`Event::Ended`] and is kept by history on disk. Records are shared
-/// pointers, so a clone for a checkpoint copies pointers, not jobs.
+/// A finished job leaves the state in an [`Event::Ended`] and is kept in the on-disk history. Records are
+/// behind `Arc`, so cloning the state for a checkpoint copies only pointers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct State {
     pub(crate) now: Timestamp,
@@ -69,17 +69,17 @@ pub struct State {
     pub(crate) last_lease: LeaseId,
     pub(crate) last_job: u64,
     pub(crate) jobs: BTreeMap<JobId, Arc<Job>>,
-    /// Bytes of the parameters of `jobs`.
+    /// The total size of the parameters in `jobs`.
     pub(crate) parameter_bytes: u64,
     pub(crate) index: Index,
     pub(crate) queue: Queue,
-    /// Claimable jobs beyond `due_mark`, which become due in this order.
+    /// The claimable jobs after `due_mark`, in the order in which they become due.
     pub(crate) later: BTreeSet<ListKey>,
-    /// Claimable jobs that expire, in this order.
+    /// The claimable jobs that have an expiry time, earliest first.
     pub(crate) expiring: BTreeSet<(Timestamp, JobId)>,
-    /// The actions whose queues are paused.
+    /// The paused queues, by action.
     pub(crate) paused: BTreeMap<String, QueuePause>,
-    /// Claimable jobs up to this key are in the queue.
+    /// Claimable jobs up to this key are in `queue`, and later ones are in `later`.
     pub(crate) due_mark: ListKey,
     pub(crate) workers: BTreeMap<WorkerId, Arc<Worker>>,
     pub(crate) roster: Roster,
@@ -89,10 +89,10 @@ pub struct State {
     pub(crate) family: Family,
     pub(crate) crons: Crons,
     pub(crate) last_generation: Generation,
-    /// By action.
+    /// Keyed by action.
     pub(crate) action_configs: BTreeMap<String, Arc<ActionConfig>>,
     pub(crate) declared: Declared,
-    /// By name.
+    /// Keyed by name.
     pub(crate) calendars: BTreeMap<String, Arc<Calendar>>,
     pub(crate) rules: BTreeMap<RuleKey, Arc<DeclaredRule>>,
     pub(crate) retained: Retained,
@@ -104,7 +104,7 @@ pub struct State {
     pub(crate) revision: u64,
     pub(crate) settings: Settings,
     pub(crate) tokens: BTreeMap<TokenId, Arc<Token>>,
-    /// Whether there has ever been a token.
+    /// Whether the cluster has ever had a token.
     pub(crate) is_closed: bool,
     pub(crate) members: Members,
     pub(crate) level: Level,
@@ -113,7 +113,7 @@ pub struct State {
 }
 
 impl State {
-    /// The earliest instant at which time alone changes something; the leader proposes
+    /// Returns the earliest time at which the state changes without a command. The leader proposes
     /// [`Command::Tick`](crate::Command::Tick) then.
     pub fn next_deadline(&self) -> Option<Timestamp> {
         let due = self.later.first().map(|key| key.scheduled_at);
@@ -126,17 +126,18 @@ impl State {
         all.into_iter().chain(of_workers).flatten().min()
     }
 
-    /// When the first cron is due; the leader proposes [`Command::Fire`](crate::Command::Fire) then.
+    /// Returns the time at which the next cron is due. The leader proposes
+    /// [`Command::Fire`](crate::Command::Fire) then.
     pub fn next_cron_due(&self) -> Option<Timestamp> {
         self.crons.first_due()
     }
 
-    /// The crons that are due at `now`, the first first.
+    /// Returns the crons that are due at `now`, earliest first.
     pub fn crons_due(&self, now: Timestamp) -> impl Iterator<Item = &Arc<Cron>> {
         self.crons.due(now)
     }
 
-    /// Puts a claimable job where it waits, and says whether it is due.
+    /// Adds a claimable job to `queue` or `later`, and returns whether it is due.
     fn enqueue(&mut self, job: &Job) -> bool {
         let key = ListKey::of(job);
         if let Some(at) = job.policy.expires_at {
@@ -157,14 +158,14 @@ impl State {
             self.expiring.remove(&(at, job.id));
         }
         let was_in = self.later.remove(&ListKey::of(job)) || self.queue.remove(job);
-        assert!(was_in, "job {}: claimable as {}, but in no queue", job.id, job.status);
+        assert!(was_in, "job {} is claimable ({}) but not queued", job.id, job.status);
     }
 
     pub(crate) fn expect_job(&self, id: JobId) -> &Arc<Job> {
-        self.jobs.get(&id).expect("whoever names a live job has found it in the state")
+        self.jobs.get(&id).expect("the caller checked that the job is live")
     }
 
-    /// The job, if this worker in this epoch holds this lease on it.
+    /// Returns the job if this worker holds this lease on it in this epoch.
     pub(crate) fn job_under_lease(
         &self,
         worker: WorkerId,
@@ -181,13 +182,13 @@ impl State {
         if holds { Ok(job) } else { Err(Refusal::StaleLease { job: id, lease }) }
     }
 
-    /// The worker, if it lives in this epoch and may speak.
+    /// Returns the worker if it is alive in this epoch and has not been revoked.
     pub(crate) fn live_worker(&self, id: WorkerId, epoch: Epoch) -> Result<&Worker, Refusal> {
         self.check_not_former(id)?;
         self.worker_in(id, epoch)
     }
 
-    /// The same, also if it is revoked.
+    /// Returns the worker if it is alive in this epoch, even if it has been revoked.
     pub(crate) fn worker_in(&self, id: WorkerId, epoch: Epoch) -> Result<&Worker, Refusal> {
         let worker = self.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?;
         if worker.is_alive_in(epoch) {
@@ -197,18 +198,18 @@ impl State {
         }
     }
 
-    /// Changes a worker that exists, in nothing that the roster knows: see [`Self::relist_worker`].
+    /// Updates an existing worker. For fields that the roster indexes, use [`Self::relist_worker`].
     pub(crate) fn change_worker<T>(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker) -> T) -> T {
-        let worker = self.workers.get_mut(&id).expect("the worker was found before");
+        let worker = self.workers.get_mut(&id).expect("the caller checked that the worker exists");
         f(Arc::make_mut(worker))
     }
 
-    /// Adds a new job to the state, as the last in the order of creation.
+    /// Inserts a new job and assigns its sequence number.
     pub(crate) fn insert(&mut self, events: &mut Events, mut job: Job) -> Arc<Job> {
         self.last_job += 1;
         job.sequence = self.last_job;
         let job = Arc::new(job);
-        assert!(job.status == Status::Waiting, "job {}: begins as {}", job.id, job.status);
+        assert!(job.status == Status::Waiting, "new job {} has status {}", job.id, job.status);
         self.index.insert(&job);
         self.alarms.follow(Alarm::Off, &job);
         self.parameter_bytes += job.parameter_bytes();
@@ -217,7 +218,7 @@ impl State {
         if let Some(parent) = job.parent {
             self.family.insert(self.root_of(job.id), parent, job.id);
             self.change(parent, |parent| {
-                // A retry takes the place of the child that it retries.
+                // A retry replaces the child that it retries, so the total stays the same.
                 parent.children.total += u32::from(job.retry_from == job.id);
                 parent.children.left += 1;
             });
@@ -229,9 +230,9 @@ impl State {
         job
     }
 
-    /// Changes a live job, and keeps index and queue in step.
+    /// Updates a live job, and keeps the indexes and the queue in sync.
     pub(crate) fn change(&mut self, id: JobId, f: impl FnOnce(&mut Job)) -> Arc<Job> {
-        let slot = self.jobs.get_mut(&id).expect("the job was found before");
+        let slot = self.jobs.get_mut(&id).expect("the caller checked that the job is live");
         let (worker, was_claimable) = (slot.worker, slot.is_claimable());
         let before = (slot.token, slot.ending.is_some());
         let (status, alarm, had_run) = (slot.status, slot.alarm, slot.run().is_some());
@@ -258,10 +259,10 @@ impl State {
         job
     }
 
-    /// Takes a live job out of the state, with the status that it ends with. Its children are over,
-    /// and [`family`] tells its parent.
+    /// Removes a live job from the state with its final status. Its children must have finished. The caller
+    /// in [`family`] updates the parent.
     ///
-    /// A job whose deletion was asked for becomes deleted at once.
+    /// If deletion was requested, the job becomes `deleted` immediately.
     pub(crate) fn leave(&mut self, events: &mut Events, id: JobId, status: Status) -> Arc<Job> {
         let now = self.now;
         let root = self.root_of(id);

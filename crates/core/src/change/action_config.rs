@@ -1,5 +1,4 @@
-//! An action config: parameters that every job of an action gets beside its own. One for each
-//! action.
+//! Handles action configs: extra parameters for every job of an action. An action has at most one config.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,8 +9,7 @@ use crate::record::bounds::{parameters_within_limits, shown};
 use crate::record::{ActionConfig, Answer, Event, Events, JobSpec, Refusal, Reply, limits};
 use crate::state::State;
 
-/// Creates the config of an action, or puts it in the place of the former one. Jobs that are
-/// submitted already keep what they have.
+/// Creates or replaces the config of an action. Existing jobs keep their parameters.
 pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) -> Answer {
     let former = state.action_configs.get(&config.action);
     if former.is_some_and(|former| **former == config) {
@@ -29,7 +27,6 @@ pub(crate) fn put(state: &mut State, events: &mut Events, config: ActionConfig) 
     Ok(Reply::Ok)
 }
 
-/// Removes the config of an action.
 pub(crate) fn delete(state: &mut State, events: &mut Events, action: &str) -> Answer {
     let config = state.action_configs.remove(action);
     let config = config.ok_or_else(|| Refusal::NoSuchActionConfig(shown(action)))?;
@@ -37,8 +34,7 @@ pub(crate) fn delete(state: &mut State, events: &mut Events, action: &str) -> An
     Ok(Reply::Ok)
 }
 
-/// Gives a job's parameters those of its action's config that it does not have itself, and says
-/// which.
+/// Adds the config's parameters to `spec` where it does not set them, and returns the names that were added.
 pub(crate) fn complete(state: &State, spec: &mut JobSpec) -> BTreeSet<String> {
     let mut given = BTreeSet::new();
     let Some(config) = state.action_configs.get(&spec.action) else { return given };

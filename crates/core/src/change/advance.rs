@@ -1,4 +1,4 @@
-//! Time passes: what is due can be claimed, what nobody has claimed in time ends, and alarms are raised.
+//! Advances the clock: queues jobs that are due, expires unclaimed jobs and raises alarms.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::change::{alarm, family, machines, notify};
 use crate::record::{Event, Events, JobId, Status, Timestamp, limits};
 use crate::state::{ListKey, State};
 
-/// Carries out what has come due until `at`. Time that would go back stands still.
+/// Processes everything that is due by `at`. The clock never moves backwards.
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
     expire_some(state, events);
@@ -19,7 +19,7 @@ pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     }
 }
 
-/// Moves what is due into the queue.
+/// Moves scheduled jobs that are now due into the queue.
 fn promote_some(state: &mut State, events: &mut Events) {
     for _ in 0..limits::PROMOTIONS_PER_ENTRY_MAX {
         match state.later.first().copied() {
@@ -39,7 +39,7 @@ fn promote_some(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Ends what nobody has claimed in time.
+/// Cancels jobs that were not claimed before their `expires_at`.
 fn expire_some(state: &mut State, events: &mut Events) {
     for _ in 0..limits::EXPIRIES_PER_ENTRY_MAX {
         match state.expiring.first().copied() {
@@ -49,7 +49,7 @@ fn expire_some(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Ends a claimable job whose time has passed.
+/// Cancels a claimable job and marks it as expired.
 pub(crate) fn expire(state: &mut State, events: &mut Events, id: JobId) {
     state.change(id, |job| job.is_expired = true);
     family::end(state, events, id, Status::Cancel);

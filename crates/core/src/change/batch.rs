@@ -1,5 +1,5 @@
-//! Many jobs in one entry, all or none: each is checked as if those before it were there, and only
-//! then is any created.
+//! Submits a batch of jobs atomically. Each job is validated as if the earlier ones already existed, and none
+//! is created until all have passed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ pub(crate) fn submit_all(state: &mut State, events: &mut Events, all: Vec<NewJob
     admit_all(state, events, all, None).map(Reply::SubmittedAll).map_err(refused)
 }
 
-/// Creates those of the jobs that are not known, or says which one is refused.
+/// Creates the jobs that do not exist yet. On failure, returns the index of the refused job.
 pub(crate) fn admit_all(
     state: &mut State,
     events: &mut Events,
@@ -36,17 +36,17 @@ pub(crate) fn admit_all(
     Ok(answers)
 }
 
-/// The jobs that are to be created, and what they add to the state.
+/// The validated jobs of a batch, and the resources that they will use.
 #[derive(Default)]
 struct Batch {
     jobs: Vec<Job>,
-    /// Where each stands in `jobs`.
+    /// The index of each job in `jobs`.
     places: BTreeMap<JobId, usize>,
-    /// By action and unique key.
+    /// The batch's jobs by action and unique key.
     unique: BTreeMap<(String, String), JobId>,
-    /// By action: those that no live job has.
+    /// The shapes that no live job has yet, by action.
     shapes: BTreeMap<String, BTreeSet<Shape>>,
-    /// By the job that they descend from.
+    /// The number of descendants of each root job, including those in the batch.
     descendants: BTreeMap<JobId, usize>,
     parameter_bytes: u64,
 }
@@ -74,7 +74,7 @@ impl Batch {
         Ok(Accepted { id, is_new: true })
     }
 
-    /// Whether the same was submitted before, in this batch or earlier.
+    /// Checks whether the same job was already submitted, in this batch or earlier.
     fn is_known(&self, state: &State, new: &NewJob) -> Result<bool, Refusal> {
         let is_same = |job: &Job| job.is_wanted_by(new);
         match self.places.get(&new.id).and_then(|place| self.jobs.get(*place)) {
@@ -84,7 +84,7 @@ impl Batch {
         }
     }
 
-    /// Refuses a job that has room by itself, but not beside those before it.
+    /// Counts the job against the limits, together with the earlier jobs of the batch.
     fn count(&mut self, state: &State, job: &Job) -> Result<(), Refusal> {
         if state.jobs.len() + self.jobs.len() >= limits::LIVE_JOBS_MAX {
             return Err(Refusal::QueueFull { limit: limits::LIVE_JOBS_MAX });

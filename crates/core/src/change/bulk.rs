@@ -1,11 +1,11 @@
-//! The same for several jobs in one entry.
+//! Cancels, deletes or retries several jobs in one entry.
 
 use crate::change::{cancel, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Bulk, Events, JobId, Refusal, Reply, limits};
 use crate::state::State;
 
-/// Does to each job what its own command would do. The order is that of the command.
+/// Applies the single-job command to each job in order.
 pub(crate) fn apply(state: &mut State, events: &mut Events, bulk: Bulk) -> Answer {
     at_most("jobs at once", count(bulk.len()), count(limits::BULK_MAX))?;
     let answers: Vec<Result<JobId, Refusal>> = match bulk {

@@ -1,4 +1,4 @@
-//! Calendars are declared, changed and removed, and crons name those that there are.
+//! Creates, replaces and removes calendars, and validates the references to them in crons.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::record::bounds::{at_most, calendar_within_limits, count, shown};
 use crate::record::{Calendar, Event, Events, NewCron, Refusal, limits};
 use crate::state::State;
 
-/// Takes the place of the former one of this name. One that stays as it is is no change.
+/// Creates or replaces a calendar. Does nothing if it is unchanged.
 pub(crate) fn put(state: &mut State, events: &mut Events, new: Calendar) -> Result<(), Refusal> {
     if state.calendars.get(&new.name).is_some_and(|former| **former == new) {
         return Ok(());
@@ -19,7 +19,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, new: Calendar) -> Resu
     Ok(())
 }
 
-/// Removes a calendar that no cron names: nobody could tell which days such a cron leaves out.
+/// Removes a calendar. Fails if a cron refers to it, because that cron's days would be undefined.
 pub(crate) fn remove(state: &mut State, events: &mut Events, name: &str) -> Result<(), Refusal> {
     let is_named = |policy: &crate::record::CronPolicy| policy.calendars().any(|one| one == name);
     if let Some(cron) = state.crons.values().find(|cron| is_named(&cron.policy)) {
@@ -31,7 +31,7 @@ pub(crate) fn remove(state: &mut State, events: &mut Events, name: &str) -> Resu
     Ok(())
 }
 
-/// Refuses a cron that names a calendar which is not there.
+/// Refuses a cron that refers to an unknown calendar.
 pub(crate) fn are_known(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let named = count(new.policy.calendars().count());
     at_most("list of calendars of a cron", named, count(limits::CRON_CALENDARS_MAX))?;

@@ -1,11 +1,11 @@
-//! A client wants a job not to run, or to be gone.
+//! Cancels and deletes jobs.
 
 use crate::change::family;
 use crate::record::{Answer, Event, Events, JobId, Refusal, Reply, Status};
 use crate::state::State;
 
-/// Cancels a job: at once if nobody runs it, else by asking its worker. Asking twice is asking once.
-/// Its children are canceled with it.
+/// Cancels a job and its children. A queued job ends immediately, and a running one is stopped by its worker.
+/// Idempotent.
 pub(crate) fn cancel(state: &mut State, events: &mut Events, id: JobId) -> Answer {
     if !state.jobs.contains_key(&id) {
         return Err(Refusal::NoSuchJob(id));
@@ -14,7 +14,7 @@ pub(crate) fn cancel(state: &mut State, events: &mut Events, id: JobId) -> Answe
     Ok(Reply::Ok)
 }
 
-/// The same, of a job that is there.
+/// Cancels a job that is known to be live.
 pub(crate) fn cancel_one(state: &mut State, events: &mut Events, id: JobId) {
     if state.expect_job(id).is_claimable() {
         family::end(state, events, id, Status::Cancel);
@@ -23,10 +23,10 @@ pub(crate) fn cancel_one(state: &mut State, events: &mut Events, id: JobId) {
     }
 }
 
-/// Deletes a job: at once if nobody runs it, else as soon as its worker has ended it.
+/// Deletes a job: immediately if it is queued, otherwise once its worker has stopped it.
 ///
-/// A job that the state does not know may be in history, which removes it on [`Event::Deleted`];
-/// if it is not there either, nothing happens.
+/// An unknown job may be in history, which removes it on [`Event::Deleted`]. If it is not there either,
+/// nothing happens.
 pub(crate) fn delete(state: &mut State, events: &mut Events, id: JobId) -> Reply {
     match state.jobs.get(&id) {
         None => events.push(Event::Deleted(id)),
@@ -39,7 +39,7 @@ pub(crate) fn delete(state: &mut State, events: &mut Events, id: JobId) -> Reply
     Reply::Ok
 }
 
-/// Asks for the end of a job that is in somebody's hands, and of its children.
+/// Requests cancellation of a job that has been claimed, and of its children.
 fn stop(state: &mut State, events: &mut Events, id: JobId) {
     let now = state.now;
     let job = state.change(id, |job| {

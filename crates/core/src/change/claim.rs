@@ -1,4 +1,4 @@
-//! A worker asks for jobs, and the log decides which it gets.
+//! Handles claims: a worker asks for jobs, and the state machine chooses them.
 
 use crate::change::{advance, disconnect};
 use crate::record::{
@@ -6,9 +6,8 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Gives the worker the jobs that come first in the queue, that it offers the action of, and that
-/// fit beside what it runs and within the limits of the cluster: each under a new lease. One that has
-/// expired ends instead.
+/// Leases the first jobs in the queue that the worker offers, that fit its free capacity and that the
+/// cluster's limits allow. A selected job that has expired is canceled instead.
 pub(crate) fn claim(
     state: &mut State,
     events: &mut Events,

@@ -1,10 +1,10 @@
-//! Jobs that are over go from history, if the rule by which they were chosen still holds.
+//! Handles history compaction.
 
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Compaction, Event, Events, Refusal, Reply, limits};
 use crate::state::State;
 
-/// Removes jobs that are over from history, if the rule by which they were chosen still holds.
+/// Removes finished jobs from history, unless the retention settings have changed since they were selected.
 pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction) -> Answer {
     let Compaction { worker, epoch, job, lease, by, mut jobs } = compaction;
     let limit = limits::COMPACTED_PER_ENTRY_MAX;
@@ -13,7 +13,7 @@ pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction
     if state.settings.retention() != Some(by) {
         return Err(Refusal::OtherRetention);
     }
-    // What is not over is none of history's, whoever says so.
+    // Never compact a live job, even if the command lists one.
     jobs.retain(|id| !state.jobs.contains_key(id));
     if !jobs.is_empty() {
         events.push(Event::Compacted(jobs));

@@ -1,9 +1,8 @@
-//! Jobs that submit others: a parent is over only when the last of its children is.
+//! Handles parent and child jobs. A parent finishes only after its last child.
 //!
-//! A child belongs to the job, not to one of its runs: what a run leaves behind that loses its
-//! worker is there for the next one. Whatever ends a job but its success asks for the end of its
-//! children, and theirs; the job itself stays until they have gone, without a lease and without
-//! capacity.
+//! Children belong to the job and not to one attempt, so they survive when the parent loses its worker and
+//! runs again. If a parent ends in any way other than success, its descendants are canceled. The parent stays
+//! live until they have finished, but holds no lease and no capacity.
 
 use std::sync::Arc;
 
@@ -15,8 +14,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Gives the current run of a job a token, by which its process can submit children. It is worth
-/// nothing as soon as the run is over.
+/// Stores the token with which a job's process can submit children. The token is valid until the run ends.
 pub(crate) fn give_token(
     state: &mut State,
     (worker, epoch): (WorkerId, Epoch),
@@ -33,7 +31,7 @@ pub(crate) fn give_token(
     Ok(Reply::Ok)
 }
 
-/// Whether the parent of a new job may have one more child.
+/// Checks that the parent may have another child.
 pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusal> {
     let Parent { job: id, lease } = parent;
     let refusal = Refusal::StaleLease { job: id, lease };
@@ -52,13 +50,12 @@ pub(crate) fn may_have_child(state: &State, parent: Parent) -> Result<(), Refusa
     Ok(())
 }
 
-/// Ends a live job with `status`, as soon as the last of its children is over.
+/// Ends a live job with `status` once all its children have finished.
 pub(crate) fn end(state: &mut State, events: &mut Events, id: JobId, status: Status) {
     conclude(state, events, id, Ending::Over(status));
 }
 
-/// Ends a job, as soon as the last of its children is over. Unless it has succeeded, they are to
-/// end as well.
+/// Ends a job once all its children have finished. Unless the job succeeded, its children are canceled.
 pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     if state.expect_job(id).children.left == 0 {
         return carry_out(state, events, id, ending);
@@ -71,8 +68,8 @@ pub(crate) fn conclude(state: &mut State, events: &mut Events, id: JobId, ending
     }
 }
 
-/// Asks for the end of all children that nobody has asked that for. When the last of them ends by
-/// that, a parent that has only waited for it has ended, too.
+/// Cancels the children that are not already ending. If that finishes the last child of a waiting parent, the
+/// parent finishes too.
 pub(crate) fn cancel_children(state: &mut State, events: &mut Events, parent: JobId) {
     let children: Vec<_> = state.children(parent).collect();
     for child in children {
@@ -82,7 +79,7 @@ pub(crate) fn cancel_children(state: &mut State, events: &mut Events, parent: Jo
     }
 }
 
-/// Ends a job whose children are all over.
+/// Ends a job whose children have all finished.
 fn carry_out(state: &mut State, events: &mut Events, id: JobId, ending: Ending) {
     let job = state.expect_job(id);
     let is_canceled = job.status == Status::CancelRequest;

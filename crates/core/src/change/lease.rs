@@ -1,9 +1,9 @@
-//! The life of a worker: registration, renewal, expiry, return, goodbye.
+//! Handles the worker lifecycle: registration, lease renewal, expiry, return and shutdown.
 //!
-//! A lease is counted by two steady clocks, so that wall clocks which jump neither shorten nor stretch it.
-//! The worker counts from before it sent the renewal, and ends its runs a margin early. The leader counts
-//! from when it saw the renewal, and proposes the expiry a margin late. The expiry names that renewal, and
-//! is void if the log has a later one.
+//! Both sides time a lease with a monotonic clock, so wall-clock jumps neither shorten nor extend it. The
+//! worker counts from before it sent the renewal, and stops its runs a margin early. The leader counts from
+//! when it saw the renewal, and proposes the expiry a margin late. The expiry identifies that renewal, and is
+//! refused if the log has a later one.
 //!
 //! Runs with a `disconnect_timeout` outlive the lease: see `disconnect`.
 
@@ -18,10 +18,10 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// How a job loses its worker.
+/// The reason why a job lost its worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Loss {
-    /// The worker's lease expired, or the worker started anew.
+    /// The worker's lease expired, or the worker restarted.
     Death,
     /// The worker survived and killed the run itself, because the cluster did not renew its lease in time.
     /// The job is not to blame, so this does not count toward [`limits::RECLAIMS_MAX`].
@@ -46,8 +46,8 @@ impl Loss {
     }
 }
 
-/// Begins a new life of a worker. What its former life held is lost; what of that nobody has
-/// claimed yet waits for [`confirm`].
+/// Starts a new epoch of a worker. The runs of its previous epoch are lost, and those that no other worker
+/// has claimed yet wait for [`confirm`].
 pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration) -> Answer {
     state.check_not_removed(new.worker)?;
     state.check_not_former(new.worker)?;
@@ -112,8 +112,8 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     Ok(Reply::Registered { epoch })
 }
 
-/// Whether the registration comes from a copy of a machine's identity. The copy cannot have ended what
-/// the original runs, so it has to wait for that one's lease.
+/// Detects a registration from a copy of a remote worker's identity. The copy cannot have stopped the
+/// original's runs, so it has to wait for the original's lease to expire.
 fn runs_elsewhere(former: &Worker, new: &Registration) -> bool {
     let [was, is] = [&former.profile, &new.profile].map(|one| one.as_ref().map(|one| one.place));
     former.machine.is_some() && former.status == WorkerStatus::Running && was != is
@@ -133,7 +133,7 @@ fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), 
     Ok(())
 }
 
-/// The worker is sure that nothing of its former lives runs: those jobs are free again.
+/// Records that no process from the worker's earlier epochs is running, and requeues those jobs.
 pub(crate) fn confirm(
     state: &mut State,
     events: &mut Events,
@@ -149,7 +149,7 @@ pub(crate) fn confirm(
     Ok(Reply::Ok)
 }
 
-/// The worker renews its lease.
+/// Renews a worker's lease.
 pub(crate) fn heartbeat(state: &mut State, id: WorkerId, epoch: Epoch) -> Answer {
     state.check_not_removed(id)?;
     state.live_worker(id, epoch)?;
@@ -158,15 +158,15 @@ pub(crate) fn heartbeat(state: &mut State, id: WorkerId, epoch: Epoch) -> Answer
     Ok(Reply::Ok)
 }
 
-/// Many workers renew theirs.
+/// Renews the leases of several workers.
 pub(crate) fn renew(state: &mut State, workers: Vec<(WorkerId, Epoch)>) -> Answer {
     at_most("list of renewals", count(workers.len()), count(limits::WORKERS_MAX))?;
     let answers = workers.into_iter().map(|(id, epoch)| heartbeat(state, id, epoch).map(drop));
     Ok(Reply::Renewed(answers.collect()))
 }
 
-/// The worker's lease is over: the leader has waited for its whole length and the margin, and the
-/// log has no renewal after the one that the leader saw.
+/// Declares a worker dead. The leader has waited for the full lease plus the margin. Refused if the log has a
+/// later renewal than the one that the leader saw.
 pub(crate) fn expire(
     state: &mut State,
     events: &mut Events,
@@ -181,14 +181,14 @@ pub(crate) fn expire(
     Ok(Reply::Ok)
 }
 
-/// The worker says goodbye.
+/// Handles a worker's graceful shutdown.
 pub(crate) fn leave(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch) -> Answer {
     state.run_holder(id, epoch)?;
     end_life(state, events, id, WorkerStatus::Shutdown);
     Ok(Reply::Ok)
 }
 
-/// An operator says what the worker has. Running jobs keep what they hold, even if that is more.
+/// Overrides a worker's capacity. Running jobs keep their share, even if that exceeds the new capacity.
 pub(crate) fn set_capacity(
     state: &mut State,
     events: &mut Events,
@@ -204,8 +204,7 @@ pub(crate) fn set_capacity(
     Ok(Reply::Ok)
 }
 
-/// An operator wants the worker to take no more jobs. What it runs goes on, for as long as `limit`
-/// says.
+/// Stops a worker from claiming jobs. Its running jobs continue, for at most `limit`.
 pub(crate) fn drain(
     state: &mut State,
     events: &mut Events,
@@ -223,7 +222,7 @@ pub(crate) fn drain(
     Ok(Reply::Ok)
 }
 
-/// An operator wants the worker to take jobs again.
+/// Lets a draining worker claim jobs again.
 pub(crate) fn resume(state: &mut State, events: &mut Events, id: WorkerId) -> Answer {
     let former = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
     if former.is_some() {
@@ -233,7 +232,7 @@ pub(crate) fn resume(state: &mut State, events: &mut Events, id: WorkerId) -> An
     Ok(Reply::Ok)
 }
 
-/// Ends the life of every worker: whatever they run is out of the reach of this cluster.
+/// Declares all workers dead, because a restored cluster has no control over their runs.
 pub(crate) fn end_all(state: &mut State, events: &mut Events) {
     let live = state.workers.values().filter(|worker| worker.status == WorkerStatus::Running);
     for id in live.map(|worker| worker.id).collect::<Vec<_>>() {
@@ -260,7 +259,7 @@ fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: Worker
     let now = state.now;
     state.relist_worker(id, |worker| {
         worker.status = status;
-        // A time in which the cluster itself was down is no absence of the machine.
+        // Count a remote worker's absence from now, so that cluster downtime is not held against it.
         if worker.machine.is_some() {
             worker.heartbeat_expiration = now;
         }
@@ -269,7 +268,7 @@ fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: Worker
     machines::forget_if_shut_out(state, events, id);
 }
 
-/// Takes the runs that have ended from a worker.
+/// Applies [`lose`] to each run of the worker for which `has_ended` is true.
 fn lose_runs(
     state: &mut State,
     events: &mut Events,
@@ -285,7 +284,7 @@ fn lose_runs(
     }
 }
 
-/// Takes one run from its worker: the job ends, or somebody else can claim it.
+/// Removes one run from its worker. The job either ends or becomes claimable again.
 pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss) {
     let job = finish::end_run(state, id, loss.attempt_end());
     let worker = job.worker.filter(|_| loss != Loss::Shutdown);
@@ -319,7 +318,8 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
     }
 }
 
-/// Frees the jobs that waited for their returned worker, or ends them if that was asked for.
+/// Requeues the jobs that were waiting for a returned worker to confirm, or cancels them if that was
+/// requested.
 fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
     for job in jobs_of(state, id, Status::WorkerResurrection) {
         let now = state.now;
@@ -336,8 +336,8 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
     }
 }
 
-/// The jobs of this status that the worker ran last. Those that wait for their children are in
-/// nobody's hands.
+/// Returns the jobs with this status that the worker ran last, except those that only wait for their
+/// children.
 fn jobs_of(state: &State, worker: WorkerId, status: Status) -> Vec<JobId> {
     let keys = state.index.keys(None, Some(worker)).into_iter().flatten();
     keys.map(|key| state.expect_job(key.id))

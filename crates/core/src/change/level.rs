@@ -1,12 +1,11 @@
-//! The feature level rises.
+//! Raises the cluster's feature level.
 
 use crate::change::members;
 use crate::record::{Answer, Level, Reply};
 use crate::state::State;
 
-/// Raises the level. Void if it is as high already, so that proposing it twice is no matter. The leader
-/// has asked all members whether they know it, and this entry is in the same log as the one by which a
-/// replica becomes another: whichever comes first, the other one is refused.
+/// Raises the feature level. Idempotent. The leader has already checked that all members support the level. A
+/// join by an older replica is ordered with this entry by the log, and the later of the two is refused.
 pub(crate) fn raise(state: &mut State, to: Level) -> Answer {
     if to > state.level {
         members::check_known_to_takers(state, to)?;
@@ -73,7 +72,7 @@ mod tests {
         assert_eq!(state.level(), Level::FIRST);
         let still = 1 + limits::JOIN_LASTS.as_ms();
         assert_eq!(apply(&mut state, still, raise(2)), Err(meanwhile.into()));
-        // By then it is a member that the leader has asked, or it has to ask again.
+        // By now the replica is either a member that the leader has checked, or it has to join again.
         assert_eq!(apply(&mut state, still + 1, raise(2)), Ok(Reply::Ok));
         assert!(apply(&mut state, still + 2, join(1)).is_err());
 

@@ -1,14 +1,14 @@
-//! Output lines. The state keeps only how many a job has; their text goes to storage.
+//! Appends job output. The state keeps only the line count, and the text goes to storage.
 
 use crate::record::{
     Answer, Epoch, Event, Events, JobId, LeaseId, Line, Refusal, Reply, WorkerId, limits,
 };
 use crate::state::State;
 
-/// Accepts lines `first..` of a job under its current lease.
+/// Appends lines, numbered from `first`, to a job under its current lease.
 ///
-/// (job, line number) makes an append idempotent: lines that are already counted are skipped, and
-/// a gap is refused, so numbers run from 0 without one.
+/// Line numbers make this idempotent: lines that were already counted are skipped. A gap is refused, so the
+/// numbers are contiguous from 0.
 pub(crate) fn append(
     state: &mut State,
     events: &mut Events,

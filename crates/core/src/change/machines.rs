@@ -1,7 +1,8 @@
-//! Machines are invited, admitted, revoked and forgotten.
+//! Invites, admits, revokes and forgets remote workers.
 //!
-//! A revoked machine may be cut off and still run jobs. So it keeps its record and its runs until it says
-//! goodbye, or until its lease and each run's `disconnect_timeout` have expired: only then can no two runs overlap.
+//! A revoked worker may be partitioned and still running jobs. To prevent overlapping runs, it keeps its
+//! record and its runs until it shuts down, or until its lease and each run's `disconnect_timeout` have
+//! expired.
 
 use std::sync::Arc;
 
@@ -41,7 +42,7 @@ fn invite(state: &mut State, new: MachineInvitation) -> Result<(), MachinesRefus
         return Err(MachinesRefusal::BadInvitation);
     }
     if invitations.len() >= limits::MACHINE_INVITATIONS_MAX {
-        // Those that are spent are only kept to say why they are refused.
+        // Used-up and expired invitations are only kept for better error messages.
         invitations.retain(|_, one| one.used < one.uses && one.expires_at > now);
     }
     if invitations.len() >= limits::MACHINE_INVITATIONS_MAX {
@@ -52,7 +53,11 @@ fn invite(state: &mut State, new: MachineInvitation) -> Result<(), MachinesRefus
 }
 
 fn admit(state: &mut State, events: &mut Events, by: TokenHash, id: WorkerId, token: TokenHash) {
-    let invitation = state.machines.invitations.get_mut(&by.0).expect("it was found before");
+    let invitation = state
+        .machines
+        .invitations
+        .get_mut(&by.0)
+        .expect("may_admit checked that the invitation exists");
     invitation.used += 1;
     let labels = invitation.labels.clone();
     let machine = Machine { token, labels, joined_at: state.now, is_revoked: false };
@@ -76,7 +81,7 @@ fn revoke(state: &mut State, events: &mut Events, id: WorkerId) -> Result<(), Re
     Ok(())
 }
 
-/// Forgets a revoked machine, or the worker of a removed replica, once it does not live and has no runs.
+/// Forgets a revoked remote worker, or the worker of a removed replica, once it has stopped and has no runs.
 pub(crate) fn forget_if_shut_out(state: &mut State, events: &mut Events, id: WorkerId) {
     let over = state.workers.get(&id).filter(|worker| worker.status != WorkerStatus::Running);
     let over = over.filter(|worker| worker.runs.is_empty());
@@ -85,8 +90,9 @@ pub(crate) fn forget_if_shut_out(state: &mut State, events: &mut Events, id: Wor
     }
 }
 
-/// The cluster begins anew. Machines keep their identities, and their absence counts from the next
-/// entry: this one may have the time of an old backup. Invitations may have been used since, and are void.
+/// Resets remote workers after a restore or repair. They keep their identities. Their absence counts from the
+/// next entry, because this one may carry the time of an old backup. Invitations are dropped, because they
+/// may have been used since.
 pub(crate) fn refound(state: &mut State) {
     state.machines.invitations.clear();
     let machines = state.workers().filter(|worker| worker.machine.is_some());
@@ -95,10 +101,10 @@ pub(crate) fn refound(state: &mut State) {
     }
 }
 
-/// Forgets machines that have been gone for too long.
+/// Forgets remote workers that have been absent for too long.
 pub(crate) fn forget_some(state: &mut State, events: &mut Events) {
     let now = state.now;
-    // Those that `refound` has left without a time.
+    // Restart the absence timers that `refound` cleared.
     while let Some((Timestamp::ZERO, id)) = state.roster.first_gone()
         && now > Timestamp::ZERO
     {
@@ -110,9 +116,9 @@ pub(crate) fn forget_some(state: &mut State, events: &mut Events) {
     }
 }
 
-/// Removes a worker that does not live, and cancels the jobs that wait for it alone.
+/// Removes a stopped or dead worker, and cancels the queued jobs that are pinned to it.
 fn forget(state: &mut State, events: &mut Events, id: WorkerId) {
-    let worker = state.take_worker(id).expect("the worker was found before");
+    let worker = state.take_worker(id).expect("the caller checked that the worker exists");
     for job in state.index.pinned_to(id).collect::<Vec<_>>() {
         if state.jobs.get(&job).is_some_and(|job| job.is_claimable()) {
             cancel::cancel_one(state, events, job);

@@ -1,4 +1,4 @@
-//! Replicas are invited, join and are removed.
+//! Invites, admits and removes replicas.
 
 use crate::change::machines;
 use crate::record::{
@@ -34,7 +34,7 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     }
     let invitations = &mut state.members.invitations;
     if invitations.len() >= limits::INVITATIONS_MAX {
-        // What is of no use any more makes room: it only says why it is refused.
+        // Drop spent invitations, which are only kept for better error messages.
         invitations.retain(|_, one| match &one.taken_by {
             Some(by) => by.is_on_its_way(now),
             None => one.expires_at > now,
@@ -63,7 +63,7 @@ fn join(state: &mut State, hash: TokenHash, taker: Taker) -> Result<(), MembersR
         }
         None => {}
     }
-    // What it asked with before is of no use to it, either.
+    // This also applies to a replica that took the invitation before the feature level was raised.
     if knows < level {
         return Err(MembersRefusal::TooOld { replica, knows, level });
     }
@@ -71,7 +71,8 @@ fn join(state: &mut State, hash: TokenHash, taker: Taker) -> Result<(), MembersR
     Ok(())
 }
 
-/// Refuses a level that a replica does not know which is being taken in: no leader has asked it yet.
+/// Refuses a feature level that a joining replica does not support. The leader has not checked such a replica
+/// yet.
 pub(crate) fn check_known_to_takers(state: &State, to: Level) -> Result<(), MembersRefusal> {
     let mut takers = state.members.invitations().filter_map(|one| one.taken_by);
     let is_in_the_way =

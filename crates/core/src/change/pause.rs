@@ -1,12 +1,12 @@
-//! An operator pauses the queue of an action, and resumes it.
+//! Pauses and resumes the queue of an action.
 
 use crate::change::submit::action_is_known;
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Event, Events, QueuePause, Refusal, Reply, limits};
 use crate::state::State;
 
-/// No job of the action is claimed any more; those that run go on. Of a queue that is paused already
-/// only who and why are new.
+/// Stops claims for an action. Running jobs continue. If the queue is already paused, only the user and
+/// reason are updated.
 pub(crate) fn pause(
     state: &mut State,
     events: &mut Events,
@@ -28,8 +28,8 @@ pub(crate) fn pause(
     Ok(Reply::Ok)
 }
 
-/// The jobs of the action are claimed again. A queue that is not paused stays so, also one of an
-/// action that nobody offers any more: a resumption that arrives twice is one.
+/// Allows claims for an action again. Succeeds even if the queue is not paused or the action is unknown, so a
+/// duplicate is harmless.
 pub(crate) fn resume(state: &mut State, events: &mut Events, action: String) -> Reply {
     if state.paused.remove(&action).is_some() {
         events.push(Event::QueueResumed(action));

@@ -1,8 +1,7 @@
-//! A cluster that begins anew, from a backup or with what is left of it.
+//! Resets a cluster after a restore from backup or a repair from the surviving replicas.
 //!
-//! What has happened between what is known here and the end of the former life nobody can say. So
-//! no worker of it is alive, and the numbers that it gave out are passed over: a lease or a
-//! generation of crons that somebody outside still knows is never given a second time.
+//! An unknown number of entries may have been lost. So all workers are declared dead, and the counters skip
+//! ahead: a lease or cron generation that is still known outside the cluster is never issued again.
 
 use crate::change::{lease, machines};
 use crate::record::limits::NUMBERS_PASSED_OVER;
@@ -12,15 +11,15 @@ use crate::state::{Members, State};
 pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
     lease::end_all(state, events);
     machines::refound(state);
-    // Removed ids and invitations were those of the former cluster.
+    // Removed ids and invitations belonged to the previous cluster.
     state.members = Members::default();
     state.last_lease = LeaseId(passed_over(state.last_lease.0));
     state.last_generation = Generation(passed_over(state.last_generation.0));
     Reply::Ok
 }
 
-/// A number that the former life has not reached. However often it is passed over, there are some
-/// left.
+/// Returns a counter value beyond any that the previous cluster issued. The cap keeps repeated restores from
+/// exhausting the counter.
 fn passed_over(number: u64) -> u64 {
     number.saturating_add(NUMBERS_PASSED_OVER).min(u64::MAX / 2).max(number)
 }

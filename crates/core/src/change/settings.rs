@@ -1,11 +1,11 @@
-//! An operator changes the settings of the cluster.
+//! Updates the cluster settings.
 
 use crate::change::cron;
 use crate::record::bounds::{at_most, count};
 use crate::record::{Answer, Event, Events, Reply, SettingsChange, limits};
 use crate::state::State;
 
-/// Changes the settings that are named.
+/// Updates the settings that `change` specifies, and keeps the others.
 pub(crate) fn put(state: &mut State, events: &mut Events, change: SettingsChange) -> Answer {
     let mut settings = state.settings.clone();
     change.job_history_compaction_enabled.carry_out(&mut settings.job_history_compaction_enabled);

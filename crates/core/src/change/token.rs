@@ -1,4 +1,4 @@
-//! An administrator creates and revokes tokens; the first one closes the cluster.
+//! Creates and revokes API tokens. The first token closes the cluster to anonymous callers.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// Creates the first token, an administrator's, if there has never been one. Every founder of the
-/// cluster proposes it, whenever it starts.
+/// Creates the first admin token, unless the cluster has ever had a token. Every initial member proposes this
+/// each time it starts.
 pub(crate) fn close(state: &mut State, events: &mut Events, hash: TokenHash) -> Reply {
     if state.is_closed {
         return Reply::Ok;
@@ -21,7 +21,6 @@ pub(crate) fn close(state: &mut State, events: &mut Events, hash: TokenHash) -> 
     Reply::Ok
 }
 
-/// Creates a token.
 pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> Answer {
     let id = TokenId::of(new.hash);
     if let Some(former) = state.tokens.get(&id) {
@@ -49,9 +48,9 @@ pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> A
     Ok(Reply::Ok)
 }
 
-/// Creates an administrator's token that was drawn beside the data of a replica: the way back when
-/// the secrets of all others are lost. Whoever can write there could change anything as it is. It
-/// closes a cluster that was open. There is room for some of them when there is none for others.
+/// Creates an admin token that was generated in a replica's data directory, to recover from lost secrets.
+/// Anyone who can write there already has full control. This closes an open cluster, and may use the reserved
+/// token slots.
 pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHash) -> Answer {
     let id = TokenId::of(hash);
     if let Some(former) = state.tokens.get(&id) {
@@ -68,13 +67,13 @@ pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHas
     Ok(Reply::Ok)
 }
 
-/// A token that manages tokens for ever, of the first user.
+/// Returns a non-expiring admin token for [`FIRST_USER`].
 fn lasting_admin(hash: TokenHash, description: String) -> NewToken {
     let user = FIRST_USER.to_owned();
     NewToken { user, role: Role::Admin, hash, expires_at: None, description }
 }
 
-/// Removes a token: whoever has it is a stranger from now on.
+/// Revokes a token, unless it is the last non-expiring admin token.
 pub(crate) fn revoke(state: &mut State, events: &mut Events, id: TokenId) -> Answer {
     let token = state.tokens.get(&id).ok_or(Refusal::NoSuchToken(id))?;
     let is_lasting = |token: &&Arc<Token>| token.is_lasting_admin();
@@ -93,7 +92,7 @@ fn insert(state: &mut State, events: &mut Events, new: NewToken) {
     events.push(Event::TokenCreated(token));
 }
 
-/// Whether it can stand before the colon of HTTP's Basic (RFC 7617), and in one line of a log.
+/// Checks that a user name is safe in HTTP Basic credentials (RFC 7617) and in a log line.
 fn is_user(name: &str) -> bool {
     !name.is_empty() && !name.chars().any(|c| c == ':' || c.is_control())
 }

@@ -1,27 +1,26 @@
-//! How long a retry waits: in whole numbers, so that every replica waits equally long.
+//! Retry delays. The arithmetic uses integers, so that all replicas compute the same delay.
 
 use crate::record::limits::BACKOFF_MAX;
 use crate::record::{JobId, Span};
 
-/// How long the retries of an action wait after a failure.
+/// The retry delay policy of an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
-    /// The wait before the first retry.
+    /// The delay before the first retry.
     pub first: Span,
-    /// What each further wait is of the one before, in percent: 100 is always the same, 200 is
-    /// twice as long each time.
+    /// The growth of the delay per retry, in percent: 100 keeps it constant, and 200 doubles it.
     pub factor_percent: u32,
-    /// No wait is longer; `None` is [`BACKOFF_MAX`].
+    /// The longest delay. `None` means [`BACKOFF_MAX`].
     pub max: Option<Span>,
-    /// How much of a wait chance may take off, in percent, so that jobs that failed together are
-    /// not tried again together.
+    /// The largest random reduction of a delay, in percent. It spreads out the retries of jobs that failed
+    /// together.
     pub jitter_percent: u32,
 }
 
 impl Backoff {
-    /// What the retries of an action wait that says nothing of it: two seconds, six, eighteen and so on up
-    /// to ten minutes, less a half at most. A slip is made good at once, and a restart or a deployment
-    /// elsewhere is outlasted by a few retries. Workers say it of their actions, so that it is in the log.
+    /// The backoff of an action that configures none: 2 s, 6 s, 18 s and so on up to ten minutes, reduced by
+    /// up to half. A brief glitch is retried quickly, and a few retries outlast a restart or deployment of
+    /// another service. Workers include it in their offers, so it is recorded in the log.
     pub const UNLESS_SAID: Self = Self {
         first: Span::from_ms(2_000),
         factor_percent: 300,
@@ -29,19 +28,18 @@ impl Backoff {
         jitter_percent: 50,
     };
 
-    /// Always the same wait.
+    /// Returns a backoff with a fixed delay.
     pub const fn constant(wait: Span) -> Self {
         Self { first: wait, factor_percent: 100, max: None, jitter_percent: 0 }
     }
 
-    /// The wait of the job `failed`, which was tried again `retries` times before it failed.
+    /// Returns the delay before retrying `failed`, which was preceded by `retries` retries.
     ///
-    /// What chance takes off follows from the job's id: it is the same on every replica, and
-    /// differs from job to job.
+    /// The jitter is derived from the job id, so it differs between jobs but is the same on every replica.
     pub fn wait(&self, retries: u32, failed: JobId) -> Span {
         let max = u128::from(self.max.unwrap_or(BACKOFF_MAX).min(BACKOFF_MAX).as_ms());
         let mut wait = u128::from(self.first.as_ms()).min(max);
-        // A wait that does not change any more need not be worked out again.
+        // Stop early once the delay no longer changes.
         for _ in 0..retries {
             let next = (wait * u128::from(self.factor_percent) / 100).min(max);
             if next == wait {
@@ -56,13 +54,13 @@ impl Backoff {
 }
 
 impl Default for Backoff {
-    /// No wait at all.
+    /// Returns a backoff without any delay.
     fn default() -> Self {
         Self::constant(Span::ZERO)
     }
 }
 
-/// A number that looks random, from an id whose bits may not: the finisher of splitmix64.
+/// Hashes a job id, whose bits may not be random, with the splitmix64 finalizer.
 fn chance(id: JobId) -> u64 {
     let id = u128::from_be_bytes(id.to_bytes());
     let halves = (id ^ (id >> 64)) & u128::from(u64::MAX);
@@ -101,7 +99,7 @@ mod tests {
             waits(unless_said, 7),
             [2_000, 6_000, 18_000, 54_000, 162_000, 486_000, 600_000]
         );
-        // Nothing overflows, however often it is tried and whatever a message says.
+        // Extreme settings and retry counts must not overflow.
         let huge = Backoff {
             first: Span::from_ms(u64::MAX),
             factor_percent: u32::MAX,
@@ -120,7 +118,7 @@ mod tests {
         assert!(waits.iter().all(|wait| (5_000..=10_000).contains(wait)));
         let below = waits.iter().filter(|wait| **wait < 7_500).count();
         assert!((400..600).contains(&below), "{below} of 1,000 are in the lower half");
-        // It is a format: a replica of another build waits as long.
+        // These values must never change: replicas of different versions have to agree on them.
         assert_eq!(waits.get(..3), Some(&[5_584, 7_168, 7_045][..]));
     }
 }

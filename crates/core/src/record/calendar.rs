@@ -1,42 +1,39 @@
-//! Calendars: days that have something in common, such as being holidays, and on which days a cron has jobs.
+//! Calendars: named sets of days, such as holidays, that restrict when a cron runs.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// A day as the clocks of some place show it, whichever that is: so many days after 1970-01-01.
+/// A civil date without a time zone, as the number of days since 1970-01-01.
 ///
-/// Which day it is at an instant depends on a time zone, and nothing here knows one. Whoever names ticks of a
-/// cron that has calendars names their day with them ([`crate::Firing::day`]).
+/// This crate knows no time zones. The proposer of a firing supplies its local date ([`crate::Firing::day`]).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Day(pub i32);
 
-/// Days by the name of what they have in common.
+/// A named set of days.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Calendar {
-    /// Its name.
     pub name: String,
-    /// The set of declarations that it came with.
+    /// The set that declared it.
     pub set: String,
-    /// Each of them.
     pub days: BTreeSet<Day>,
 }
 
-/// The days on which a cron that names calendars has jobs.
+/// The days on which a cron with calendars may run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptDays {
-    /// Those of these are left out.
+    /// Days in these calendars are excluded.
     pub except: Vec<Arc<Calendar>>,
-    /// Only those of these are kept, unless it is `None`.
+    /// If set, only days in these calendars are allowed.
     pub only: Option<Vec<Arc<Calendar>>>,
 }
 
 impl KeptDays {
-    /// Whether the cron has jobs on this day.
+    /// Checks whether the cron runs on this day.
     pub fn has(&self, day: Day) -> bool {
         self.first_from(day) == Some(day)
     }
 
-    /// The first such day from this one on, if there is any.
+    /// Returns the first allowed day on or after `day`.
     pub fn first_from(&self, mut day: Day) -> Option<Day> {
         loop {
             if let Some(only) = &self.only {
@@ -60,7 +57,7 @@ mod tests {
         Arc::new(Calendar { name: "some".to_owned(), set: "all".to_owned(), days })
     }
 
-    /// The kept days from 0 to 9.
+    /// Returns the allowed days from 0 to 9.
     fn kept(except: &[&[i32]], only: Option<&[&[i32]]>) -> Vec<i32> {
         let all = |days: &[&[i32]]| days.iter().map(|days| calendar(days)).collect();
         let days = KeptDays { except: all(except), only: only.map(all) };

@@ -1,19 +1,20 @@
-//! Named capacities: what a worker has, and what a job takes.
+//! Named amounts of resources that workers have and jobs need.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Amounts by name. A job's map says what it takes while it runs, a worker's what it has.
+/// Resource amounts by name. A worker's map is its total capacity, and a job's map is the amount that it
+/// holds while running.
 ///
-/// Most jobs of an action take the same: clones share the names. `None` is a map without any.
+/// Clones share their storage, because most jobs of an action have the same map. `None` is the empty map.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct CapacityMap(Option<Arc<BTreeMap<String, u64>>>);
 
 impl CapacityMap {
-    /// Whether a job that takes `need` fits beside what is `in_use` of this capacity.
+    /// Checks whether `need` fits into this capacity on top of `in_use`.
     ///
-    /// A name that is not in the map has no capacity at all. More in use than there is (an
-    /// operator lowered the capacity under running jobs) fits nothing that needs the name.
+    /// A missing name has zero capacity. Usage can exceed capacity after an operator lowers it, and then no
+    /// job that needs that resource fits.
     pub fn fits(&self, in_use: &Self, need: &Self) -> bool {
         need.iter().all(|(name, amount)| {
             let total = self.amount(name);
@@ -21,28 +22,26 @@ impl CapacityMap {
         })
     }
 
-    /// The amount under `name`, zero if there is none.
+    /// Returns the amount for `name`, or zero if it is absent.
     pub fn amount(&self, name: &str) -> u64 {
         self.0.as_ref().and_then(|map| map.get(name)).copied().unwrap_or(0)
     }
 
-    /// The names and amounts, in the order of the names.
+    /// Iterates over the names and amounts, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&str, u64)> {
         self.0.iter().flat_map(|map| map.iter()).map(|(name, amount)| (name.as_str(), *amount))
     }
 
-    /// How many names the map has.
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |map| map.len())
     }
 
-    /// Whether the map has no names.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Adds what a job takes. A name of which it takes nothing leaves no trace, so that what is in
-    /// use is always the sum of what runs, whatever has come and gone.
+    /// Adds a job's needs to this usage. Zero amounts are not stored, so the map depends only on the jobs
+    /// that are running now.
     pub(crate) fn take(&mut self, need: &Self) {
         for (name, amount) in need.iter().filter(|(_, amount)| *amount > 0) {
             let held = self.amount(name);
@@ -50,16 +49,16 @@ impl CapacityMap {
         }
     }
 
-    /// Gives back what a job took; a name with nothing left is dropped.
+    /// Subtracts a job's needs from this usage.
     pub(crate) fn give_back(&mut self, need: &Self) {
         for (name, amount) in need.iter() {
             let held = self.amount(name);
-            assert!(held >= amount, "{amount} of {name} given back, {held} held");
+            assert!(held >= amount, "released {amount} of {name}, but only {held} is held");
             self.set(name, held - amount);
         }
     }
 
-    /// A name with nothing left is dropped.
+    /// Sets an amount. Zero removes the name.
     fn set(&mut self, name: &str, amount: u64) {
         let map = Arc::make_mut(self.0.get_or_insert_default());
         if amount == 0 {

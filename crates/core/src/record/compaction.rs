@@ -1,33 +1,32 @@
-//! The history of jobs is shortened: which rule holds, and who may carry it out.
+//! Retention settings and the command for history compaction.
 //!
-//! History is not part of the state. So an entry names what is to go, job by job: every replica
-//! then removes the same, at whichever entry it is when it replays its log. What the state decides
-//! is whether the rule by which they were chosen is still the operator's, and whether whoever
-//! proposes it still holds the lease of a job that compacts.
+//! History is not part of the state, so a compaction entry lists each job to remove. Every replica then
+//! removes the same jobs, wherever it starts replaying its log. The state machine only checks that the
+//! retention settings are unchanged, and that the proposer still holds the lease of its compaction job.
 
 use crate::record::{Epoch, JobId, LeaseId, Settings, Span, Timeout, Timestamp, WorkerId};
 
 /// The built-in action whose jobs compact the history.
 pub const COMPACTION_ACTION: &str = "onlinegc_joblogs";
 
-/// What history keeps, where it is compacted.
+/// The limits that compaction enforces on history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Retention {
-    /// How many jobs it keeps at most; `None` is no bound.
+    /// The most jobs to keep. `None` means no limit.
     pub to_keep: Option<u64>,
-    /// How long after its end it keeps a job; `None` is for ever.
+    /// How long to keep a job after it ends. `None` means forever.
     pub max_age: Option<Span>,
 }
 
 impl Retention {
-    /// Whether a job that ended at `ended_at` is too old at `now`.
+    /// Checks whether a job that ended at `ended_at` exceeds the maximum age at `now`.
     pub fn is_too_old(&self, ended_at: Timestamp, now: Timestamp) -> bool {
         self.max_age.is_some_and(|age| ended_at.plus(age) < now)
     }
 }
 
 impl Settings {
-    /// What history keeps; nothing if it is not compacted.
+    /// Returns the retention limits, or `None` if compaction is disabled.
     pub fn retention(&self) -> Option<Retention> {
         self.job_history_compaction_enabled.then(|| Retention {
             to_keep: self.job_history_to_keep,
@@ -36,20 +35,17 @@ impl Settings {
     }
 }
 
-/// A step of a job that compacts the history.
+/// One batch of removals by a compaction job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Compaction {
-    /// The worker that runs the job.
+    /// The worker that runs the compaction job.
     pub worker: WorkerId,
-    /// Its life.
     pub epoch: Epoch,
-    /// The job that compacts.
+    /// The compaction job.
     pub job: JobId,
-    /// The right to speak for it.
     pub lease: LeaseId,
-    /// By which rule these were chosen.
+    /// The retention limits that were used to select `jobs`.
     pub by: Retention,
-    /// Jobs that are over, at most [`crate::limits::COMPACTED_PER_ENTRY_MAX`], and deleted ones of which
-    /// only a tombstone is left.
+    /// Finished jobs and tombstones of deleted jobs, at most [`crate::limits::COMPACTED_PER_ENTRY_MAX`].
     pub jobs: Vec<JobId>,
 }

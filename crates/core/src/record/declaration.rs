@@ -1,38 +1,36 @@
-//! What an operator declares of a parameter of an action, and whether a value is as declared.
+//! Parameter declarations of an action, and their validation.
 
 use crate::record::Parameters;
 
-/// What the jobs of an action may be told by the name of one parameter.
+/// The rules for one parameter of an action.
 ///
-/// Every replica decides by it alike, but for the pattern: what a regular expression means is a
-/// matter of the library, and replicas of different builds may have different ones. So a pattern
-/// is only carried here. The gateway looks at it before it proposes a job, and the worker before
-/// it starts one.
+/// The state machine enforces every rule except `pattern`, because replicas of different versions may
+/// interpret a regular expression differently. The gateway checks the pattern before it proposes a job, and
+/// the worker before it starts one.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Declaration {
-    /// What it is for, in the operator's words.
+    /// The operator's description of the parameter.
     pub description: String,
-    /// A job cannot do without it.
     pub is_required: bool,
-    /// What a job is told if it says nothing.
+    /// The value for jobs that do not set the parameter.
     pub default: Option<String>,
-    /// It has no more bytes.
+    /// The maximum length in bytes.
     pub bytes_max: Option<u64>,
-    /// It is a whole number, and not below this.
+    /// If set, the value must be an integer no less than this.
     pub minimum: Option<i64>,
-    /// It is a whole number, and not above this.
+    /// If set, the value must be an integer no greater than this.
     pub maximum: Option<i64>,
-    /// It is one of these, unless there are none.
+    /// The allowed values. If empty, any value is allowed.
     pub values: Vec<String>,
-    /// The whole of it matches this regular expression.
+    /// A regular expression that the entire value must match.
     pub pattern: Option<String>,
 }
 
 impl Declaration {
-    /// Whether `value` keeps all rules but the pattern; what is wrong with it if not.
+    /// Validates `value` against all rules except the pattern.
     ///
     /// # Errors
-    /// The rule that it breaks, in words that follow the parameter's name.
+    /// Returns the violated rule, as a phrase to follow the parameter's name.
     pub fn check(&self, value: &str) -> Result<(), String> {
         if let Some(bytes_max) = self.bytes_max
             && u64::try_from(value.len()).unwrap_or(u64::MAX) > bytes_max
@@ -56,7 +54,7 @@ impl Declaration {
         Ok(())
     }
 
-    /// How many bytes it takes in the log.
+    /// Returns the total size of its strings.
     pub(crate) fn bytes(&self) -> usize {
         let texts = [self.default.as_ref(), self.pattern.as_ref()];
         self.description.len()
@@ -65,29 +63,29 @@ impl Declaration {
     }
 }
 
-/// A parameter that is not as its action declares it.
+/// A parameter that violates its declaration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mismatch {
-    /// Its name.
+    /// The name of the parameter.
     pub parameter: String,
-    /// The rule that it breaks, in words that follow the name.
+    /// The violated rule, as a phrase to follow the name.
     pub problem: String,
 }
 
-/// The declarations of an action, by the names of its parameters.
+/// The parameter declarations of an action.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Declarations {
-    /// Each parameter that is declared.
+    /// The declarations by parameter name.
     pub parameters: std::collections::BTreeMap<String, Declaration>,
-    /// Parameters that are not declared are refused.
+    /// Whether undeclared parameters are refused.
     pub is_closed: bool,
 }
 
 impl Declarations {
-    /// Whether a job may have these parameters, patterns aside.
+    /// Validates a job's parameters against all rules except patterns.
     ///
     /// # Errors
-    /// The first parameter, by name, that breaks a rule.
+    /// Returns the first invalid parameter in name order.
     pub fn check(&self, parameters: &Parameters) -> Result<(), Mismatch> {
         for (name, declared) in &self.parameters {
             let problem = match parameters.get(name) {
@@ -109,7 +107,7 @@ impl Declarations {
         }
     }
 
-    /// The parameters that have a pattern and a value, with both.
+    /// Returns the name, pattern and value of each given parameter that has a pattern.
     pub fn patterns<'a>(
         &'a self,
         parameters: &'a Parameters,

@@ -1,5 +1,4 @@
-//! What a cluster is told of its actions and crons in one text: declared actions, and the changes that make
-//! such a text true.
+//! Actions that are declared in the cluster, and the changes that `stint apply` proposes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,82 +7,65 @@ use crate::record::{
     ActionConfig, ActionOffer, CronKey, Day, Firing, Level, NewCron, Rule, RuleKey,
 };
 
-/// An action of the whole cluster: any worker that accepts it can run its jobs.
+/// An action stored in the cluster. Any worker that accepts it can run its jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeclaredAction {
-    /// Its name.
     pub name: String,
-    /// The set of declarations that it came with.
+    /// The set that declared it.
     pub set: String,
-    /// [`crate::State::revision`] when it became what it is. A worker runs its jobs once it has looked at
-    /// this number, so that none runs an older definition.
+    /// The [`crate::State::revision`] of its last change. A worker gets its jobs only after it has seen this
+    /// revision, so it never runs an outdated definition.
     pub number: u64,
-    /// What its jobs run, as text. Workers read it, and nothing here does.
+    /// The definition as text. Workers parse it, and this crate does not.
     pub definition: String,
-    /// What the log has to know of it, worked out from the definition by whoever proposes it.
+    /// The properties that the state machine needs, which the proposer derives from the definition.
     pub offer: ActionOffer,
 }
 
-/// Many changes in one entry: all of them are made, or none.
+/// A list of changes to apply atomically.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Declare {
-    /// The name of the set of declarations.
+    /// The name of the set.
     pub set: String,
-    /// [`crate::State::revision`] of the state that the changes were worked out from.
+    /// The [`crate::State::revision`] against which the changes were computed.
     pub revision: u64,
-    /// In the order in which they are made: actions and calendars come before crons that need them, and a
-    /// calendar goes after those.
+    /// The changes in order. Actions and calendars are added before the crons that need them, and calendars
+    /// are removed after those crons.
     pub changes: Vec<DeclaredChange>,
 }
 
-/// One of them.
+/// One change in a [`Declare`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DeclaredChange {
-    /// An action is declared, or becomes another.
+    /// Creates or replaces an action.
     PutAction {
-        /// Its name.
         name: String,
         /// See [`DeclaredAction::definition`].
         definition: String,
         /// See [`DeclaredAction::offer`].
         offer: Box<ActionOffer>,
     },
-    /// An action takes no new jobs. Those that there are still run.
-    RemoveAction {
-        /// Its name.
-        name: String,
-    },
-    /// As [`crate::Command::PutCron`]; it belongs to the set of these declarations.
+    /// Removes an action. It accepts no new jobs, but existing jobs still run.
+    RemoveAction { name: String },
+    /// Like [`crate::Command::PutCron`], and the cron belongs to this set.
     PutCron(Box<NewCron>),
-    /// As [`crate::Command::DeleteCron`].
+    /// Like [`crate::Command::DeleteCron`].
     DeleteCron {
-        /// The cron.
         cron: CronKey,
-        /// Its ticks that nothing has decided.
+        /// The cron's due ticks that were neither fired nor skipped.
         undecided: Option<Box<Firing>>,
     },
-    /// As [`crate::Command::PutActionConfig`].
+    /// Like [`crate::Command::PutActionConfig`].
     PutActionConfig(ActionConfig),
-    /// As [`crate::Command::DeleteActionConfig`].
-    DeleteActionConfig {
-        /// The action.
-        action: String,
-    },
-    /// A calendar is declared, or becomes another.
-    PutCalendar {
-        /// Its name.
-        name: String,
-        /// See [`crate::Calendar::days`].
-        days: BTreeSet<Day>,
-    },
-    /// A calendar goes, which no cron may name then.
-    RemoveCalendar {
-        /// Its name.
-        name: String,
-    },
-    /// A rule is declared, or becomes another. What it names has to be there after all changes.
+    /// Like [`crate::Command::DeleteActionConfig`].
+    DeleteActionConfig { action: String },
+    /// Creates or replaces a calendar.
+    PutCalendar { name: String, days: BTreeSet<Day> },
+    /// Removes a calendar that no cron refers to.
+    RemoveCalendar { name: String },
+    /// Creates or replaces a rule. Everything that it refers to must exist after all changes.
     PutRule(Box<Rule>),
-    /// A rule goes.
+    /// Removes a rule.
     RemoveRule(RuleKey),
 }
 
@@ -114,7 +96,7 @@ impl DeclaredChange {
         }
     }
 
-    /// What it is about, for whoever is told that it was refused.
+    /// Describes the changed item, for use in a refusal.
     pub fn subject(&self) -> String {
         match self {
             Self::PutAction { name, .. } | Self::RemoveAction { name } => {
@@ -137,18 +119,18 @@ fn of_cron(cron: &CronKey) -> String {
     format!("the {cron} of \"{}\"", cron.action)
 }
 
-/// What a worker says of the declared actions; one that accepts none says nothing.
+/// The declared actions that a worker accepts.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeclaredOffer {
-    /// It knows all declared actions up to this number.
+    /// The revision up to which the worker has seen the declared actions.
     pub number: u64,
-    /// Those that it does not run, with the reason. Shared, because the record of a worker is copied with
-    /// each renewal.
+    /// The actions that it refuses, each with the reason. Shared, because each renewal clones the worker's
+    /// record.
     pub refused: Arc<BTreeMap<String, String>>,
 }
 
 impl DeclaredOffer {
-    /// Whether it runs jobs of this action.
+    /// Checks whether the worker can run jobs of this action.
     pub fn accepts(&self, action: &DeclaredAction) -> bool {
         self.number >= action.number && !self.refused.contains_key(&action.name)
     }

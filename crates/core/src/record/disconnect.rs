@@ -13,25 +13,16 @@ pub const DISCONNECT_TIMEOUT_PINNED: Span = Span::from_ms(3_600_000);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disconnect {
     /// A worker renews a lease that has lapsed, and continues in the same epoch.
-    Reconnect {
-        /// The worker.
-        worker: WorkerId,
-        /// Its epoch.
-        epoch: Epoch,
-    },
+    Reconnect { worker: WorkerId, epoch: Epoch },
     /// The leader has seen this run disconnected for longer than its timeout. Refused if it was reconnected.
     Expire(DisconnectedRun),
     /// An administrator states that the worker's host is off, so its disconnected runs have ended.
-    ConfirmOff {
-        /// The worker.
-        worker: WorkerId,
-    },
+    ConfirmOff { worker: WorkerId },
 }
 
 /// One period in which a run is disconnected. It compares unequal to any later period of the same run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DisconnectedRun {
-    /// The job.
     pub job: JobId,
     /// The run's lease.
     pub lease: LeaseId,

@@ -1,11 +1,11 @@
-//! Whether a process can be told the parameters of a job: each is a variable of its environment.
+//! Maps job parameters to environment variables, and checks that a process can receive them.
 
 use std::collections::BTreeMap;
 
 use crate::record::limits::VARIABLE_BYTES_MAX;
 use crate::record::{Mismatch, Parameters};
 
-/// The variable that tells a process this parameter.
+/// Returns the name of the environment variable for a parameter.
 pub fn variable_of(parameter: &str) -> String {
     let plain = |c: char| {
         let c = c.to_ascii_uppercase();
@@ -14,10 +14,10 @@ pub fn variable_of(parameter: &str) -> String {
     format!("STINT_PARAM_{}", parameter.chars().map(plain).collect::<String>())
 }
 
-/// Whether there can be a process that is told these parameters.
+/// Checks that all parameters can be passed as environment variables.
 ///
 /// # Errors
-/// The parameter for which there cannot.
+/// Returns the first parameter that contains NUL, is too long, or collides with another.
 pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
     if parameters.iter().all(is_plain) {
         return Ok(());
@@ -25,7 +25,7 @@ pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
     let mut variables = BTreeMap::new();
     for (name, value) in parameters {
         let variable = variable_of(name);
-        // The sign between them, and the NUL at the end.
+        // Allow for the `=` and the terminating NUL.
         let most = VARIABLE_BYTES_MAX.saturating_sub(variable.len() + 2);
         let problem = if value.contains('\0') {
             "has a NUL in it, which no process can be told".to_owned()
@@ -45,7 +45,7 @@ pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
     Ok(())
 }
 
-/// Whether it is as nearly all are, which is seen without allocating. No two such names are one variable.
+/// Recognizes the common case without allocating. Two such names never map to the same variable.
 fn is_plain((name, value): (&str, &str)) -> bool {
     name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
         && name.len() + value.len() < VARIABLE_BYTES_MAX / 2

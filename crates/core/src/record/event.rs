@@ -1,4 +1,4 @@
-//! What happens while commands are applied, as it is told to whoever follows.
+//! The events that applying a command emits.
 
 use std::sync::Arc;
 
@@ -7,93 +7,92 @@ use crate::record::{
     Timestamp, Token, Worker, WorkerStatus,
 };
 
-/// Something happened. Events carry the record as it is afterwards.
+/// A change to the state. An event carries the record as it is after the change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
     /// A job was created.
     Submitted(Arc<Job>),
-    /// A job can be claimed: it is due, and nobody has it.
+    /// A job is due and can be claimed.
     Due(Arc<Job>),
-    /// A worker holds a lease on the job; it starts it now.
+    /// A worker got a lease on the job and should start it.
     Claimed(Arc<Job>),
-    /// The job is to end: whoever runs it ends it, or makes sure first that nothing of it runs.
+    /// The job's worker should stop it, or confirm that none of its processes is running.
     CancelRequested(Arc<Job>),
-    /// The job lost its worker, which is dead or was stopped.
+    /// The job's worker died or was shut down.
     WorkerLost(Arc<Job>),
-    /// The job's dead worker is back before anybody claimed the job, and ends what is left of it.
+    /// The job's dead worker returned before another worker claimed the job, and is stopping any leftover
+    /// processes.
     WorkerReturned(Arc<Job>),
-    /// The job's dead worker is back and confirms that it does not run it.
+    /// The job's returned worker confirmed that it is not running the job.
     Resurrected(Arc<Job>),
-    /// The process of the job has ended, or was never begun again; it is over when the last of its
-    /// children is.
+    /// The job has no run and will not start another. It finishes when its last child does.
     AwaitsChildren(Arc<Job>),
-    /// The job is over, and has left the state for history.
+    /// The job finished and moved from the state to history.
     Ended(Arc<Job>),
-    /// The job and its output are to be removed from history; a tombstone stays.
+    /// The job and its output should be removed from history, leaving a tombstone.
     Deleted(JobId),
-    /// These jobs are over, and are to go from history with their output; nothing of them stays.
+    /// These finished jobs and their output should be removed from history, without tombstones.
     Compacted(Vec<JobId>),
-    /// A job of history is retried by another; its record is to say so.
+    /// A finished job was retried manually, and its history record should link to the retry.
     Retried {
-        /// The job that is over.
+        /// The finished job.
         job: JobId,
-        /// The one that retries it.
+        /// The retry.
         by: JobId,
     },
-    /// No job of the action is claimed from now on.
+    /// The action's queue was paused.
     QueuePaused(String),
-    /// The jobs of the action are claimed again.
+    /// The action's queue was resumed.
     QueueResumed(String),
     /// The job has more output.
     LinesAppended {
         /// The job, with its new line count.
         job: Arc<Job>,
-        /// The number of the first of these lines.
+        /// The number of the first line.
         first: u64,
-        /// The lines.
         lines: Vec<Line>,
     },
-    /// A worker registered, died, left, or its capacity changed; not told for renewals.
+    /// A worker registered, died, left or was updated. Not emitted for renewals.
     WorkerChanged(Arc<Worker>),
-    /// The record of a machine is gone: it was revoked or forgotten. It is told as it was.
+    /// A remote worker was revoked or forgotten. Carries its last record.
     WorkerRemoved(Arc<Worker>),
-    /// A cron was created, has taken another's place, or was paused or resumed.
+    /// A cron was created, replaced, paused or resumed.
     CronChanged(Arc<Cron>),
-    /// A cron was removed; it is told as it was.
+    /// A cron was deleted. Carries its last record.
     CronDeleted(Arc<Cron>),
-    /// Ticks of a cron have become a job, or none.
+    /// Ticks of a cron were fired or skipped.
     CronTicked(Arc<Ticked>),
-    /// An action config was created, or has taken another's place.
+    /// An action config was created or replaced.
     ActionConfigChanged(Arc<ActionConfig>),
-    /// An action config was removed; it is told as it was.
+    /// An action config was deleted. Carries its last record.
     ActionConfigDeleted(Arc<ActionConfig>),
     /// Declared actions were added, changed or removed.
     ActionsDeclared {
-        /// Up to which number a worker has to look to know them all.
+        /// The revision that a worker must reach to know all declared actions.
         number: u64,
     },
-    /// The calendar of this name was declared, or has other days.
+    /// The named calendar was created or changed.
     CalendarChanged(String),
-    /// The calendar of this name was removed.
+    /// The named calendar was removed.
     CalendarDeleted(String),
     /// Rules were added, changed or removed.
     RulesDeclared,
-    /// Jobs that have waited for a limit, or for a preferred worker, may be claimed now.
+    /// Jobs that were waiting for a limit or a preferred worker may now be claimable.
     LimitFreed,
-    /// Settings of the cluster have changed; all of them are told.
+    /// The cluster settings changed. Carries all settings.
     SettingsChanged(Settings),
-    /// A token was created; the first one closes the cluster.
+    /// A token was created. The first one closes the cluster.
     TokenCreated(Arc<Token>),
-    /// A token was revoked; it is told as it was.
+    /// A token was revoked. Carries its last record.
     TokenRevoked(Arc<Token>),
 }
 
-/// What an event is about.
+/// The subject of an event.
 #[derive(Debug, Clone, Copy)]
 pub enum Topic<'a> {
-    /// A job, as it is afterwards.
+    /// A job, after the change.
     Job(&'a Arc<Job>),
-    /// A job of history that is deleted.
+    /// A finished job that was deleted.
     Deleted(JobId),
     /// The output of a job.
     Output(&'a Arc<Job>),
@@ -105,12 +104,13 @@ pub enum Topic<'a> {
     Cron(&'a Arc<Cron>),
     /// Ticks of a cron.
     Tick(&'a Ticked),
-    /// What only replicas have to know.
+    /// An event that only replicas need.
     Internal,
 }
 
 impl Event {
-    /// Its name, and what it is about. A new kind of event is described here, and nowhere else.
+    /// Returns the event's name and topic. This is the only place where a new kind of event has to be
+    /// described.
     pub fn describe(&self) -> (&'static str, Topic<'_>) {
         match self {
             Self::Submitted(job) => ("job_submitted", Topic::Job(job)),
@@ -156,7 +156,7 @@ impl Event {
         }
     }
 
-    /// Whether what the cluster declares has changed: its actions, crons, action configs, calendars or rules.
+    /// Checks whether the event changes an action, cron, action config, calendar or rule.
     pub(crate) fn is_of_declarations(&self) -> bool {
         matches!(
             self,
@@ -171,21 +171,21 @@ impl Event {
         )
     }
 
-    /// The job whose change the event tells, as it is after that; `None` where it is about none, or names
-    /// jobs that are no more.
+    /// Returns the updated job, or `None` if the event carries no job record.
     pub fn job(&self) -> Option<&Arc<Job>> {
         if let (_, Topic::Job(job)) = self.describe() { Some(job) } else { None }
     }
 
-    /// The run that this is the end of, with how it ended.
+    /// Returns the attempt that ended with this event, and its end time and outcome.
     pub fn ended_run(&self) -> Option<(&Attempt, &(Timestamp, AttemptEnd))> {
         let (Self::WorkerLost(job) | Self::AwaitsChildren(job) | Self::Ended(job)) = self else {
             return None;
         };
         let last = job.attempts.last()?;
         let end = last.end.as_ref()?;
-        // It may have ended before, with its worker. Where a job waits for its children, its run ends without
-        // a change of status, which is what the job's own time is of.
+        // The attempt may have ended earlier, when its worker was lost, so compare the times. That does not
+        // work for a job that waits for its children, because its run ends without a status change to set
+        // `last_updated`.
         let awaits_children = matches!(self, Self::AwaitsChildren(_)) && job.status.is_running();
         (awaits_children || end.0 == job.last_updated).then_some((last, end))
     }

@@ -1,34 +1,34 @@
-//! What a job knows of its parent and its children.
+//! The parent and child links of a job.
 
 use crate::record::{JobId, LeaseId, Status};
 
-/// Whose child a new job is to be: of a job, while it runs under this lease.
+/// The parent of a new job, which must be running under this lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parent {
-    /// The job whose process submits.
+    /// The job whose process submits the child.
     pub job: JobId,
-    /// The right by which it runs.
     pub lease: LeaseId,
 }
 
-/// The children of a job, of all its runs. The retry of a child takes the place of the child.
+/// The child counts of a job, over all its attempts. A child's retry replaces the child and is not counted
+/// again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Children {
-    /// How many it has submitted.
+    /// The number of children submitted.
     pub total: u32,
-    /// How many of them are not over.
+    /// The number of unfinished children.
     pub left: u32,
-    /// How many of them have ended other than `done`.
+    /// The number of children that finished with a status other than `done`.
     pub failed: u32,
 }
 
-/// What a job with children that are not over will end as when they are.
+/// The pending outcome of a job that is waiting for its children.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Its process has returned 0: `done` if all its children are, else `error`.
+    /// The process exited with 0. The job becomes `done` if all its children do, and `error` otherwise.
     Success,
-    /// It has failed: `error`, and perhaps there is a retry.
+    /// The job failed. It becomes `error` and may be retried.
     Failure,
-    /// Anything else: it was canceled, deleted, or lost its worker and is not to be run again.
+    /// The job gets this status: it was canceled, deleted, or abandoned after losing its worker.
     Over(Status),
 }

@@ -1,4 +1,4 @@
-//! A job: the record that the state keeps while it is not over, and history afterwards.
+//! The job record, which lives in the state until the job finishes and in history afterwards.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -10,119 +10,109 @@ use crate::record::{
     Timeout, Timestamp, TokenHash, WorkerId,
 };
 
-/// What is to be run: the part of a job that its submitter wrote.
+/// The submitter's description of the work to run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JobSpec {
-    /// The operator's command to run.
+    /// The name of the action.
     pub action: String,
-    /// What the command is told; `None` if nobody set any.
+    /// The parameters for the command. `None` if none were set.
     pub parameters: Option<Parameters>,
-    /// What the job takes of its worker's capacity; `None` if nobody set any.
+    /// The worker capacity that the job needs. `None` if it was not set.
     pub capacity_map: Option<CapacityMap>,
-    /// This long after its start the process gets SIGTERM.
+    /// The time from the start of the process to SIGTERM.
     pub deadline: Option<Timeout>,
-    /// This long after SIGTERM it gets SIGKILL.
+    /// The time from SIGTERM to SIGKILL.
     pub stop_timeout: Option<Timeout>,
 }
 
 impl JobSpec {
-    /// Runs this action, of which nothing else is said.
+    /// Creates a spec that sets only the action.
     pub fn of(action: impl Into<String>) -> Self {
         let (parameters, capacity_map, deadline, stop_timeout) = (None, None, None, None);
         Self { action: action.into(), parameters, capacity_map, deadline, stop_timeout }
     }
 }
 
-/// A job as it stands in the log.
+/// A job in the replicated state.
 ///
-/// Hundreds of thousands may wait, on every replica: what hardly any of them has is apart, and costs
-/// nothing where it is not there.
+/// Every replica may hold hundreds of thousands of queued jobs. Fields that most of them do not use are in
+/// [`More`], which is allocated on demand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Job {
-    /// Its name.
     pub id: JobId,
-    /// The job that this one retries; a first run has its own id here.
+    /// The job that this one retries, or its own id if it is not a retry.
     pub retry_from: JobId,
-    /// What is to be run.
     pub spec: JobSpec,
-    /// How it is treated while it waits.
     pub policy: Policy,
-    /// Where it is in its life.
     pub status: Status,
-    /// The order of creation, the tie-breaker among jobs of one `scheduled_at`.
+    /// The creation order, which breaks ties between jobs with the same `scheduled_at`.
     pub sequence: u64,
-    /// When it was created, in log time. The day of it is the period of its output.
+    /// The log time of its creation. The job's output is stored under this day.
     pub created_at: Timestamp,
-    /// From when on it can be claimed.
+    /// The earliest time at which it can be claimed.
     pub scheduled_at: Timestamp,
-    /// When its record last changed its status.
+    /// The time of the last status change.
     pub last_updated: Timestamp,
-    /// Retries that are left after a failure.
     pub retries_left: u32,
-    /// Retries that were asked for.
+    /// The number of retries that the original submission allowed.
     pub retries_total: u32,
-    /// The names of the parameters that its submitter did not write: its action, or the config of
-    /// it, gave them.
+    /// The names of the parameters that came from the action's defaults or config.
     pub from_config: Names,
-    /// What else its submitter did not write, and its action gave.
+    /// The other fields that came from the action's defaults.
     pub left_out: AllLeftOut,
-    /// The rest, which reads and writes as if it stood here.
+    /// The rarely used fields, accessible directly on the job through `Deref`.
     pub more: MaybeMore,
 }
 
-/// What a job has that has been claimed, or has not come from a client alone.
+/// The fields that a plain queued job does not need.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct More {
-    /// Who runs it, or ran it last; nobody while it waits for its first claim.
+    /// The current or last worker. `None` before the first claim.
     pub worker: Option<WorkerId>,
-    /// Delete it as soon as its worker has ended it.
+    /// Whether to delete the job once its worker has stopped it.
     pub delete_requested: bool,
-    /// Cancel it as soon as its worker confirms that nothing of it runs.
+    /// Whether to cancel the job once its worker confirms that none of its processes is running.
     pub cancel_requested: bool,
-    /// Whether it ended because nobody had claimed it in time: [`Policy::expires_at`].
+    /// Whether the job ended because it was not claimed before [`Policy::expires_at`].
     pub is_expired: bool,
-    /// The job that retries it, once there is one; only what is over is retried.
+    /// The job's retry, if any. Only finished jobs are retried.
     pub retried_by: Option<JobId>,
-    /// What was tried before it; `None` if it begins a line of retries.
+    /// The earlier tries in its retry chain. `None` for the first job of a chain.
     pub former: Option<Former>,
-    /// How often it lost its worker to death.
+    /// The number of times that its worker died while running it.
     pub reclaims: u32,
-    /// How many attempts there were.
     pub attempt_count: u32,
-    /// All of them, oldest first: at most [`ATTEMPTS_MAX`](crate::limits::ATTEMPTS_MAX).
+    /// All attempts, oldest first, at most [`ATTEMPTS_MAX`](crate::limits::ATTEMPTS_MAX).
     pub attempts: Vec<Attempt>,
-    /// How many output lines it has, of all attempts.
+    /// The number of output lines over all attempts.
     pub line_count: u64,
-    /// The job whose process submitted it, if one did.
+    /// The job whose process submitted this one, if any.
     pub parent: Option<JobId>,
-    /// The jobs that its own process submitted.
     pub children: Children,
-    /// What it ends as when the last of its children is over; `None` if it waits for none.
+    /// The outcome that applies once its last child finishes. `None` if it is not waiting for children.
     pub ending: Option<Ending>,
-    /// The token of its current run, if that was given one.
+    /// The hash of the current run's token, if it has one.
     pub token: Option<TokenHash>,
-    /// The cron that it comes from; `None` if a client has submitted it. A retry has what the job
-    /// had that it retries.
+    /// The cron that created the job, or `None` if a client submitted it. A retry inherits this.
     pub cron: Option<CronLink>,
-    /// By when it is to start or, once it runs, to end.
+    /// The deadline for starting or, once running, for finishing.
     pub alarm: Alarm,
-    /// How long each of its runs may take before that is told.
+    /// The run time after which a `slow` notification is sent.
     pub slow: Option<Span>,
-    /// What its run has handed back.
     pub result: Option<Arc<JobResult>>,
 }
 
-/// What was tried before a job that retries another.
+/// A summary of the earlier jobs in a retry chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Former {
-    /// The first job of the line.
+    /// The first job of the chain.
     pub first: JobId,
-    /// The attempts of all jobs of the line before this one.
+    /// The total number of attempts by the earlier jobs.
     pub attempts: u32,
 }
 
 impl More {
-    /// That of a job that has none of it.
+    /// The default value, as a constant.
     const NONE: Self = Self {
         worker: None,
         delete_requested: false,
@@ -145,7 +135,7 @@ impl More {
     };
 }
 
-/// [`More`], which takes room only once something of it was written.
+/// A [`More`] that is allocated on the first write.
 #[derive(Debug, Clone, Default)]
 pub struct MaybeMore(Option<Box<More>>);
 
@@ -156,7 +146,7 @@ impl From<More> for MaybeMore {
 }
 
 impl PartialEq for MaybeMore {
-    /// What was written and is as if it had not been is the same.
+    /// Compares by value, so an allocated default equals an unallocated one.
     fn eq(&self, other: &Self) -> bool {
         **self == **other
     }
@@ -193,94 +183,93 @@ impl DerefMut for Job {
     }
 }
 
-/// Where a job of a cron comes from.
+/// The cron and tick that created a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CronLink {
     /// The cron, which may have been replaced or deleted since.
     pub id: CronId,
-    /// The tick that it carries out; `None` if a client wanted the cron run at once.
+    /// `None` if the cron was run manually.
     pub tick: Option<Timestamp>,
 }
 
 /// One run of a job under one lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Attempt {
-    /// Counted from 1.
+    /// The attempt number, from 1.
     pub number: u32,
-    /// Who ran it.
     pub worker: WorkerId,
-    /// In which of its lives.
     pub epoch: Epoch,
-    /// The right to run it: the fencing token.
+    /// The fencing token.
     pub lease: LeaseId,
-    /// How its action wanted it treated when it was claimed.
+    /// The action's settings at the time of the claim.
     pub traits: ActionTraits,
     /// When the claim was committed.
     pub started_at: Timestamp,
-    /// When and how it ended; `None` while it runs.
+    /// The end time and outcome. `None` while it runs.
     pub end: Option<(Timestamp, AttemptEnd)>,
 }
 
-/// How an attempt ended.
+/// The outcome of an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptEnd {
-    /// The process ended by itself with this exit code.
+    /// The process exited with this code.
     Exited(i32),
-    /// A signal that we did not send ended the process.
+    /// The process was killed by a signal that stint did not send.
     Signaled(i32),
-    /// It ran longer than its deadline and was ended.
+    /// The worker stopped it at its deadline.
     DeadlineExceeded,
-    /// It was canceled and ended by its worker.
+    /// The worker stopped it because the job was canceled.
     Canceled,
-    /// It was never started, for this reason.
+    /// The process could not be started, for the given reason.
     CouldNotStart(String),
-    /// Its worker's lease expired, or the worker started anew.
+    /// The worker's lease expired, or the worker restarted.
     WorkerDead,
-    /// Its worker was stopped gracefully.
+    /// The worker shut down gracefully.
     WorkerShutdown,
 }
 
 impl Job {
-    /// Bytes of its parameters, names included, and of the result that it has while it waits for children.
+    /// Returns the size of the parameter names and values, plus any result that it holds while waiting for
+    /// children.
     pub(crate) fn parameter_bytes(&self) -> u64 {
         let result = self.result.as_deref().map_or(0, JobResult::text_bytes);
         self.spec.parameters.as_ref().map_or(0, Parameters::bytes) + count(result)
     }
 
-    /// The first job of the line of retries that it is in, which is itself if it retries none.
+    /// Returns the first job of its retry chain, which may be this job.
     pub fn first(&self) -> JobId {
         self.former.as_ref().map_or(self.id, |former| former.first)
     }
 
-    /// Which attempt of its whole line one of its own is, counted from 1.
+    /// Returns the number of an attempt within the whole retry chain, from 1.
     pub fn attempt_in_line(&self, attempt: &Attempt) -> u32 {
         let before = self.former.as_ref().map_or(0, |former| former.attempts);
         before.saturating_add(attempt.number)
     }
 
-    /// What was tried before a job that retries this one.
+    /// Returns the retry-chain summary for a retry of this job.
     pub fn tried(&self) -> Former {
         let before = self.former.as_ref().map_or(0, |former| former.attempts);
         Former { first: self.first(), attempts: before.saturating_add(self.attempt_count) }
     }
 
-    /// The current run, if a worker runs the job. Of a job that waits for its children it is over.
+    /// Returns the running attempt. A job that is waiting for its children has none.
     pub fn run(&self) -> Option<&Attempt> {
         self.attempts.last().filter(|run| self.status.is_running() && run.end.is_none())
     }
 
-    /// The lease under which it runs, if it does.
+    /// Returns the lease of the running attempt.
     pub fn lease(&self) -> Option<LeaseId> {
         self.run().map(|run| run.lease)
     }
 
-    /// What it takes of a worker's capacity.
+    /// Returns the worker capacity that the job needs.
     pub fn need(&self) -> CapacityMap {
         self.spec.capacity_map.clone().unwrap_or_default()
     }
 
-    /// Whether a submission of `spec` and `retries` has created it, whatever its action and the
-    /// config of it have added.
+    /// Checks whether the job was submitted with `spec` and `retries`, ignoring values that came from
+    /// defaults.
     pub(crate) fn is_submitted_as(&self, spec: &JobSpec, retries: Option<u32>) -> bool {
         let has_own = if self.from_config.is_empty() {
             self.spec.parameters == spec.parameters
@@ -303,7 +292,7 @@ impl Job {
             }
     }
 
-    /// Whether the job has this, whoever has said so.
+    /// Checks whether the field is set, by the submitter or by a default.
     pub(crate) fn has(&self, what: LeftOut) -> bool {
         match what {
             LeftOut::Deadline => self.spec.deadline.is_some(),
@@ -313,19 +302,19 @@ impl Job {
         }
     }
 
-    /// What the submitter wrote of what the job has.
+    /// Returns `has` only if the submitter set that field.
     fn wrote<'a, T>(&self, what: LeftOut, has: Option<&'a T>) -> Option<&'a T> {
         has.filter(|_| !self.left_out.contains(what))
     }
 
-    /// Whether `new` asks for what this job is, to be run from the same time on.
+    /// Checks whether `new` describes this job, including its scheduled time.
     ///
-    /// A submission that names no time gives its job the time of its creation.
+    /// A submission without a time matches a job that was scheduled at its creation.
     pub fn is_asked_for_by(&self, new: &NewJob) -> bool {
         self.is_wanted_by(new) && self.scheduled_at == new.scheduled_at.unwrap_or(self.created_at)
     }
 
-    /// The same, whenever it is to run.
+    /// Checks whether `new` describes this job, ignoring the scheduled time.
     pub(crate) fn is_wanted_by(&self, new: &NewJob) -> bool {
         self.is_submitted_as(&new.spec, new.retries)
             && self.parent == new.parent.map(|parent| parent.job)
@@ -333,8 +322,8 @@ impl Job {
             && self.retry_from == new.retry_from.unwrap_or(new.id)
     }
 
-    /// Whether it is over: nothing changes it any more but its deletion. A job that is over because
-    /// its worker was lost has no claim to wait for.
+    /// Checks whether the job has finished, after which only deletion can change it. That includes a job that
+    /// was abandoned after losing its worker.
     pub fn is_over(&self) -> bool {
         match self.status {
             Status::Done | Status::Error | Status::Cancel | Status::Deleted => true,
@@ -349,41 +338,40 @@ impl Job {
         }
     }
 
-    /// Whether it waits for a claim: it is in the queue, due or not.
+    /// Checks whether the job is waiting for a claim, whether or not it is due yet.
     pub fn is_claimable(&self) -> bool {
         matches!(self.status, Status::Waiting | Status::WorkerDead | Status::WorkerShutdown)
             && self.ending.is_none()
     }
 
-    /// Whether somebody has asked for its end already, or it comes without that.
+    /// Checks whether the job is being canceled, or is already bound to end without success.
     pub(crate) fn is_unwanted(&self) -> bool {
         self.cancel_requested || self.ending.is_some_and(|ending| ending != Ending::Success)
     }
 
-    /// Its place in the queue of its shape, of which the lowest comes first. A time that had passed
-    /// when it was created is no head start.
+    /// Returns its sort key in the queue of its shape, lowest first. Backdating a job does not move it
+    /// forward.
     pub(crate) fn place(&self) -> (Timestamp, u64) {
         (self.policy.priority.place(self.scheduled_at.max(self.created_at)), self.sequence)
     }
 
-    /// Whether it is too late for an attempt to begin.
+    /// Checks whether it is too late to start an attempt.
     pub(crate) fn has_expired(&self, now: Timestamp) -> bool {
         self.policy.expires_at.is_some_and(|expires_at| expires_at <= now)
     }
 
-    /// Whether it has failed for good: it ended in `error`, or is over because it has lost its worker,
-    /// and nothing retries it.
+    /// Checks whether the job ended in `error` or was abandoned, and has no retry.
     pub fn has_failed_for_good(&self) -> bool {
         let is_failure =
             matches!(self.status, Status::Error | Status::WorkerDead | Status::WorkerShutdown);
         is_failure && self.is_over() && self.retried_by.is_none()
     }
 
-    /// Moves the job to `next`. A change that the table does not know is a bug.
+    /// Changes the status. Panics if the transition table does not allow it.
     pub(crate) fn become_status(&mut self, next: Status, now: Timestamp) {
         assert!(
             self.status.may_become(next),
-            "job {}: {} may not become {next}",
+            "job {}: invalid status change from {} to {next}",
             self.id,
             self.status
         );

@@ -1,17 +1,17 @@
-//! What a worker is, as names and values: `zone=eu`, `gpu=a100`, `spot`.
+//! Worker labels, such as `zone=eu`, `gpu=a100` or `spot`.
 
 use std::collections::BTreeMap;
 
 use crate::record::bounds::shown;
 use crate::record::limits::{LABEL_BYTES_MAX, LABELS_MAX};
 
-/// Values by name. A value may be empty.
+/// Label values by name. A value may be empty.
 pub type Labels = BTreeMap<String, String>;
 
-/// Whether a worker or an invitation may have these labels.
+/// Validates the labels of a worker or an invitation.
 ///
 /// # Errors
-/// Which label is wrong, and what is allowed.
+/// Returns a message with the invalid label and the rule that it breaks.
 pub fn check_labels(labels: &Labels) -> Result<(), String> {
     if labels.len() > LABELS_MAX {
         return Err(format!("{} labels are more than the limit of {LABELS_MAX}", labels.len()));
@@ -32,7 +32,7 @@ pub fn check_labels(labels: &Labels) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether it can stand in a name, or in a value without quotes.
+/// Checks whether a character is allowed in a label name or an unquoted value.
 pub(super) const fn is_of_word(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-' | '/')
 }

@@ -1,6 +1,6 @@
-//! What a submitter need not write, because the action of the job may say it.
+//! Tracks which fields of a job came from its action's defaults.
 
-/// What a submission need not say, because its action may.
+/// A job field that the action can supply a default for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeftOut {
     /// [`JobSpec::deadline`](crate::JobSpec::deadline).
@@ -9,12 +9,11 @@ pub enum LeftOut {
     StopTimeout,
     /// [`JobSpec::capacity_map`](crate::JobSpec::capacity_map).
     CapacityMap,
-    /// How often it is run again.
+    /// The number of retries.
     Retries,
 }
 
 impl LeftOut {
-    /// Each of them, in their order.
     pub const ALL: [Self; 4] =
         [Self::Deadline, Self::StopTimeout, Self::CapacityMap, Self::Retries];
 
@@ -28,22 +27,19 @@ impl LeftOut {
     }
 }
 
-/// Some of them: one byte in the record of each job.
+/// A set of defaulted fields, stored in one byte per job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AllLeftOut(u8);
 
 impl AllLeftOut {
-    /// Adds one.
     pub fn insert(&mut self, what: LeftOut) {
         self.0 |= what.bit();
     }
 
-    /// Whether this is one of them.
     pub const fn contains(self, what: LeftOut) -> bool {
         self.0 & what.bit() != 0
     }
 
-    /// All of them, in their order.
     pub fn iter(self) -> impl Iterator<Item = LeftOut> {
         LeftOut::ALL.into_iter().filter(move |what| self.contains(*what))
     }

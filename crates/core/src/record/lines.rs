@@ -1,21 +1,20 @@
 //! A line of output.
 
-/// The stream of a process that a line was written to.
+/// The source of an output line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
     /// Standard output.
     Out,
     /// Standard error.
     Err,
-    /// Said by the scheduler itself, not by the process.
+    /// A message from the scheduler and not from the process.
     Note,
 }
 
-/// One line of output, without its line end.
+/// One line of output, without its line terminator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Line {
-    /// Where it was written to.
     pub stream: Stream,
-    /// Its text; bytes that are not UTF-8 have been escaped by the worker.
+    /// The text. The worker has escaped any invalid UTF-8.
     pub text: String,
 }

@@ -1,124 +1,111 @@
-//! Workers without a vote: their invitations and their identities.
+//! Invitations and identities of remote workers, which run jobs but are not replicas.
 
 use thiserror::Error;
 
 use crate::record::{Labels, Timestamp, TokenHash, WorkerId, limits};
 
-/// How a replica's notice begins when it has turned a machine away.
+/// The prefix of the notice that a replica reports when it rejects a remote worker.
 pub const WORKER_REFUSED: &str = "a worker was refused: ";
 
-/// The identity of a worker that is no replica.
+/// The identity of a remote worker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Machine {
-    /// The hash of its secret, which is good for this worker's work and nothing else.
+    /// The hash of its secret, which authorizes only this worker's own requests.
     pub token: TokenHash,
-    /// Those of its invitation. They win over what it says of itself.
+    /// The labels from its invitation. They override the worker's own labels.
     pub labels: Labels,
-    /// When it was admitted.
     pub joined_at: Timestamp,
-    /// Whether it is shut out. Its record goes when it leaves or its lease expires.
+    /// Whether it was revoked. The record is removed when the worker leaves or its lease expires.
     pub is_revoked: bool,
 }
 
-/// Who is to be a machine of the cluster, or none any more.
+/// A change to the set of remote workers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MachinesChange {
-    /// Machines may join.
+    /// Creates an invitation.
     Invite {
         /// The hash of the invitation's secret.
         hash: TokenHash,
-        /// What each of them is labeled with.
+        /// The labels for each worker that uses it.
         labels: Labels,
-        /// How many, at least one.
+        /// The number of workers that may use it, at least one.
         uses: u32,
-        /// Until when: at most [`limits::MACHINE_INVITATION_MAX`] from now.
+        /// At most [`limits::MACHINE_INVITATION_MAX`] from now.
         expires_at: Timestamp,
     },
-    /// A machine takes an invitation. Repeating it with the same token changes nothing.
+    /// Admits a worker with an invitation. Repeating it with the same token changes nothing.
     Admit {
         /// The hash of the invitation's secret.
         invitation: TokenHash,
-        /// The id that it wants.
+        /// The id that the worker has chosen.
         worker: WorkerId,
-        /// The hash of the secret that it has drawn.
+        /// The hash of the secret that the worker has generated.
         token: TokenHash,
     },
-    /// A machine is shut out.
-    Revoke {
-        /// The machine.
-        worker: WorkerId,
-    },
+    /// Revokes a worker's identity.
+    Revoke { worker: WorkerId },
 }
 
-/// The right of some machines to join.
+/// An invitation for one or more remote workers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MachineInvitation {
     /// The hash of its secret.
     pub hash: TokenHash,
-    /// What each machine is labeled with.
+    /// The labels for each worker that uses it.
     pub labels: Labels,
-    /// How many may take it.
+    /// The number of workers that may use it.
     pub uses: u32,
-    /// How many have.
+    /// The number of workers that have used it.
     pub used: u32,
-    /// Until when it can be taken.
     pub expires_at: Timestamp,
 }
 
-/// A machine whose record is gone. It is remembered so that a registration that was under way does
-/// not bring it back, and so that it can be told why.
+/// A remote worker whose record was removed. It is remembered so that an in-flight registration cannot
+/// restore it, and so that the refusal can give the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FormerMachine {
-    /// Its id.
     pub id: WorkerId,
-    /// Whether it was revoked; if not, it was gone for too long and may join again.
+    /// Whether it was revoked. If not, it was absent for too long and may join again.
     pub is_revoked: bool,
 }
 
-/// Why the machines stay as they are, or one of them is not heard.
+/// A refusal that concerns a remote worker or its invitation.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum MachinesRefusal {
-    /// It is of another cluster, or long forgotten.
+    /// The invitation is for another cluster, or was dropped long ago.
     #[error(
         "this cluster has no such invitation (is it for another cluster?); make a new one with: stint worker invite"
     )]
     NoSuchInvitation,
-    /// It was good until then.
+    /// The invitation expired at this time.
     #[error("the invitation has expired; make a new one with: stint worker invite")]
     InvitationExpired(Timestamp),
-    /// As many machines have taken it as it was for.
     #[error(
         "the invitation is used up ({uses} of {uses} uses); make a new one with: stint worker invite"
     )]
-    InvitationUsedUp {
-        /// How many that is.
-        uses: u32,
-    },
-    /// It is for nobody, or expires in the past or far away.
+    InvitationUsedUp { uses: u32 },
+    /// The invitation has no uses, or its expiry is in the past or too far in the future.
     #[error(
         "an invitation needs at least 1 use, and must expire in the future, within {} days",
         limits::MACHINE_INVITATION_MAX.as_ms() / 86_400_000
     )]
     BadInvitation,
-    /// The same secret was sent twice with other terms.
+    /// The same secret was sent twice with different settings.
     #[error("there is another invitation with this secret; draw another one")]
     OtherInvitation,
-    /// Too many are open.
     #[error(
         "{} invitations for workers are neither used up nor expired; wait for some, and invite many workers with one (--uses)",
         limits::MACHINE_INVITATIONS_MAX
     )]
     TooManyInvitations,
-    /// Another machine or a replica has the id.
     #[error("the id {0} is in use by another worker or a replica; join with another id")]
     IdInUse(WorkerId),
-    /// An administrator has shut it out.
     #[error("worker {0} was revoked; to join again it needs a new identity and an invitation")]
     Revoked(WorkerId),
-    /// It was gone for longer than the settings allow.
+    /// The worker was absent for longer than the settings allow.
     #[error("worker {0} was gone for so long that it was forgotten; join again with an invitation")]
     Forgotten(WorkerId),
-    /// Only machines are revoked.
+    /// The worker of a replica cannot be revoked.
     #[error("worker {0} belongs to a replica; drain it, or remove it with: stint cluster remove")]
     NotAMachine(WorkerId),
 }

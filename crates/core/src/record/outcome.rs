@@ -1,4 +1,4 @@
-//! What applying a command answers, refuses and announces.
+//! The results of applying a command: replies and refusals.
 
 use std::sync::Arc;
 
@@ -9,34 +9,34 @@ use crate::record::{
     Timestamp, TokenId, WorkerId,
 };
 
-/// All that applying one command gives.
+/// The result of applying one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// The answer to whoever proposed it.
+    /// The response to the proposer.
     pub reply: Result<Reply, Refusal>,
-    /// What happened, in order, for whoever follows.
+    /// The emitted events, in order.
     pub events: Vec<Event>,
 }
 
-/// What a command is answered.
+/// The response to a command.
 pub(crate) type Answer = Result<Reply, Refusal>;
 
-/// What happens while a command is applied, in order.
+/// The events that a command emits, in order.
 pub(crate) type Events = Vec<Event>;
 
-/// A command was carried out.
+/// The response to a successful command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
-    /// Done, and there is nothing to say of it.
+    /// The command succeeded and returns no data.
     Ok,
-    /// The job was created, or is the one that an equal submission created before; one of another
-    /// id is the live one with the same unique key, and then nothing was created.
+    /// The new job, or the one that an identical submission created. If the id differs from the request, this
+    /// is the live job with the same unique key, and nothing was created.
     Submitted(Arc<Job>),
-    /// An equal submission created the job before, and it is over: history has it.
+    /// An identical submission already created the job, which has finished and is in history.
     SubmittedBefore(JobId),
-    /// The worker lives, in this epoch.
+    /// The worker is registered.
     Registered {
-        /// The life that has begun.
+        /// The new epoch.
         epoch: Epoch,
     },
     /// The worker's lease is renewed after a lapse.
@@ -45,73 +45,67 @@ pub enum Reply {
         /// claim before it hears that the claim expired.
         last_lease: LeaseId,
     },
-    /// Jobs were claimed; also announced as [`Event::Claimed`], which is what a worker acts on.
-    Claimed {
-        /// How many.
-        count: u32,
-    },
-    /// The lines are part of the output.
+    /// Jobs were claimed. The worker acts on the [`Event::Claimed`] events and not on this reply.
+    Claimed { count: u32 },
+    /// The lines were appended.
     LinesAppended {
-        /// How many lines the job has now.
+        /// The job's total number of lines.
         line_count: u64,
     },
-    /// One answer for each run of the command, in its order.
+    /// One result for each run in the command, in order.
     Finished(Vec<Result<(), Refusal>>),
-    /// One answer for each job of a [`crate::Bulk`], in its order: the job that was changed or
-    /// created, or the live one with the same unique key.
+    /// One result for each job in a [`crate::Bulk`], in order: the changed or created job, or the live job
+    /// with the same unique key.
     Bulk(Vec<Result<JobId, Refusal>>),
-    /// One answer for each worker of a [`crate::Command::Renew`], in its order.
+    /// One result for each worker in a [`crate::Command::Renew`], in order.
     Renewed(Vec<Result<(), Refusal>>),
-    /// One answer for each job of a [`crate::Command::SubmitAll`], in its order.
+    /// One result for each job in a [`crate::Command::SubmitAll`], in order.
     SubmittedAll(Vec<Accepted>),
 }
 
-/// What became of one job of a batch.
+/// The result for one job of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Accepted {
-    /// Its id, or that of the live job with the same unique key.
+    /// The job's id, or the id of the live job with the same unique key.
     pub id: JobId,
-    /// Whether this entry has created it.
+    /// Whether this entry created the job.
     pub is_new: bool,
 }
 
-/// A correct "no": the same on every replica, and nothing has changed.
+/// The reason why the state machine rejected a command. It is the same on every replica, and the command had
+/// no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Refusal {
-    /// No live job has this id. It may be over: history knows.
+    /// No live job has this id. A finished job may be in history.
     #[error("job {0}: no such job")]
     NoSuchJob(JobId),
-    /// The cluster has never had this worker.
     #[error("worker {0}: no such worker")]
     NoSuchWorker(WorkerId),
-    /// No worker of the cluster offers this action, and it is not built in.
+    /// The action is not built in, declared or offered by a worker.
     #[error(
         "action \"{0}\": no worker of this cluster offers it; check its name, or add it to the configuration of a replica"
     )]
     NoSuchAction(String),
-    /// A parameter is not as the action declares it.
+    /// A parameter violates the action's declaration.
     #[error("action \"{action}\": the parameter {parameter:?} {problem}")]
     BadParameter {
-        /// The action.
         action: String,
-        /// The name of the parameter.
         parameter: String,
-        /// The rule that it breaks, in words that follow the name.
+        /// The violated rule, as a phrase to follow the parameter's name.
         problem: String,
     },
-    /// The id is taken by a different job.
     #[error("job {0}: another job has this id already")]
     IdTaken(JobId),
-    /// The submission was under way for too long.
+    /// The submission was in flight for too long to rule out a duplicate.
     #[error("job {0}: its submission took too long to reach the log; send it again")]
     SubmitTooLate(JobId),
-    /// Too many jobs are not over.
+    /// There are too many unfinished jobs.
     #[error("the queue is full: {limit} jobs are not over; wait, or cancel some")]
     QueueFull {
         /// [`crate::limits::LIVE_JOBS_MAX`].
         limit: usize,
     },
-    /// The jobs that are not over have too many bytes of parameters in all.
+    /// The parameters of all unfinished jobs are too large.
     #[error(
         "the queue is full: the parameters of the jobs that are not over may have {limit} bytes in all; \
          wait, or cancel some"
@@ -120,27 +114,24 @@ pub enum Refusal {
         /// [`crate::limits::LIVE_PARAMETER_BYTES_MAX`].
         limit: u64,
     },
-    /// Too many different capacity maps among the jobs that are not over.
+    /// The action's unfinished jobs have too many distinct capacity maps and placements.
     #[error(
         "action \"{action}\": its jobs already have {limit} different capacity maps and `where`s; use fewer kinds"
     )]
     TooManyShapes {
-        /// The action.
         action: String,
         /// [`crate::limits::SHAPES_PER_ACTION_MAX`].
         limit: usize,
     },
-    /// More than a bound of [`crate::limits`] allows.
+    /// A value exceeds one of the [`crate::limits`].
     #[error("{what} has {got}, more than the limit of {limit}")]
     OverLimit {
-        /// What is too large.
+        /// A description of the value.
         what: std::borrow::Cow<'static, str>,
-        /// How large it is.
         got: u64,
-        /// How large it may be.
         limit: u64,
     },
-    /// A worker registers with a lease that it could not renew in time.
+    /// A worker registered with a lease that is too short to renew in time.
     #[error("a lease of {got} ms is too short: the shortest is {limit} ms")]
     LeaseTooShort {
         /// The length of the lease in milliseconds.
@@ -148,102 +139,89 @@ pub enum Refusal {
         /// [`crate::limits::TTL_MIN`] in milliseconds.
         limit: u64,
     },
-    /// The speaker does not hold the job's current lease.
+    /// The caller does not hold the job's current lease.
     #[error("job {job}: lease {lease} is not its current one")]
     StaleLease {
-        /// The job.
         job: JobId,
-        /// The lease that the speaker holds.
+        /// The lease that the caller presented.
         lease: LeaseId,
     },
-    /// The speaker's life is over: it was declared dead, said goodbye, or has begun another.
+    /// The worker's epoch has ended: it was declared dead, shut down or registered again.
     #[error("worker {worker}: its epoch {epoch} is over; register again")]
     StaleEpoch {
-        /// The worker.
         worker: WorkerId,
-        /// The epoch that the speaker claims.
+        /// The epoch that the caller presented.
         epoch: Epoch,
     },
-    /// The worker has renewed its lease since.
+    /// An expiry is out of date, because the worker has renewed its lease.
     #[error("worker {worker}: it has renewed its lease since renewal {renewal}")]
     Renewed {
-        /// The worker.
         worker: WorkerId,
         /// The renewal that the leader saw last.
         renewal: u64,
     },
-    /// The worker must first confirm that nothing of its former life runs.
+    /// The worker must first confirm that no process from its previous epoch is running.
     #[error("worker {0}: it has not confirmed yet that nothing of its former life runs")]
     NotConfirmed(WorkerId),
-    /// The cluster knows too many workers.
     #[error("the cluster knows {limit} workers already; remove some")]
     TooManyWorkers {
         /// [`crate::limits::WORKERS_MAX`].
         limit: usize,
     },
-    /// Its parent is being canceled.
+    /// The parent of a new job is being canceled.
     #[error("job {0}: it is being canceled, and takes no more children")]
     NoMoreChildren(JobId),
-    /// Too many jobs descend from one.
+    /// A job has too many unfinished descendants.
     #[error("job {root}: {limit} jobs that descend from it are not over; wait for some")]
     TooManyChildren {
-        /// The job from which they descend.
+        /// The top-level job.
         root: JobId,
         /// [`crate::limits::DESCENDANTS_MAX`].
         limit: usize,
     },
-    /// Output lines would be missing.
+    /// The appended lines would leave a gap in the output.
     #[error("job {job}: line {got} was sent, line {expected} is next")]
     LineGap {
-        /// The job.
         job: JobId,
         /// The number of the next line.
         expected: u64,
         /// The number that was sent.
         got: u64,
     },
-    /// More output than a job may have, or than an entry may hold.
+    /// The output exceeds the limit per job or per entry.
     #[error("job {job}: too many output lines")]
-    TooManyLines {
-        /// The job.
-        job: JobId,
-    },
-    /// No attempt of the job could begin in time.
+    TooManyLines { job: JobId },
+    /// The job would expire before it could start.
     #[error(
         "job {job}: it would expire at {} ms, before it is due at {} ms",
         expires_at.as_ms(),
         due_at.as_ms()
     )]
     ExpiresTooEarly {
-        /// The job.
         job: JobId,
-        /// When it was to expire.
         expires_at: Timestamp,
-        /// When it could be claimed first.
+        /// The earliest time at which it could be claimed.
         due_at: Timestamp,
     },
-    /// A job that is not over is not retried.
+    /// Only a finished job can be retried.
     #[error("job {0}: it is not over yet, and is only retried when it is")]
     NotOver(JobId),
-    /// Too many queues are paused.
     #[error("{limit} queues are paused already; resume some")]
     TooManyPausedQueues {
         /// [`crate::limits::PAUSED_QUEUES_MAX`].
         limit: usize,
     },
-    /// The action has no cron, or none of this name.
     #[error("action \"{}\": it has no {}", .0.action, .0)]
     NoSuchCron(CronKey),
-    /// No cron can have this name.
     #[error("{0:?} is no name for a cron: that has 1 to 64 letters, digits, `.`, `_` or `-`")]
     BadCronName(String),
-    /// Ticks of a cron that is to go were decided meanwhile, or more have come due than were named.
+    /// The list of undecided ticks is out of date: some were processed, or more became due.
     #[error(
         "action \"{}\": the ticks of its {} are others than when this was asked for; ask again",
         .0.action, .0
     )]
     OtherTicks(CronKey),
-    /// What the changes were worked out from is not what is declared any more.
+    /// The declarations changed after the proposer computed its changes.
     #[error(
         "what the cluster declares was changed meanwhile, and has number {revision}; ask again"
     )]
@@ -251,116 +229,96 @@ pub enum Refusal {
         /// [`crate::State::revision`].
         revision: u64,
     },
-    /// One of many changes cannot be made, and so none was.
+    /// One change in a `Declare` failed, so none was applied.
     #[error("{of}: {refusal}")]
     Change {
-        /// What it is about.
+        /// A description of the changed item.
         of: String,
-        /// Why not.
         refusal: Box<Refusal>,
     },
-    /// A cron names a calendar that is not there.
+    /// A cron refers to an unknown calendar.
     #[error(
         "action \"{}\": its {cron} names the calendar \"{calendar}\", and there is none; declare it first",
         cron.action
     )]
-    NoSuchCalendar {
-        /// The calendar.
-        calendar: String,
-        /// The cron.
-        cron: CronKey,
-    },
-    /// A calendar cannot go as long as a cron names it.
+    NoSuchCalendar { calendar: String, cron: CronKey },
+    /// A calendar cannot be removed while a cron refers to it.
     #[error("calendar \"{calendar}\": the {cron} of \"{}\" names it, and so it stays", cron.action)]
     CalendarInUse {
-        /// The calendar.
         calendar: String,
-        /// The first of those crons.
+        /// The first cron that refers to it.
         cron: CronKey,
     },
     /// There is no such notifier, shared limit or check.
     #[error("{0} is not declared; check its name, or declare it with `stint apply`")]
     Undeclared(RuleKey),
-    /// Every worker has this action already.
+    /// A declared action has the name of a built-in one.
     #[error("action \"{0}\": it is built in; give yours another name")]
     BuiltInAction(String),
-    /// The action has no config.
     #[error("action \"{0}\": it has no action config")]
     NoSuchActionConfig(String),
-    /// There are too many crons.
     #[error("there are {limit} crons already; delete some")]
     TooManyCrons {
         /// [`crate::limits::crons_max`].
         limit: usize,
     },
-    /// Too many actions have a config.
     #[error("{limit} actions have an action config already; delete some")]
     TooManyActionConfigs {
         /// [`crate::limits::ACTION_CONFIGS_MAX`].
         limit: usize,
     },
-    /// Whoever proposed a cron has not worked out its next run from its anchor.
+    /// The proposer did not compute the cron's next run from its anchor.
     #[error(
         "a cron's next run at {} ms is not after its anchor at {} ms; work it out anew",
         next_run.as_ms(),
         anchor.as_ms()
     )]
-    NextRunTooEarly {
-        /// The next run that was proposed.
-        next_run: Timestamp,
-        /// The instant that it has to be after.
-        anchor: Timestamp,
-    },
-    /// The settings have changed since the jobs that were to go were chosen.
+    NextRunTooEarly { next_run: Timestamp, anchor: Timestamp },
+    /// The retention settings changed after the jobs to remove were selected.
     #[error("the settings of the job history have changed, or it is not compacted any more")]
     OtherRetention,
-    /// There is no such token, or it has been revoked.
+    /// The token does not exist or was revoked.
     #[error("token {0}: no such token")]
     NoSuchToken(TokenId),
     /// Another token has the same secret.
     #[error("token {0}: it was created before, and not like this; draw another secret")]
     TokenTaken(TokenId),
-    /// There are too many tokens.
     #[error("there are {limit} tokens already; revoke some")]
     TooManyTokens {
         /// [`crate::limits::TOKENS_MAX`].
         limit: usize,
     },
-    /// Without this token nobody could manage tokens any more, at the latest some day.
+    /// Revoking this token would eventually leave no way to manage tokens.
     #[error(
         "token {0}: it is the last one with the role admin that does not expire; create another first"
     )]
     LastAdmin(TokenId),
-    /// Whoever creates a token has it expire in the past.
+    /// The new token's expiry is in the past.
     #[error(
         "a token cannot expire at {} ms: it is {} ms already",
         expires_at.as_ms(),
         now.as_ms()
     )]
     TokenExpiresTooEarly {
-        /// When it was to expire.
         expires_at: Timestamp,
         /// The cluster's time.
         now: Timestamp,
     },
-    /// The name cannot be a user's.
     #[error(
         "user {0:?}: a user's name is not empty, and has neither a colon nor control characters"
     )]
     BadUser(String),
-    /// A token would promise what is not so.
+    /// Tokens cannot be created in an open cluster, where they would protect nothing.
     #[error(
         "the cluster is open: anybody may call it, with a token or without; close it first, by \
          `admin_token_hash` in the configuration of a replica"
     )]
     ClusterIsOpen,
-    /// The membership stays as it is.
     #[error(transparent)]
     Members(#[from] MembersRefusal),
-    /// The machines stay as they are.
     #[error(transparent)]
     Machines(#[from] MachinesRefusal),
-    /// A machine registers while its previous epoch may still be running elsewhere.
+    /// A remote worker registers while its previous epoch may still be running elsewhere.
     #[error(
         "worker {0}: this id is in use on another machine, or by a process that ended less than lease_ttl ago; if this persists, stop that worker, or let this one join with an identity of its own"
     )]
@@ -370,20 +328,19 @@ pub enum Refusal {
         "worker {0} still has its lease; if its host is off, wait until `stint worker list` shows it as dead"
     )]
     WorkerAlive(WorkerId),
-    /// What [`crate::check_labels`] says.
+    /// The error message from [`crate::check_labels`].
     #[error("{0}")]
     BadLabels(String),
-    /// A cron of `everywhere` is to be run at once, and there is nowhere.
+    /// An `everywhere` cron was run manually, but no worker is available.
     #[error(
         "action \"{0}\": no worker that offers it and matches its `where` takes jobs now; see: stint worker list"
     )]
     NoWorkerFor(String),
-    /// One job of a batch is refused, and so none was created.
+    /// One job of a batch was refused, so none was created.
     #[error("jobs[{index}]: {refusal}")]
     InBatch {
-        /// Which, counted from 0.
+        /// The job's index in the batch, from 0.
         index: usize,
-        /// Why.
         refusal: Box<Refusal>,
     },
 }

@@ -1,58 +1,51 @@
-//! Texts by name, and sets of names, as small as they can be: each job that waits has them, in the
-//! memory of every replica. A map of the standard library takes half a kilobyte for its first entry.
+//! Compact string maps and sets. Every queued job holds them in memory on every replica, and a `BTreeMap`
+//! would allocate half a kilobyte for its first entry.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::bounds::count;
 
-/// Parameters of a job by name, in the order of the names.
+/// A job's parameters, sorted by name.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Parameters(Box<[(Box<str>, Box<str>)]>);
 
 impl Parameters {
-    /// None yet.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The one of this name.
     pub fn get(&self, name: &str) -> Option<&str> {
         let at = self.find(name).ok()?;
         self.0.get(at).map(|(_, value)| &**value)
     }
 
-    /// Bytes of all, names included.
+    /// Returns the total size of the names and values.
     pub(crate) fn bytes(&self) -> u64 {
         count(self.iter().map(|(name, value)| name.len() + value.len()).sum())
     }
 
-    /// Whether there is one of this name.
     pub fn contains_key(&self, name: &str) -> bool {
         self.find(name).is_ok()
     }
 
-    /// Each with its name.
     pub fn iter(&self) -> Iter<'_> {
         self.into_iter()
     }
 
-    /// The names.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.iter().map(|(name, _)| name)
     }
 
-    /// Adds one, or puts it in the place of the former one of this name.
+    /// Adds a parameter, or replaces the value of an existing one.
     pub fn insert(&mut self, name: String, value: String) {
         let (name, value) = (name.into_boxed_str(), value.into_boxed_str());
         let at = self.find(&name);
@@ -69,10 +62,10 @@ impl Parameters {
     }
 }
 
-/// A name and its text.
+/// A name and its value.
 type Entry = (Box<str>, Box<str>);
 
-/// Each parameter with its name.
+/// An iterator over names and values.
 pub(crate) type Iter<'a> = std::iter::Map<std::slice::Iter<'a, Entry>, fn(&Entry) -> (&str, &str)>;
 
 impl<'a> IntoIterator for &'a Parameters {
@@ -99,7 +92,7 @@ impl From<&Parameters> for BTreeMap<String, String> {
 }
 
 impl FromIterator<(String, String)> for Parameters {
-    /// Of two of one name the later one counts.
+    /// If a name occurs twice, the later value wins.
     fn from_iter<I: IntoIterator<Item = (String, String)>>(all: I) -> Self {
         all.into_iter().collect::<BTreeMap<_, _>>().into()
     }
@@ -117,27 +110,23 @@ impl fmt::Debug for Parameters {
     }
 }
 
-/// Names in their order, each once.
+/// A sorted set of names.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Names(Box<[Box<str>]>);
 
 impl Names {
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Whether this is one of them.
     pub fn contains(&self, name: &str) -> bool {
         self.0.binary_search_by(|known| (**known).cmp(name)).is_ok()
     }
 
-    /// All of them.
     pub fn iter(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|name| &**name)
     }

@@ -1,31 +1,30 @@
-//! The queue of an action: how long it is, and whether it is paused.
+//! The length and pause state of an action's queue.
 
 use crate::record::Timestamp;
 
-/// That no job of an action is claimed for now.
+/// The pause of an action's queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pause {
-    /// Since when.
+    /// The time at which the pause began.
     pub at: Timestamp,
-    /// Who has said so last; empty if nobody is known.
+    /// The user who last paused the queue, or empty if the caller was anonymous.
     pub by: String,
-    /// Why, in the words of whoever has said so.
+    /// That user's explanation.
     pub reason: String,
 }
 
-/// The jobs of one action that are not over.
+/// A summary of one action's unfinished jobs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueStatus {
-    /// The action.
     pub action: String,
-    /// Since when and why none of its jobs is claimed, if so.
+    /// Set if the queue is paused.
     pub pause: Option<Pause>,
-    /// Jobs that are due and not claimed.
+    /// The number of jobs that are due and unclaimed.
     pub due: usize,
-    /// Jobs that are scheduled for later.
+    /// The number of jobs that are scheduled for later.
     pub scheduled: usize,
-    /// Jobs that run.
+    /// The number of running jobs.
     pub running: usize,
-    /// When the job that has been due for longest was scheduled.
+    /// The scheduled time of the job that has been due the longest.
     pub oldest_due: Option<Timestamp>,
 }

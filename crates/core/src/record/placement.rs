@@ -1,4 +1,4 @@
-//! Where a job runs: which workers may have it, and which of them should.
+//! Job placement: which workers may run a job, and which are preferred.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,26 +8,26 @@ use thiserror::Error;
 
 use crate::record::{Selector, Worker, WorkerId};
 
-/// What an action or a job says of where it runs. A worker has to meet both selectors; the job's
-/// preference wins over its action's.
+/// The placement constraints of an action or job. A worker must match both selectors, and the job's
+/// preference overrides the action's.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Placement {
-    /// `where`: the labels that a worker needs.
+    /// The `where` condition on worker labels.
     pub selector: Option<Selector>,
-    /// Which of the workers that could take the job gets it.
+    /// The strategy for choosing among eligible workers.
     pub prefer: Option<Prefer>,
-    /// The only worker that may run it: for the jobs of `everywhere`, and their retries.
+    /// The only worker that may run the job. Set for `everywhere` jobs and their retries.
     pub worker: Option<WorkerId>,
 }
 
 impl Placement {
-    /// What a user can write; `None` if that is nothing.
+    /// Builds a placement from user settings, or returns `None` if neither is set.
     pub fn of(selector: Option<Selector>, prefer: Option<Prefer>) -> Option<Arc<Self>> {
         let is_said = selector.is_some() || prefer.is_some();
         is_said.then(|| Arc::new(Self { selector, prefer, worker: None }))
     }
 
-    /// Whether this worker may have the job.
+    /// Checks whether this worker may run the job.
     pub fn allows(&self, worker: &Worker) -> bool {
         self.worker.is_none_or(|id| id == worker.id)
             && self.selector.as_ref().is_none_or(|selector| selector.selects(worker))
@@ -38,28 +38,28 @@ impl Placement {
         self.worker.is_some() || self.selector.as_ref().is_some_and(|it| it.fixes("host"))
     }
 
-    /// Bytes that a user has written in it.
+    /// Returns the size of the user-supplied text.
     pub(crate) fn bytes(&self) -> usize {
         self.selector.as_ref().map_or(0, |selector| selector.text().len())
     }
 }
 
-/// Decides between workers that could take a job, for [`crate::limits::PATIENCE`] after it is due.
+/// A strategy for choosing among eligible workers. It applies for [`crate::limits::PATIENCE`] after a job is
+/// due.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Prefer {
-    /// The one with the fewest runs.
+    /// Prefer the worker with the fewest runs.
     Spread,
-    /// The one with the most runs.
+    /// Prefer the worker with the most runs.
     Pack,
-    /// The one that last ran the action.
+    /// Prefer the worker that last ran the action.
     Same,
 }
 
 impl Prefer {
-    /// All there are.
     pub const ALL: [Self; 3] = [Self::Spread, Self::Pack, Self::Same];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Spread => "spread",
@@ -83,7 +83,7 @@ impl FromStr for Prefer {
     }
 }
 
-/// A text names no preference.
+/// An error from parsing a [`Prefer`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("expected \"spread\", \"pack\" or \"same\"")]
 pub struct ParsePreferError;

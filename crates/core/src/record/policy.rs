@@ -1,54 +1,49 @@
-//! What a submitter wants beside what is to be run: who goes first, of what there is one at a time,
-//! and until when it is of use.
+//! The queueing options of a job: priority, uniqueness, expiry and placement.
 
 use std::sync::Arc;
 
 use crate::record::{Placement, Span, Timestamp, WorkerId, limits};
 
-/// How a job is treated while it waits. Its retries are treated alike.
+/// The queueing options of a job. Its retries inherit them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Policy {
-    /// How far ahead of others it is in the queue.
     pub priority: Priority,
-    /// Of the jobs of its action, only one with this key is alive at a time.
+    /// At most one live job of the action may have this key.
     pub unique_key: Option<String>,
-    /// No attempt of it begins from this instant on: if it waits then, it ends.
+    /// No attempt starts at or after this time. A job that is still queued then is canceled.
     pub expires_at: Option<Timestamp>,
-    /// Where it runs, beside what its action says of that.
+    /// Placement constraints in addition to those of the action.
     pub placement: Option<Arc<Placement>>,
 }
 
 impl Policy {
-    /// The only worker that may run the job, if there is one.
+    /// Returns the only worker that may run the job, if it is pinned.
     pub fn pinned_to(&self) -> Option<WorkerId> {
         self.placement.as_ref()?.worker
     }
 }
 
-/// A place in the queue, told as a head start in time: each level above another is worth
-/// [`limits::PRIORITY_STEP`].
+/// A queue priority, implemented as a head start of [`limits::PRIORITY_STEP`] per level.
 ///
-/// So the place of a job is known when it is created and never changes, and a job of the lowest
-/// priority waits at most [`limits::PRIORITY_SPAN`] longer behind others than one of the highest:
-/// whatever comes later than that stands behind it.
+/// A job's position is therefore fixed when it is created. Starvation is impossible, because a job can only
+/// be overtaken by jobs that are due at most [`limits::PRIORITY_SPAN`] later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Priority(u8);
 
 impl Priority {
-    /// The highest.
     pub const MAX: Self = Self(100);
 
-    /// The priority of this level, from 0 to [`Self::MAX`].
+    /// Returns `None` if `level` is above [`Self::MAX`].
     pub fn new(level: u64) -> Option<Self> {
         u8::try_from(level).ok().map(Self).filter(|priority| *priority <= Self::MAX)
     }
 
-    /// From 0, the lowest, to 100.
+    /// Returns the level, from 0 (lowest) to 100.
     pub const fn level(self) -> u8 {
         self.0
     }
 
-    /// The place in the queue of a job of this priority that is due at `at`: the lower, the sooner.
+    /// Returns the queue position of a job with this priority that is due at `at`. Lower values run first.
     pub(crate) fn place(self, at: Timestamp) -> Timestamp {
         let levels = u64::from(Self::MAX.0 - self.0);
         at.plus(Span::from_ms(levels * limits::PRIORITY_STEP.as_ms()))

@@ -1,25 +1,24 @@
-//! What a run hands back to whoever submitted its job.
+//! The result that a run returns to the job's submitter.
 
 use std::sync::Arc;
 
-/// The result of a run. Of one that failed, an inline result is the reason.
+/// The result of a run. For a failed run, an inline result is the error message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum JobResult {
-    /// The result itself: at most [`crate::limits::RESULT_BYTES_MAX`].
+    /// The result itself, at most [`crate::limits::RESULT_BYTES_MAX`].
     Inline(Arc<str>),
-    /// Where a larger one is kept.
+    /// A reference to a larger result that is stored elsewhere.
     Reference {
-        /// A path or a URL: at most [`crate::limits::RESULT_LOCATION_BYTES_MAX`].
+        /// A path or URL, at most [`crate::limits::RESULT_LOCATION_BYTES_MAX`].
         location: String,
-        /// How large it is.
+        /// The size of the result.
         bytes: u64,
-        /// Its checksum.
         sha256: [u8; 32],
     },
 }
 
 impl JobResult {
-    /// Bytes of its text in an entry and in the record of its job.
+    /// Returns the size of the text that is stored in the log and the job's record.
     pub fn text_bytes(&self) -> usize {
         match self {
             Self::Inline(text) => text.len(),

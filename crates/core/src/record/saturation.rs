@@ -8,10 +8,10 @@ use std::fmt;
 
 use crate::record::{Span, Timestamp};
 
-/// How long a report holds. A saturated worker repeats it several times within this.
+/// How long a report is valid. A saturated worker repeats it several times within this period.
 pub const SATURATION_TTL: Span = Span::from_ms(15_000);
 
-/// Actions that one report can name. A machine has memory for few large jobs at once.
+/// The most actions that one report can list. A machine has memory for only a few large jobs at once.
 pub const SATURATED_ACTIONS_MAX: usize = 64;
 
 /// The reason why a worker takes no more jobs.
@@ -41,14 +41,13 @@ impl fmt::Display for Bottleneck {
 /// A saturated worker's report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Saturation {
-    /// The reason.
     pub bottleneck: Bottleneck,
     /// Actions whose runs need more memory than the worker has left. Its claims skip them, so that
     /// smaller jobs behind them in the queue can start.
     pub oversized: BTreeSet<String>,
 }
 
-/// A report as the state keeps it.
+/// A report in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Saturated {
     /// The latest report.

@@ -1,6 +1,6 @@
-//! Which workers may run a job, by their labels: `gpu && (zone != us || !spot)`.
+//! Label selectors, such as `gpu && (zone != us || !spot)`.
 //!
-//! The log holds the text, so what a text means is part of the feature level.
+//! The log stores a selector as text, so changing the grammar or its meaning needs a new feature level.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -13,9 +13,9 @@ mod parse;
 
 pub use parse::ParseSelectorError;
 
-/// A condition on labels. It is shown and compared as it was written.
+/// A condition on worker labels. It is displayed and compared by its source text.
 ///
-/// `gpu` holds if there is such a label, whatever its value. `zone != us` also holds without a zone.
+/// `gpu` matches if the label exists, with any value. `zone != us` also matches if there is no `zone` label.
 #[derive(Clone)]
 pub struct Selector(Arc<(Box<str>, Condition)>);
 
@@ -29,17 +29,17 @@ enum Condition {
 }
 
 impl Selector {
-    /// As it was written.
+    /// Returns the source text.
     pub fn text(&self) -> &str {
         &self.0.0
     }
 
-    /// Whether these labels meet it.
+    /// Checks whether these labels match.
     pub fn matches(&self, labels: &Labels) -> bool {
         self.0.1.holds(&|name| labels.get(name).map(String::as_str))
     }
 
-    /// Whether the labels of this worker meet it.
+    /// Checks whether this worker's labels match.
     pub fn selects(&self, worker: &Worker) -> bool {
         self.0.1.holds(&|name| worker.label(name))
     }
@@ -49,7 +49,7 @@ impl Selector {
         self.0.1.fixes(label)
     }
 
-    /// The first label that it requires and none of these workers has, as `gpu` or `zone=eu`.
+    /// Returns the first required label that none of these workers has, formatted as `gpu` or `zone=eu`.
     pub(crate) fn missing(&self, workers: &[&Worker]) -> Option<String> {
         self.0.1.missing(workers)
     }

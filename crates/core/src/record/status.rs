@@ -1,6 +1,6 @@
-//! The statuses of a job, and the one table of how they change.
+//! Job statuses and their transition table.
 
-/// Where a job is in its life. The names of the v0 API are [`Status::name`].
+/// The lifecycle stage of a job. [`Status::name`] gives its name in the v0 API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Status {
     /// Unclaimed, waiting to be picked up by a worker.
@@ -11,7 +11,7 @@ pub enum Status {
     Done,
     /// Completed with errors.
     Error,
-    /// To be canceled: its worker sees this and ends it.
+    /// Cancellation was requested, and its worker is stopping it.
     CancelRequest,
     /// Canceled, not fully executed.
     Cancel,
@@ -21,12 +21,11 @@ pub enum Status {
     WorkerDead,
     /// Its worker was stopped gracefully; other workers can claim the job.
     WorkerShutdown,
-    /// Its dead worker came back, and ends what is left of its run.
+    /// Its dead worker has returned and is stopping any leftover processes.
     WorkerResurrection,
 }
 
 impl Status {
-    /// Every status.
     pub const ALL: [Self; 10] = [
         Self::Waiting,
         Self::Running,
@@ -40,10 +39,10 @@ impl Status {
         Self::WorkerResurrection,
     ];
 
-    /// The transition table: whether a job of this status may become one of status `next`.
+    /// Checks whether a job may change from this status to `next`.
     ///
-    /// Each change of a job's status passes through here. A job whose worker was lost can be
-    /// canceled before somebody claims it again, as a waiting one can.
+    /// Every status change is checked here. Like a waiting job, one that lost its worker can be canceled
+    /// before it is claimed again.
     pub const fn may_become(self, next: Self) -> bool {
         match self {
             Self::Waiting => matches!(next, Self::Running | Self::Cancel | Self::Deleted),
@@ -72,12 +71,12 @@ impl Status {
         }
     }
 
-    /// Whether a worker runs the job now: it has a live lease and holds capacity.
+    /// Checks whether the job has a live lease and holds capacity.
     pub const fn is_running(self) -> bool {
         matches!(self, Self::Running | Self::CancelRequest)
     }
 
-    /// The name in the v0 API.
+    /// Returns the name used in the v0 API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Waiting => "waiting",

@@ -1,42 +1,40 @@
-//! Instants and spans of log time, and the duration texts of the v0 API.
+//! Timestamps, spans and the duration strings of the v0 API.
 
 use std::fmt;
 use std::sync::Arc;
 
 use thiserror::Error;
 
-/// An instant of the cluster's clock: milliseconds since the Unix epoch, UTC.
+/// A point in log time, in milliseconds since the Unix epoch.
 ///
 /// The leader stamps it on each entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(u64);
 
 impl Timestamp {
-    /// The beginning of time, before every other instant.
+    /// The earliest timestamp.
     pub const ZERO: Self = Self(0);
 
-    /// The instant `ms` milliseconds after the Unix epoch.
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Milliseconds since the Unix epoch.
     pub const fn as_ms(self) -> u64 {
         self.0
     }
 
-    /// This instant and `span` more; the end of time if that overflows.
+    /// Adds `span`, saturating on overflow.
     #[must_use]
     pub const fn plus(self, span: Span) -> Self {
         Self(self.0.saturating_add(span.0))
     }
 
-    /// How long it is after another; no time if it is not.
+    /// Returns the time elapsed since `earlier`, or zero if that is later.
     pub const fn since(self, earlier: Self) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }
 
-    /// Whole days since the Unix epoch: the period that a job's output is stored under.
+    /// Returns the whole days since the Unix epoch. Job output is stored by this day.
     pub fn day(self) -> u32 {
         u32::try_from(self.0 / 86_400_000).unwrap_or(u32::MAX)
     }
@@ -47,21 +45,18 @@ impl Timestamp {
 pub struct Span(u64);
 
 impl Span {
-    /// No time at all.
     pub const ZERO: Self = Self(0);
 
-    /// A span of `ms` milliseconds.
     pub const fn from_ms(ms: u64) -> Self {
         Self(ms)
     }
 
-    /// Its length in milliseconds.
     pub const fn as_ms(self) -> u64 {
         self.0
     }
 }
 
-/// As a duration is written: `1h30m`.
+/// Formats as a duration string, such as `1h30m`.
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
@@ -75,11 +70,11 @@ impl fmt::Display for Span {
     }
 }
 
-/// A duration as a client wrote it (`1h30m`), with what it means.
+/// A duration string from a client, such as `1h30m`, together with its parsed value.
 ///
-/// The text is kept because the v0 API gives it back as it came. One with days or weeks is kept in
-/// hours: whoever gets it back reads it by Go's grammar, which ends there.
-/// Many jobs have the same one, which their action gives them: clones share it.
+/// The text is kept because the v0 API returns it verbatim. Days and weeks are converted to hours, because
+/// clients parse the text with Go's grammar, which has no larger unit. Clones share their storage, since many
+/// jobs get the same value from their action.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timeout(Arc<Written>);
 
@@ -89,25 +84,24 @@ struct Written {
     span: Span,
 }
 
-/// Why a text is no duration.
+/// An error from parsing a duration.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ParseTimeoutError {
-    /// Not of the form number, unit, number, unit, and so on.
+    /// The text is not a sequence of numbers with units.
     #[error("\"{0}\" is not a duration: write it like 30s, 1h30m, 7d or 300ms")]
     Malformed(String),
-    /// A negative length of time.
     #[error("\"{0}\" is negative: a timeout must be positive")]
     Negative(String),
-    /// Longer than Go's durations can be, which is about 292 years.
+    /// The value exceeds Go's maximum duration of about 292 years.
     #[error("\"{0}\" is too long: the longest duration is about 292 years")]
     TooLong(String),
 }
 
 impl Timeout {
-    /// Reads a duration in the grammar of Go's `time.ParseDuration`, with `d` (24 hours) and `w`
-    /// (7 days) beside its units; the empty text is none.
+    /// Parses a duration in the grammar of Go's `time.ParseDuration`, extended with `d` (24 hours) and `w` (7
+    /// days). Returns `None` for an empty string.
     ///
-    /// A length below a millisecond counts as one millisecond, zero is zero.
+    /// The value is rounded up to whole milliseconds.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseTimeoutError> {
         if text.is_empty() {
             return Ok(None);
@@ -142,12 +136,11 @@ impl Timeout {
         Self(Arc::new(Written { text: text.into(), span }))
     }
 
-    /// The text that the client sent, or the same in hours.
+    /// Returns the client's text, with any days and weeks converted to hours.
     pub fn text(&self) -> &str {
         &self.0.text
     }
 
-    /// What it means.
     pub fn span(&self) -> Span {
         self.0.span
     }
@@ -162,10 +155,10 @@ impl fmt::Display for Timeout {
 /// Go's durations are 64-bit counts of nanoseconds.
 const NS_MAX: u128 = 9_223_372_036_854_775_807;
 
-/// Digits beyond these change nothing that a 64-bit count of nanoseconds can hold.
+/// More digits than this always overflow a 64-bit count of nanoseconds.
 const DIGITS_MAX: usize = 20;
 
-/// A length of time in units that Go knows.
+/// Formats a duration using only units that Go supports.
 fn in_hours(ms: u64) -> String {
     let parts = [(ms / 3_600_000, "h"), (ms / 60_000 % 60, "m"), (ms / 1_000 % 60, "s")];
     let parts = parts.into_iter().chain([(ms % 1_000, "ms")]).filter(|(count, _)| *count > 0);
@@ -173,7 +166,7 @@ fn in_hours(ms: u64) -> String {
     if text.is_empty() { "0s".to_owned() } else { text }
 }
 
-/// One `number unit` at the start of `text`: its nanoseconds, and what follows it.
+/// Parses one number and unit at the start of `text`. Returns the nanoseconds and the remaining text.
 fn term_ns(text: &str) -> Option<(u128, &str)> {
     let (whole, rest) = digits(text);
     let (fraction, rest) = match rest.strip_prefix('.') {
@@ -183,7 +176,7 @@ fn term_ns(text: &str) -> Option<(u128, &str)> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
-    // The longer names come first: "ms" also starts with "m".
+    // "ms" must come before "m", which is its prefix.
     let (unit_ns, rest) = [
         ("ns", 1_u128),
         ("us", 1_000),

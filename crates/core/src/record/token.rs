@@ -1,7 +1,7 @@
-//! A token: the right of a user to call the cluster. Users exist through their tokens.
+//! API tokens. There are no separate user records: a user is a name on a token.
 //!
-//! A cluster is open until it gets its first token, and closed from then on: for ever, and on every
-//! replica, whatever the configuration of one of them says.
+//! A cluster is open until it gets its first token. From then on it is closed, permanently and on every
+//! replica, regardless of their configuration.
 
 use std::fmt;
 
@@ -10,26 +10,25 @@ use crate::record::{Timestamp, TokenId};
 /// The user of the first token.
 pub const FIRST_USER: &str = "admin";
 
-/// How the secret of the token of a run begins; behind it stand 64 hexadecimal digits. No user's
-/// token has as many.
+/// The prefix of a run token's secret, which is followed by 64 hex digits. A user token is never that long.
 pub const RUN_TOKEN_PREFIX: &str = "stint_job_";
 
-/// What a token allows; each role may do what those before it may.
+/// The permissions of a token. Each role includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
-    /// Looks.
+    /// Has read-only access.
     Viewer,
-    /// Has work done: jobs, capacities, crons, action configs.
+    /// Can also manage jobs, capacities, crons and action configs.
     Operator,
-    /// Decides who may do what: tokens, settings, the audit log.
+    /// Can also manage tokens and settings, and read the audit log.
     Admin,
 }
 
 impl Role {
-    /// Every role, the weakest first.
+    /// All roles, least privileged first.
     pub const ALL: [Self; 3] = [Self::Viewer, Self::Operator, Self::Admin];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",
@@ -38,7 +37,7 @@ impl Role {
         }
     }
 
-    /// The role of this name.
+    /// Looks up a role by name.
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|role| role.name() == name)
     }
@@ -50,49 +49,42 @@ impl fmt::Display for Role {
     }
 }
 
-/// The SHA-256 of a token's secret. The secret has 256 random bits, so that nobody finds it from
-/// its hash by trying, and a slow hash would protect nothing more.
+/// The SHA-256 of a token's secret. The secret has 256 random bits and cannot be brute-forced, so a slow hash
+/// would add nothing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct TokenHash(pub [u8; 32]);
 
 impl fmt::Debug for TokenHash {
-    /// Logs do not need it.
+    /// Omits the hash, to keep it out of logs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("TokenHash")
     }
 }
 
-/// A token that an administrator wants to give to somebody.
+/// A request to create a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewToken {
-    /// Whose it is.
     pub user: String,
-    /// What it allows.
     pub role: Role,
-    /// By which it is known again, and named: [`TokenId::of`].
+    /// The hash of the secret, which also determines the id: see [`TokenId::of`].
     pub hash: TokenHash,
-    /// From when on it is good for nothing; `None` is never.
+    /// `None` means that it never expires.
     pub expires_at: Option<Timestamp>,
-    /// What it is for, in the administrator's words.
+    /// The administrator's note on its purpose.
     pub description: String,
 }
 
-/// A token as it stands in the log. The secret itself is nowhere.
+/// A token in the replicated state. The secret itself is not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
-    /// Its name.
     pub id: TokenId,
-    /// Whose it is.
     pub user: String,
-    /// What it allows.
     pub role: Role,
-    /// By which it is known again.
     pub hash: TokenHash,
-    /// When it was created.
     pub created_at: Timestamp,
-    /// From when on it is good for nothing; `None` is never.
+    /// `None` means that it never expires.
     pub expires_at: Option<Timestamp>,
-    /// What it is for.
+    /// The administrator's note on its purpose.
     pub description: String,
 }
 
@@ -102,17 +94,17 @@ impl Token {
         Self { id: TokenId::of(hash), user, role, hash, created_at, expires_at, description }
     }
 
-    /// Whether it is of use at this instant.
+    /// Checks that the token has not expired at `instant`.
     pub fn is_valid_at(&self, instant: Timestamp) -> bool {
         self.expires_at.is_none_or(|end| instant < end)
     }
 
-    /// Whether it can be used to manage tokens for ever: of these there is always one.
+    /// Checks whether this is a non-expiring admin token. A closed cluster always has at least one.
     pub(crate) fn is_lasting_admin(&self) -> bool {
         self.role == Role::Admin && self.expires_at.is_none()
     }
 
-    /// Whether this is the token that an equal command has created before.
+    /// Checks whether an identical command created this token.
     pub(crate) fn is_created_by(&self, new: &NewToken) -> bool {
         *self == Self::new(new.clone(), self.created_at)
     }

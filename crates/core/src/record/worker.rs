@@ -1,4 +1,4 @@
-//! A worker as the log knows it: alive, dead or gone, with its capacity and what it runs.
+//! The worker record: liveness, capacity and runs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use crate::record::{
     Machine, Saturated, Span, Timestamp, WorkerId,
 };
 
-/// Whether a worker can be relied upon.
+/// The liveness of a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WorkerStatus {
     /// It renews its lease.
     Running,
     /// Its lease expired. It keeps the runs that have a `disconnect_timeout`.
     Dead,
-    /// It said goodbye.
+    /// It shut down gracefully.
     Shutdown,
 }
 
 impl WorkerStatus {
-    /// The name in the v0 API.
+    /// Returns the name used in the v0 API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Running => "running",
@@ -30,82 +30,82 @@ impl WorkerStatus {
     }
 }
 
-/// A worker as it stands in the log.
+/// A worker in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Worker {
-    /// Its name: its replica's, or the one that it has joined with.
+    /// The id of its replica, or the id that it joined with as a remote worker.
     pub id: WorkerId,
-    /// Its current or last life; 0 for a machine that has joined and not registered yet.
+    /// Its current or last epoch. 0 for a remote worker that has joined but not yet registered.
     pub epoch: Epoch,
-    /// The registration that began this life.
+    /// The registration that started this epoch.
     pub incarnation: Incarnation,
-    /// Whether it lives.
     pub status: WorkerStatus,
-    /// Whether nothing of its former lives runs any more; it claims nothing before.
+    /// Whether it has confirmed that no process from its earlier epochs is running. It cannot claim until
+    /// then.
     pub is_confirmed: bool,
-    /// The actions that it offers. They are most of a record, of which each event keeps a copy.
+    /// The actions that it offers. Shared, because they make up most of the record and each event holds a
+    /// copy.
     pub actions: Arc<BTreeMap<String, ActionOffer>>,
-    /// What it says of the declared actions; nothing if it accepts none.
+    /// The declared actions that it accepts, or `None` if it accepts none.
     pub declared: Option<DeclaredOffer>,
-    /// The number of the offer that they are from; 0 for those that it registered with.
+    /// The number of its last offer, or 0 if it has made none since registering.
     pub offer_number: u64,
-    /// What it said that it has.
+    /// The capacity that the worker reported.
     pub capacity_declared: CapacityMap,
-    /// What an operator has set instead. It holds in its next lives, too, whatever they declare.
+    /// An operator's override of the capacity. It also applies in later epochs.
     pub capacity_set: Option<CapacityMap>,
-    /// What its running jobs hold.
+    /// The capacity that its running jobs hold.
     pub capacity_in_use: CapacityMap,
-    /// What it runs, and under which lease.
+    /// Its running jobs and their leases.
     pub runs: BTreeMap<JobId, LeaseId>,
     /// Its runs up to this lease are disconnected runs of earlier epochs. 0 if it inherited none.
     pub inherited_up_to: LeaseId,
-    /// Its claims in this epoch. Counted only for a machine with [`Profile::keeps_runs`].
+    /// Its claims in this epoch. Counted only for a remote worker with [`Profile::keeps_runs`].
     pub claims: Claims,
-    /// How long its lease lasts after a renewal.
+    /// The duration of its lease after each renewal.
     pub ttl: Span,
-    /// How many renewals this worker has had in all its lives, registrations counted.
+    /// The number of renewals and registrations over all its epochs.
     pub renewal: u64,
-    /// When its lease ends unless it renews it, in log time. Of a machine that is gone: since when.
+    /// The log time at which its lease ends unless renewed. For an absent remote worker, the start of its
+    /// absence.
     pub heartbeat_expiration: Timestamp,
-    /// Since when it takes no more jobs, if an operator wants that; in its next life, too.
+    /// Set while an operator has stopped it from claiming. This also applies in later epochs.
     pub draining: Option<Draining>,
     /// Its last report that it cannot take more jobs, which may have expired.
     pub saturated: Option<Arc<Saturated>>,
-    /// What else it says of itself; nothing below the fifth level.
+    /// `None` below feature level 5.
     pub profile: Option<Arc<Profile>>,
-    /// Its identity, if it is no replica's worker.
+    /// Its identity, if it is a remote worker.
     pub machine: Option<Arc<Machine>>,
 }
 
-/// What a worker says of itself beside its actions and its capacity.
+/// The information that a worker reports in addition to its actions and capacity.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Profile {
-    /// Its own labels.
+    /// The labels from its own configuration.
     pub labels: Labels,
-    /// How many jobs it runs at once.
+    /// The most jobs that it runs at once.
     pub runs_max: u32,
-    /// The version of its program.
     pub version: String,
-    /// What its operator should know. The state keeps the first [`crate::limits::WARNINGS_MAX`].
+    /// Warnings for the operator. The state keeps the first [`crate::limits::WARNINGS_MAX`].
     pub warnings: Vec<String>,
-    /// The same when it starts again where it was, and another where its identity was copied to.
-    /// 0 for the worker of a replica.
+    /// A fingerprint of the installation. It is stable across restarts, and differs if the identity is copied
+    /// elsewhere. 0 for the worker of a replica.
     pub place: u64,
-    /// Whether it implements `disconnect_timeout`. Never set below the sixth level.
+    /// Whether it implements `disconnect_timeout`. Never set below feature level 6.
     pub keeps_runs: bool,
 }
 
-/// A worker that takes no more jobs.
+/// The drain state of a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Draining {
-    /// Since when.
     pub since: Timestamp,
-    /// What it runs then is stopped; `None` is never.
+    /// The time at which its remaining runs are stopped. `None` lets them finish.
     pub stops_at: Option<Timestamp>,
 }
 
 impl Worker {
-    /// A machine that has joined and has had no life yet.
+    /// Creates the record of a remote worker that has joined but not yet registered.
     pub(crate) fn admitted(id: WorkerId, machine: Machine) -> Self {
         Self {
             id,
@@ -132,52 +132,52 @@ impl Worker {
         }
     }
 
-    /// Its labels: those of its invitation over its own.
+    /// Returns all its labels. Labels from its invitation override its own.
     pub fn labels(&self) -> Labels {
         let own = self.profile.iter().flat_map(|profile| &profile.labels);
         let given = self.machine.iter().flat_map(|machine| &machine.labels);
         own.chain(given).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
-    /// The value of one of them.
+    /// Returns the value of one label.
     pub fn label(&self, name: &str) -> Option<&str> {
         let given = self.machine.as_ref().and_then(|machine| machine.labels.get(name));
         given.or_else(|| self.profile.as_ref()?.labels.get(name)).map(String::as_str)
     }
 
-    /// Whether it is a machine that was shut out.
+    /// Checks whether it is a revoked remote worker.
     pub fn is_revoked(&self) -> bool {
         self.machine.as_ref().is_some_and(|machine| machine.is_revoked)
     }
 
-    /// Whether it lives and may claim, unless it is draining.
+    /// Checks whether it is alive, confirmed and not revoked. It may still be draining.
     pub fn is_ready(&self) -> bool {
         self.status == WorkerStatus::Running && self.is_confirmed && !self.is_revoked()
     }
 
-    /// Whether it runs fewer jobs than it says that it can.
+    /// Checks whether it is running fewer jobs than its maximum.
     pub(crate) fn has_room(&self) -> bool {
         let runs = u32::try_from(self.runs.len()).unwrap_or(u32::MAX);
         self.profile.as_ref().is_none_or(|profile| runs < profile.runs_max)
     }
 
-    /// Returns its report that it cannot take more jobs, if one holds at `now`.
+    /// Returns its saturation report, if one is valid at `now`.
     pub fn saturated_at(&self, now: Timestamp) -> Option<&Saturated> {
         let is_running = self.status == WorkerStatus::Running;
         self.saturated.as_deref().filter(|saturated| is_running && now < saturated.until)
     }
 
-    /// What it has.
+    /// Returns its effective capacity.
     pub fn capacity(&self) -> &CapacityMap {
         self.capacity_set.as_ref().unwrap_or(&self.capacity_declared)
     }
 
-    /// Whether it may claim and speak for jobs in `epoch`.
+    /// Checks whether it is alive and `epoch` is its current epoch.
     pub fn is_alive_in(&self, epoch: Epoch) -> bool {
         self.status == WorkerStatus::Running && self.epoch == epoch
     }
 
-    /// Whether a job that takes `need` fits beside what it runs.
+    /// Checks whether `need` fits into its free capacity.
     pub fn fits(&self, need: &CapacityMap) -> bool {
         self.capacity().fits(&self.capacity_in_use, need)
     }

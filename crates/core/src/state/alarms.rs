@@ -1,4 +1,4 @@
-//! The live jobs that are to start or to end by an instant, and those that have not.
+//! An index of the live jobs that have a `late` or `slow` alarm.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ pub(crate) struct Alarms {
 }
 
 impl Alarms {
-    /// The alarm of a job is what it is now, and was this before.
+    /// Updates the index after a job's alarm changed from `before`.
     pub(crate) fn follow(&mut self, before: Alarm, job: &Job) {
         if before == job.alarm {
             return;
@@ -33,7 +33,7 @@ impl Alarms {
 }
 
 impl State {
-    /// The jobs that are late or, if they run, slow; first the one that has been for longest.
+    /// Returns the late and slow jobs, longest overdue first.
     pub fn overdue(&self) -> impl ExactSizeIterator<Item = &Arc<Job>> {
         self.alarms.raised.iter().map(|(_, id)| self.expect_job(*id))
     }

@@ -1,4 +1,4 @@
-//! The calendars of the cluster, and what they say of a cron.
+//! Calendar queries.
 
 use std::sync::Arc;
 
@@ -6,17 +6,17 @@ use crate::record::{Calendar, CronPolicy, KeptDays, bounds, limits};
 use crate::state::State;
 
 impl State {
-    /// A calendar.
     pub fn calendar(&self, name: &str) -> Option<&Arc<Calendar>> {
         self.calendars.get(name)
     }
 
-    /// All calendars in the order of their names.
+    /// Returns all calendars, sorted by name.
     pub fn calendars(&self) -> impl ExactSizeIterator<Item = &Arc<Calendar>> {
         self.calendars.values()
     }
 
-    /// The days on which a cron of this policy has jobs; `None` if it names no calendars, and has them on all.
+    /// Returns the days on which a cron with this policy runs, or `None` if it has no calendars and runs on
+    /// all days.
     pub fn kept_days(&self, policy: &CronPolicy) -> Option<KeptDays> {
         let CronPolicy { except, only, .. } = policy;
         let named = |names: &std::collections::BTreeSet<String>| {
@@ -28,7 +28,7 @@ impl State {
         })
     }
 
-    /// Whether the calendars are within their limits, and each that a cron names is there.
+    /// Checks that the calendars are within their limits, and that every calendar a cron refers to exists.
     pub(crate) fn are_calendars_right(&self) -> bool {
         let is_within = |calendar: &Arc<Calendar>| bounds::calendar_within_limits(calendar).is_ok();
         self.calendars.len() <= limits::CALENDARS_MAX

@@ -1,17 +1,17 @@
-//! All crons: by action and name, and in the order in which they are due.
+//! Stores the crons, indexed by key, id and due time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::record::{Cron, CronId, CronKey, Timestamp};
 
-/// An idle cron costs nothing here: only the first that is due is ever looked at.
+/// All crons. Idle crons cost no time, because only the earliest due time is checked.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Crons {
     by_key: BTreeMap<CronKey, Arc<Cron>>,
-    /// When each is due that is not paused and has a next tick.
+    /// The due time of each unpaused cron that has a next tick.
     due: BTreeSet<(Timestamp, CronKey)>,
-    /// Jobs know their cron by its id.
+    /// Maps ids to keys, because jobs refer to their cron by id.
     by_id: BTreeSet<(CronId, CronKey)>,
     bytes: u64,
 }
@@ -21,7 +21,7 @@ impl Crons {
         self.by_key.get(key)
     }
 
-    /// Which of the crons of an action has this id.
+    /// Returns the key of the action's cron with this id.
     pub(crate) fn key_of(&self, action: &str, id: CronId) -> Option<CronKey> {
         let (found, key) = self.by_id.range((id, CronKey::from(action))..).next()?;
         (*found == id && key.action == action).then(|| key.clone())
@@ -35,18 +35,18 @@ impl Crons {
         self.by_key.values()
     }
 
-    /// Those of one action, the one without a name first.
+    /// Returns the crons of one action, the unnamed one first.
     pub(crate) fn of_action(&self, action: &str) -> impl Iterator<Item = &Arc<Cron>> {
         let from = self.by_key.range(CronKey::from(action)..);
         from.take_while(move |(key, _)| key.action == action).map(|(_, cron)| cron)
     }
 
-    /// Bytes that clients have written in all crons.
+    /// Returns the total size of the client-supplied data.
     pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes the place of the former cron of this action and name, and gives that one back.
+    /// Inserts a cron, and returns the one that it replaces.
     pub(crate) fn put(&mut self, cron: Arc<Cron>) -> Option<Arc<Cron>> {
         let key = cron.key();
         let former = self.remove(&key);
@@ -69,9 +69,9 @@ impl Crons {
         Some(cron)
     }
 
-    /// Changes the ticks of a cron that exists, and nothing that its client wrote.
+    /// Updates an existing cron. `f` must not change any client-supplied field.
     pub(crate) fn change(&mut self, key: &CronKey, f: impl FnOnce(&mut Cron)) -> Arc<Cron> {
-        let cron = self.by_key.get_mut(key).expect("the cron was found before");
+        let cron = self.by_key.get_mut(key).expect("the caller checked that the cron exists");
         let before = cron.due();
         f(Arc::make_mut(cron));
         let (cron, after) = (Arc::clone(cron), cron.due());
@@ -86,18 +86,18 @@ impl Crons {
         cron
     }
 
-    /// When the first is due.
+    /// Returns the earliest due time.
     pub(crate) fn first_due(&self) -> Option<Timestamp> {
         self.due.first().map(|(due, _)| *due)
     }
 
-    /// Those that are due at `now`, the first first.
+    /// Returns the crons that are due at `now`, earliest first.
     pub(crate) fn due(&self, now: Timestamp) -> impl Iterator<Item = &Arc<Cron>> {
         let is_due = move |entry: &&(Timestamp, CronKey)| entry.0 <= now;
         self.due.iter().take_while(is_due).filter_map(|(_, key)| self.get(key))
     }
 
-    /// Whether everything that follows from the crons is in step with them.
+    /// Checks that the indexes match the crons.
     pub(crate) fn is_consistent(&self) -> bool {
         let due = self.values().filter_map(|cron| Some((cron.due()?, cron.key())));
         let bytes = self.values().map(|cron| cron.bytes()).fold(0, u64::saturating_add);

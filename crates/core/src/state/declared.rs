@@ -1,4 +1,4 @@
-//! The declared actions, and which worker runs them.
+//! Stores the declared actions, and determines which workers run them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use crate::record::{ActionOffer, CronId, DeclaredAction, Event, Level, Worker, b
 use crate::state::State;
 use crate::state::queue::behind;
 
-/// An idle declared action costs nothing but its memory: nothing walks over all of them.
+/// The declared actions. Idle ones cost only memory, because no command iterates over all of them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Declared {
     by_name: BTreeMap<String, Arc<DeclaredAction>>,
@@ -17,11 +17,10 @@ pub(crate) struct Declared {
     bytes: u64,
 }
 
-/// An action that is declared, and one of the same name that is leaving: there is one of them at most.
+/// The declared and the leaving action of one name. At most one of them is set.
 pub(crate) type Both = (Option<Arc<DeclaredAction>>, Option<Arc<DeclaredAction>>);
 
 impl Declared {
-    /// The declared actions, and those that are leaving.
     pub(crate) fn from_parts(
         declared: Vec<Arc<DeclaredAction>>,
         leaving: Vec<Arc<DeclaredAction>>,
@@ -37,7 +36,7 @@ impl Declared {
         self.by_name.get(name)
     }
 
-    /// The one that jobs of this name run, which may be leaving.
+    /// Returns the definition that jobs of this action run, even if the action has been removed.
     pub(crate) fn of_jobs(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
         self.by_name.get(name).or_else(|| self.leaving.get(name))
     }
@@ -46,7 +45,7 @@ impl Declared {
         self.by_name.values()
     }
 
-    /// The names of the first of them behind this one.
+    /// Returns up to `max` action names that sort after `after`.
     pub(crate) fn behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
         behind(&self.by_name, after, max)
     }
@@ -55,17 +54,17 @@ impl Declared {
         self.leaving.values()
     }
 
-    /// How many there are, with those that are leaving.
+    /// Returns the number of actions, including leaving ones.
     pub(crate) fn len(&self) -> usize {
         self.by_name.len() + self.leaving.len()
     }
 
-    /// Bytes of all texts.
+    /// Returns the total size of the actions' strings.
     pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes the place of the former one of this name.
+    /// Adds an action, replacing any declared or leaving action of the same name.
     pub(crate) fn put(&mut self, action: Arc<DeclaredAction>) {
         self.forget(&action.name);
         if let Some(former) = self.by_name.remove(&action.name) {
@@ -75,7 +74,7 @@ impl Declared {
         self.by_name.insert(action.name.clone(), action);
     }
 
-    /// Removes an action, or has it leave with its last job. Says whether there was one.
+    /// Removes an action, or marks it as leaving if it has jobs. Returns whether it was declared.
     pub(crate) fn remove(&mut self, name: &str, has_jobs: bool) -> bool {
         let Some(action) = self.by_name.remove(name) else { return false };
         if has_jobs {
@@ -86,12 +85,12 @@ impl Declared {
         true
     }
 
-    /// What there is of this name: the declared one, and the one that is leaving.
+    /// Returns the entries for this name, for [`Self::put_back`].
     pub(crate) fn both(&self, name: &str) -> Both {
         (self.by_name.get(name).cloned(), self.leaving.get(name).cloned())
     }
 
-    /// Has of this name what there was before.
+    /// Restores the entries for this name.
     pub(crate) fn put_back(&mut self, name: &str, (declared, leaving): Both) {
         self.remove(name, false);
         self.forget(name);
@@ -107,7 +106,7 @@ impl Declared {
         }
     }
 
-    /// Whether what follows from the actions is in step with them, and none is there twice.
+    /// Checks that the keys and the byte count match the actions, and that none is both declared and leaving.
     pub(crate) fn is_consistent(&self) -> bool {
         let all = || self.by_name.iter().chain(&self.leaving);
         all().all(|(name, action)| *name == action.name)
@@ -117,7 +116,7 @@ impl Declared {
     }
 }
 
-/// Bytes of what was written of an action.
+/// Returns the total size of an action's strings.
 pub(crate) fn bytes_of(action: &DeclaredAction) -> u64 {
     let DeclaredAction { name, set, number: _, definition, offer } = action;
     let texts = name.len() + set.len() + definition.len() + bounds::bytes_of(offer);
@@ -125,51 +124,52 @@ pub(crate) fn bytes_of(action: &DeclaredAction) -> u64 {
 }
 
 impl State {
-    /// The number of changes to what the cluster declares: actions, crons, action configs and calendars,
-    /// whoever made them. 0 as long as the cluster has a level that knows no declared actions.
+    /// Returns the number of changes to actions, crons, action configs, calendars and rules, from any source.
+    /// It stays 0 below feature level 3.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// The number up to which a worker has to look to know all declared actions; 0 if there never was any.
+    /// Returns the revision that a worker must reach to know all declared actions, or 0 if none was ever
+    /// declared.
     pub fn declared_number(&self) -> u64 {
         self.declared_number
     }
 
-    /// A declared action.
     pub fn declared_action(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
         self.declared.get(name)
     }
 
-    /// All declared actions in the order of their names.
+    /// Returns all declared actions, sorted by name.
     pub fn declared_actions(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredAction>> {
         self.declared.values()
     }
 
-    /// The actions that are declared no more, but have jobs that are not over.
+    /// Returns the removed actions that still have unfinished jobs.
     pub fn leaving_actions(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredAction>> {
         self.declared.leaving()
     }
 
-    /// What an action is to a worker that would run its jobs; `None` if it runs none of them. What the
-    /// worker's own operator has written wins over what is declared.
+    /// Returns the offer under which a worker would run an action, or `None` if it does not run it. An action
+    /// in the worker's own configuration overrides a declared one.
     pub fn offer_by<'a>(&'a self, worker: &'a Worker, action: &str) -> Option<&'a ActionOffer> {
         worker.actions.get(action).or_else(|| self.declared_offer_by(worker, action))
     }
 
-    /// Whether the worker offers the action and meets its `where`.
+    /// Checks whether the worker offers the action and matches its `where`.
     pub fn may_run(&self, worker: &Worker, action: &str) -> bool {
         self.offer_by(worker, action).is_some_and(|offer| offer.allows(worker))
     }
 
-    /// [`Self::offer_by`] of an action that is none of the worker's own.
+    /// Like [`Self::offer_by`], but considers only declared actions.
     pub(crate) fn declared_offer_by(&self, worker: &Worker, action: &str) -> Option<&ActionOffer> {
         let looked = worker.declared.as_ref()?;
         let action = self.declared.of_jobs(action)?;
         looked.accepts(action).then_some(&action.offer)
     }
 
-    /// Counts a change to what is declared, and lets go of the actions whose last job is over.
+    /// Increments the revision if the events changed a declaration, and drops removed actions whose last job
+    /// finished.
     pub(crate) fn follow_declarations(&mut self, events: &[Event]) {
         let is_counted = |event: &Event| {
             let is_new = matches!(event, Event::ActionsDeclared { .. });

@@ -1,4 +1,4 @@
-//! Who belongs to whom among the jobs that are not over.
+//! Indexes the parent and child relations of live jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,14 +6,14 @@ use std::sync::Arc;
 use crate::record::{Job, JobId, TokenHash, TokenId, limits};
 use crate::state::State;
 
-/// Who belongs to whom. All of it follows from the jobs.
+/// The parent and child indexes, all derived from the jobs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Family {
     /// The live children of each live job that has some.
     children: BTreeMap<JobId, BTreeSet<JobId>>,
-    /// How many live jobs descend from each job that is itself nobody's child.
+    /// The number of live descendants of each top-level job.
     pub(crate) descendants: BTreeMap<JobId, usize>,
-    /// The jobs that wait for their last child.
+    /// The jobs that are only waiting for their children.
     pub(crate) ending: BTreeSet<JobId>,
     /// The jobs whose current run has a token.
     pub(crate) tokens: BTreeMap<TokenId, JobId>,
@@ -57,7 +57,8 @@ impl Family {
         self.tokens.iter().map(|(token, job)| (*token, *job))
     }
 
-    /// Keeps in step with a job whose record has changed.
+    /// Updates the indexes after a job changed. `before` holds its previous token, and whether it had an
+    /// `ending`.
     pub(crate) fn follow(&mut self, before: (Option<TokenHash>, bool), job: &Job) {
         let (token, was_ending) = before;
         if token != job.token {
@@ -87,24 +88,24 @@ impl Family {
 }
 
 impl State {
-    /// The jobs from whom `id` descends, the nearest first. More than there may be are not told.
+    /// Returns the ancestors of a job, nearest first. Stops one past the nesting limit.
     pub fn ancestors(&self, id: JobId) -> impl Iterator<Item = &Arc<Job>> {
         let parent = |job: &&Arc<Job>| job.parent.and_then(|id| self.jobs.get(&id));
         let first = self.jobs.get(&id).and_then(|job| parent(&job));
         std::iter::successors(first, parent).take(limits::GENERATIONS_MAX + 1)
     }
 
-    /// The oldest of its ancestors, or the job itself.
+    /// Returns the top-level ancestor of a job, or the job itself.
     pub(crate) fn root_of(&self, id: JobId) -> JobId {
         self.ancestors(id).last().map_or(id, |root| root.id)
     }
 
-    /// The job whose current run has this token.
+    /// Returns the job whose current run has this token.
     pub fn job_of_token(&self, token: TokenId) -> Option<&Arc<Job>> {
         self.family.tokens.get(&token).and_then(|id| self.jobs.get(id))
     }
 
-    /// The live children of a job, in the order of their ids.
+    /// Returns the live children of a job, sorted by id.
     pub fn children(&self, parent: JobId) -> impl ExactSizeIterator<Item = JobId> {
         self.family.of(parent)
     }

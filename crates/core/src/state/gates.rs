@@ -1,7 +1,7 @@
-//! How much of each limit of the cluster is in use. A job starts if all gates of its action are open.
+//! Tracks the usage of cluster-wide limits. A job can start only if every limiter of its action admits it.
 //!
-//! A job counts for as long as it holds a lease. Its processes are gone before the log ends that, so a limit
-//! holds for processes as it does for records. One that only waits for its children holds nothing.
+//! A job counts while it holds a lease. Its processes end before the log releases the lease, so a limit also
+//! holds for actual processes. A job that is only waiting for its children does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ use crate::state::WaitReason;
 
 #[derive(Debug, Clone, Eq, Default)]
 pub(crate) struct Gates {
-    /// By a number that stays the same when other gates are removed.
+    /// The limiters, keyed by a number that is stable when others are removed.
     all: BTreeMap<usize, Gate>,
-    /// Numbers in `all`, for each action that has any limit.
+    /// The keys into `all` for each action that has a limit.
     of_action: BTreeMap<String, Vec<usize>>,
-    /// The empty buckets, in the order in which they have a start again.
+    /// The empty token buckets, ordered by the time of their next token.
     opening: BTreeSet<(Timestamp, usize)>,
 }
 
@@ -25,7 +25,7 @@ struct Gate {
     bucket: Bucket,
 }
 
-/// Ignores the numbers of the gates: they have gaps after a removal, and none after a restart.
+/// Ignores the limiters' numbers, which have gaps after a removal but not after a restart.
 impl PartialEq for Gates {
     fn eq(&self, other: &Self) -> bool {
         let is_same = |mine: &usize, theirs: &usize| self.all.get(mine) == other.all.get(theirs);
@@ -41,11 +41,11 @@ impl PartialEq for Gates {
     }
 }
 
-/// How many jobs one claim has taken through each gate so far.
+/// The number of jobs that the current claim has taken so far, per limiter.
 pub(crate) type Passed = BTreeMap<usize, u64>;
 
 impl Gates {
-    /// Those of these shared limits and actions, through which no job has gone yet.
+    /// Creates the limiters for these shared limits and actions, with no running jobs counted yet.
     pub(crate) fn new<'a>(
         pools: impl Iterator<Item = (&'a str, Limit)>,
         actions: &BTreeMap<String, ActionLimits>,
@@ -97,17 +97,17 @@ impl Gates {
         }
     }
 
-    /// Those that the jobs of an action go through.
+    /// Returns the limiters that apply to an action.
     pub(crate) fn of(&self, action: &str) -> &[usize] {
         self.of_action.get(action).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether the action has a limit of any kind.
+    /// Checks whether the action has a limit of any kind.
     pub(crate) fn is_limited(&self, action: &str) -> bool {
         self.of_action.contains_key(action)
     }
 
-    /// What the first of these says that lets no further job through.
+    /// Returns the wait reason from the first of these limiters that admits no further job.
     pub(crate) fn closed(
         &self,
         gates: &[usize],
@@ -127,18 +127,18 @@ impl Gates {
         })
     }
 
-    /// Counts a job of the action that runs, or one that does no longer.
+    /// Updates the running counts when a run of the action starts or ends.
     pub(crate) fn count_run(&mut self, action: &str, is_running: bool) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(at).expect("an action has gates that there are");
+            let gate = self.all.get_mut(at).expect("an action's limiters exist");
             gate.running = if is_running { gate.running + 1 } else { gate.running - 1 };
         }
     }
 
-    /// A job of the action starts, which its rates count.
+    /// Takes a token from each of the action's rate limits.
     pub(crate) fn count_start(&mut self, action: &str, now: Timestamp) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(at).expect("an action has gates that there are");
+            let gate = self.all.get_mut(at).expect("an action's limiters exist");
             if let Some(rate) = gate.limit.rate {
                 rate.take(&mut gate.bucket, now);
                 self.opening.extend(gate.bucket.opens_at.map(|opens_at| (opens_at, *at)));
@@ -146,12 +146,12 @@ impl Gates {
         }
     }
 
-    /// When the first empty bucket has a start again.
+    /// Returns the earliest time at which an empty bucket gets a token.
     pub(crate) fn next_opening(&self) -> Option<Timestamp> {
         self.opening.first().map(|(at, _)| *at)
     }
 
-    /// Says whether an empty bucket has come to have a start by now.
+    /// Reopens the empty buckets that have a token again at `now`. Returns whether there were any.
     pub(crate) fn open(&mut self, now: Timestamp) -> bool {
         let before = self.opening.len();
         while self.next_opening().is_some_and(|at| at <= now) {
@@ -162,7 +162,7 @@ impl Gates {
         self.opening.len() < before
     }
 
-    /// The buckets that were ever used, each with its limit.
+    /// Returns the buckets that have ever been used, each with its limit.
     pub(crate) fn buckets(&self) -> impl Iterator<Item = (&Bucket, Limit)> {
         self.all
             .values()

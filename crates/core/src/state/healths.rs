@@ -1,4 +1,4 @@
-//! How all actions, schedules and checks are doing, and which of their alarms is due first.
+//! Stores the health of all actions, schedules and checks, indexed by alarm deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,12 +16,12 @@ pub(crate) struct Healths {
 struct Index {
     due: BTreeSet<(Timestamp, Subject)>,
     troubled: BTreeSet<Subject>,
-    /// The failing subjects, by the first job of the line of retries that failed last.
+    /// The failing subjects, by the first job of the retry chain that failed last.
     by_line: BTreeSet<(JobId, Subject)>,
 }
 
 impl Healths {
-    /// Adds that of a subject which has none.
+    /// Inserts the record of a subject that does not have one yet.
     pub(crate) fn put(&mut self, health: Arc<Health>) {
         self.index.insert(&health);
         self.by_subject.insert(health.subject.clone(), health);
@@ -33,7 +33,7 @@ impl Healths {
         }
     }
 
-    /// Changes that of a subject, which may have none yet.
+    /// Updates a subject's record, creating it if necessary.
     pub(crate) fn change<T>(&mut self, subject: &Subject, f: impl FnOnce(&mut Health) -> T) -> T {
         let Some(health) = self.by_subject.get_mut(subject) else {
             self.put(Arc::new(Health::new(subject.clone())));
@@ -49,7 +49,7 @@ impl Healths {
         self.index.due.first()
     }
 
-    /// What is failing because of the line of retries that begins with this job.
+    /// Returns the subject that is failing because of the retry chain that starts with `first`.
     pub(crate) fn of_line(&self, first: JobId) -> Option<&Subject> {
         let (line, subject) =
             self.index.by_line.range((first, Subject::Action(String::new()))..).next()?;
@@ -81,17 +81,17 @@ fn line_of(health: &Health) -> Option<JobId> {
 }
 
 impl State {
-    /// How a subject is doing; `None` if it has not run and nothing is expected of it.
+    /// Returns a subject's health, or `None` if it has never run and has no `expect_every`.
     pub fn health(&self, subject: &Subject) -> Option<&Arc<Health>> {
         self.healths.by_subject.get(subject)
     }
 
-    /// The same of all: actions, then schedules, then checks.
+    /// Returns the health of all subjects: actions, then schedules, then checks.
     pub fn healths(&self) -> impl ExactSizeIterator<Item = &Arc<Health>> {
         self.healths.by_subject.values()
     }
 
-    /// Those that need somebody. How many others there are makes no difference.
+    /// Returns the subjects that are failing, missing or slow, without visiting the healthy ones.
     pub fn troubled(&self) -> impl Iterator<Item = &Arc<Health>> {
         self.healths.index.troubled.iter().filter_map(|subject| self.health(subject))
     }

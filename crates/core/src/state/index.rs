@@ -1,5 +1,4 @@
-//! Live jobs in the order of lists: by scheduled time, per action and per worker; and how many there
-//! are of each shape.
+//! Secondary indexes and counters over the live jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +8,7 @@ use crate::state::{ListKey, Shape};
 
 type Keys = BTreeSet<ListKey>;
 
-/// A job behind the worker that it is for, and the cron that it comes from.
+/// A pinned job, sorted by its worker and then by its cron.
 type Pin = (WorkerId, Option<CronId>, JobId);
 
 fn pin_of(job: &Job) -> Option<Pin> {
@@ -20,17 +19,17 @@ fn pin_of(job: &Job) -> Option<Pin> {
 pub(crate) struct Index {
     by_action: BTreeMap<String, Keys>,
     by_worker: BTreeMap<WorkerId, Keys>,
-    /// Those that come from crons, by their action and their cron.
+    /// The jobs of crons, by action and cron id.
     by_cron: BTreeMap<String, BTreeMap<CronId, BTreeSet<JobId>>>,
-    /// By action and [`Shape::unpinned`].
+    /// The number of jobs by action and [`Shape::unpinned`].
     shapes: BTreeMap<String, BTreeMap<Shape, usize>>,
-    /// Those that are for one worker alone.
+    /// The jobs that are pinned to one worker.
     pinned: BTreeSet<Pin>,
-    /// By action and unique key.
+    /// The jobs by action and unique key.
     unique: BTreeMap<String, BTreeMap<String, JobId>>,
-    /// How many jobs of an action run.
+    /// The number of running jobs by action.
     running: BTreeMap<String, usize>,
-    /// How many jobs have a status; none is not there.
+    /// The number of jobs by status. Zero counts are omitted.
     statuses: BTreeMap<Status, usize>,
 }
 
@@ -59,7 +58,7 @@ impl Index {
         if let Some(key) = &job.policy.unique_key {
             let keys = self.unique.entry(job.spec.action.clone()).or_default();
             let other = keys.insert(key.clone(), job.id);
-            assert!(other.is_none(), "job {}: {other:?} has its unique key", job.id);
+            assert!(other.is_none(), "job {} has the same unique key as {other:?}", job.id);
         }
         self.set_running(&job.spec.action, false, job.status.is_running());
         self.set_status(None, Some(job.status));
@@ -113,32 +112,32 @@ impl Index {
         self.set_status(Some(job.status), None);
     }
 
-    /// The live job of the action that has this unique key.
+    /// Returns the action's live job with this unique key.
     pub(crate) fn unique(&self, action: &str, key: &str) -> Option<JobId> {
         self.unique.get(action)?.get(key).copied()
     }
 
-    /// How many jobs of the action run.
+    /// Returns the number of running jobs of the action.
     pub(crate) fn running_of(&self, action: &str) -> usize {
         self.running.get(action).copied().unwrap_or(0)
     }
 
-    /// How many jobs run, of all actions.
+    /// Returns the total number of running jobs.
     pub(crate) fn running_count(&self) -> usize {
         self.running.values().sum()
     }
 
-    /// Whether the action has live jobs.
+    /// Checks whether the action has live jobs.
     pub(crate) fn has_jobs_of(&self, action: &str) -> bool {
         self.by_action.contains_key(action)
     }
 
-    /// The actions that have live jobs.
+    /// Returns the actions that have live jobs.
     pub(crate) fn actions(&self) -> impl Iterator<Item = &String> {
         self.by_action.keys()
     }
 
-    /// The first of them behind this name.
+    /// Returns up to `max` actions with live jobs that sort after `after`.
     pub(crate) fn actions_behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
         behind(&self.by_action, after, max)
     }
@@ -156,7 +155,6 @@ impl Index {
         }
     }
 
-    /// How many jobs there are of each status.
     pub(crate) fn count_by_status(&self) -> &BTreeMap<Status, usize> {
         &self.statuses
     }
@@ -178,12 +176,12 @@ impl Index {
         }
     }
 
-    /// The live jobs that a cron of the action has created; never none.
+    /// Returns the live jobs of a cron, or `None` if it has none.
     pub(crate) fn of_cron(&self, action: &str, cron: CronId) -> Option<&BTreeSet<JobId>> {
         self.by_cron.get(action)?.get(&cron)
     }
 
-    /// The same of each cron of the action that has any, also of those that are gone.
+    /// Returns the live jobs of each of the action's crons, including deleted crons.
     pub(crate) fn of_crons(
         &self,
         action: &str,
@@ -191,24 +189,25 @@ impl Index {
         self.by_cron.get(action).into_iter().flatten().map(|(cron, jobs)| (*cron, jobs))
     }
 
-    /// How many live jobs come from crons.
+    /// Returns the number of live jobs that crons created.
     pub(crate) fn count_of_crons(&self) -> usize {
         self.by_cron.values().flat_map(BTreeMap::values).map(BTreeSet::len).sum()
     }
 
-    /// The live jobs that are for this worker alone.
+    /// Returns the live jobs that are pinned to this worker.
     pub(crate) fn pinned_to(&self, worker: WorkerId) -> impl Iterator<Item = JobId> {
         let from = self.pinned.range((worker, None, JobId::from_bytes([0; 16]))..);
         from.take_while(move |(to, ..)| *to == worker).map(|(.., job)| *job)
     }
 
-    /// Those of them that come from this cron, the oldest first.
+    /// Returns the live jobs of this cron that are pinned to this worker, oldest first.
     pub(crate) fn pinned_by(&self, cron: CronId, worker: WorkerId) -> impl Iterator<Item = JobId> {
         let pin = |byte| (worker, Some(cron), JobId::from_bytes([byte; 16]));
         self.pinned.range(pin(0)..=pin(u8::MAX)).map(|(.., job)| *job)
     }
 
-    /// Has a new job share its capacity map and its placement with those that have the same.
+    /// Makes a new job share its capacity map and placement with live jobs that have equal ones, to save
+    /// memory.
     pub(crate) fn share(&self, job: &mut Job) {
         let Some(shapes) = self.shapes.get(&job.spec.action) else { return };
         let Some((same, _)) = shapes.get_key_value(&Shape::unpinned(job)) else { return };
@@ -220,12 +219,12 @@ impl Index {
         }
     }
 
-    /// Whether a live job of the action has this shape, pinned or not.
+    /// Checks whether a live job of the action has this shape, ignoring pinning.
     pub(crate) fn has_shape(&self, action: &str, shape: &Shape) -> bool {
         self.shapes.get(action).is_some_and(|shapes| shapes.contains_key(shape))
     }
 
-    /// How many shapes they have.
+    /// Returns the number of distinct shapes among the action's live jobs.
     pub(crate) fn shape_count(&self, action: &str) -> usize {
         self.shapes.get(action).map_or(0, BTreeMap::len)
     }
@@ -252,7 +251,8 @@ impl Index {
         }
     }
 
-    /// Sets of keys that have all live jobs of this action and this worker together, each once.
+    /// Returns disjoint key sets that together cover the live jobs of this action and worker. If a worker is
+    /// given, they also include its jobs of other actions.
     pub(crate) fn keys(&self, action: Option<&str>, worker: Option<WorkerId>) -> Vec<&Keys> {
         match (worker, action) {
             (Some(worker), _) => self.by_worker.get(&worker).into_iter().collect(),

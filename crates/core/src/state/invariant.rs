@@ -1,4 +1,5 @@
-//! What always holds of a state, as code. Tests ask after each command, replicas after each restore.
+//! Checks the invariants of the state. Tests run this after each command, and replicas after loading a
+//! snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,144 +11,86 @@ use crate::record::{
 };
 use crate::state::{ListKey, State};
 
-/// A state that cannot be. Whoever finds one stops.
+/// A broken invariant. A replica that finds one stops.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Violation {
-    /// A job that is over has not left the state.
-    #[error("job {0}: it is over as {1}, but still live")]
+    #[error("job {0} has finished with status {1} but is still live")]
     OverButLive(JobId, Status),
-    /// A job that can be claimed is in no queue, in two, or in the wrong one.
-    #[error("job {0}: {1} and not rightly queued")]
+    /// A claimable job is in no queue, in both, or in the wrong one.
+    #[error("job {0} is in the wrong queue for status {1}")]
     Queued(JobId, Status),
-    /// The queues hold more than the claimable jobs.
-    #[error("the queues hold {queued} jobs, {claimable} can be claimed")]
-    QueueCount {
-        /// Jobs in the queues.
-        queued: usize,
-        /// Jobs that can be claimed.
-        claimable: usize,
-    },
-    /// A running job and its worker disagree.
-    #[error("job {0}: running, but its worker does not hold its lease")]
+    #[error("the queues hold {queued} jobs, but {claimable} jobs are claimable")]
+    QueueCount { queued: usize, claimable: usize },
+    #[error("job {0} is running, but its worker does not hold its lease")]
     RunWithoutWorker(JobId),
-    /// A worker holds a lease of a job that does not run under it.
-    #[error("worker {0}: it holds lease {2} of job {1}, which does not run under it")]
+    #[error("worker {0} holds lease {2}, but job {1} is not running under that lease")]
     WorkerWithoutRun(WorkerId, JobId, LeaseId),
-    /// Two live leases have one number, or a number was not given yet.
-    #[error("lease {0}: given twice, or not given yet")]
+    #[error("lease {0} was issued twice or has not been issued yet")]
     Lease(LeaseId),
-    /// A worker that does not live holds leases of runs without a `disconnect_timeout`.
-    #[error("worker {0}: it does not live, but holds leases")]
+    /// A dead or stopped worker has runs without a `disconnect_timeout`.
+    #[error("worker {0} is not alive but still holds leases")]
     DeadHolder(WorkerId),
-    /// A worker's use of capacity is not the sum of its runs.
-    #[error("worker {0}: its capacity in use is not what its jobs take")]
+    #[error("the capacity in use on worker {0} does not match its running jobs")]
     Capacity(WorkerId),
-    /// An attempt is open though the job does not run, or closed though it does.
-    #[error("job {0}: {1}, and its last attempt does not fit that")]
+    /// The last attempt is open although the job is not running, or the reverse.
+    #[error("the last attempt of job {0} does not match its status {1}")]
     Attempt(JobId, Status),
-    /// A job has ended its last run, or begun one, against what it waits for.
-    #[error("job {0}: what it waits for contradicts what is left of its children")]
+    #[error("the pending outcome of job {0} does not match its unfinished children")]
     Ending(JobId),
-    /// A job and its parent disagree.
-    #[error("job {0}: its parent does not know it, or the other way round")]
+    #[error("job {0} has inconsistent parent or child links")]
     Family(JobId),
-    /// A token of a run that is over, or of none.
-    #[error("job {0}: its run has a token and is over, or the token is not known")]
+    #[error("the run token of job {0} is not indexed, or outlived its run")]
     RunToken(JobId),
-    /// Two live jobs of an action have one unique key.
-    #[error("job {0}: {1} has the same unique key")]
+    #[error("jobs {0} and {1} have the same unique key")]
     Unique(JobId, JobId),
-    /// A job that expires is not rightly among those that do.
-    #[error("job {0}: not rightly among the jobs that expire")]
+    #[error("job {0} does not match the expiry index")]
     Expiring(JobId),
-    /// The numbers of running jobs by action are not those of the jobs.
-    #[error("the index has {counted} running jobs, {running} run")]
-    Running {
-        /// What the index says.
-        counted: usize,
-        /// What runs.
-        running: usize,
-    },
-    /// The numbers of live jobs by status are not those of the jobs.
-    #[error("the numbers of jobs by status are not those of the jobs")]
+    #[error("the index counts {counted} running jobs, but there are {running}")]
+    Running { counted: usize, running: usize },
+    #[error("the job counts by status do not match the jobs")]
     Statuses,
-    /// More queues are paused than may be.
-    #[error("{paused} paused queues")]
-    Paused {
-        /// How many are.
-        paused: usize,
-    },
-    /// A list index is not in step with the jobs.
-    #[error("job {0}: not rightly in the lists")]
+    #[error("too many paused queues ({paused}), or the expiry index has stale entries")]
+    Paused { paused: usize },
+    #[error("job {0} is missing from a list index")]
     Listed(JobId),
-    /// A job's numbers contradict each other or the state's.
-    #[error("job {0}: its numbers contradict each other")]
+    #[error("job {0} has inconsistent counters or timestamps")]
     Numbers(JobId),
-    /// A job does not have what its action, or the config of it, has given it.
-    #[error("job {0}: it does not have what its action or its action's config has given it")]
+    #[error("job {0} lacks a value that is recorded as a default from its action or action config")]
     FromConfig(JobId),
-    /// Two crons have one generation, or it was not given yet.
-    #[error("generation {0} of crons: given twice, or not given yet")]
+    #[error("cron generation {0} was issued twice or has not been issued yet")]
     Generation(Generation),
-    /// What follows from the crons is not in step with them, or they are too large.
-    #[error("the crons are not rightly in the order in which they are due, or too large")]
+    #[error("the cron indexes do not match the crons, or the crons exceed their size limit")]
     Crons,
-    /// A cron's instants contradict each other.
-    #[error("cron of \"{0}\": its anchor, its last ticks and its next run are not in this order")]
+    #[error("a cron of action \"{0}\" has its anchor, tick history and next run out of order")]
     Ticks(String),
-    /// The bytes of all parameters were counted wrongly.
-    #[error("the parameters of live jobs have {bytes} bytes, and were counted as {counted}")]
-    ParameterBytes {
-        /// As counted.
-        counted: u64,
-        /// As there are.
-        bytes: u64,
-    },
-    /// An action has two crons of one name, or two configs.
-    #[error("action \"{0}\": it has two crons of one name, or two configs")]
+    #[error("the parameters of live jobs have {bytes} bytes, but were counted as {counted}")]
+    ParameterBytes { counted: u64, bytes: u64 },
+    #[error("action \"{0}\" has two crons with the same name, or two configs")]
     TwoOfAction(String),
-    /// There are more crons or action configs than there may be.
-    #[error("{crons} crons and {action_configs} action configs, of which some are too many")]
-    TooMany {
-        /// How many crons there are.
-        crons: usize,
-        /// How many action configs there are.
-        action_configs: usize,
-    },
-    /// What follows from the declared actions is not in step with them.
-    #[error(
-        "the declared actions are too many or too large, or their numbers contradict each other"
-    )]
+    #[error("too many crons ({crons}) or action configs ({action_configs})")]
+    TooMany { crons: usize, action_configs: usize },
+    #[error("the declared actions exceed their limits or have inconsistent revisions")]
     Declared,
-    /// A cron names a calendar that is not there, or there are too many, or too large ones.
-    #[error(
-        "a cron names a calendar that is not there, or the calendars are too many or too large"
-    )]
+    #[error("a cron refers to an unknown calendar, or the calendars exceed their limits")]
     Calendars,
-    /// A rule names one that is not there, or a limit has not counted the jobs that run.
-    #[error("a rule names one that is not declared, or a limit has not counted the jobs that run")]
+    #[error("a rule refers to an undeclared rule, or a limiter does not match the running jobs")]
     Rules,
-    /// There are more invitations, or removed replicas, than are remembered.
-    #[error("more invitations or removed replicas than are remembered")]
+    #[error("too many replica invitations or removed replicas")]
     Members,
-    /// What follows from the workers is not in step with them, or a machine is as none can be.
-    #[error("the machines, their invitations or the list of who offers what contradict each other")]
+    #[error("the remote workers, their invitations or the worker index are inconsistent")]
     Machines,
-    /// A job is for one worker, and runs on another or waits for one that is not there.
-    #[error("job {0}: it is pinned to a worker that is not there, or has run on another")]
+    #[error("job {0} is pinned to an unknown worker, or has run on a different one")]
     Pinned(JobId),
-    /// A token is there twice, or is not named by its hash.
-    #[error("token {0}: it is there twice, or its name is not that of its hash")]
+    #[error("token {0} is duplicated, or its id does not match its hash")]
     Token(TokenId),
-    /// Nobody could manage the tokens of a closed cluster, or an open one has tokens.
-    #[error("{tokens} tokens, and no lasting one of an administrator, or more than there may be")]
-    Tokens {
-        /// How many there are.
-        tokens: usize,
-    },
+    /// A closed cluster has no non-expiring admin token, an open cluster has tokens, or there are too many.
+    #[error(
+        "the cluster has {tokens} tokens, which is too many or lacks a non-expiring admin token"
+    )]
+    Tokens { tokens: usize },
 }
 
-/// Finds the first contradiction in a state. Walks over all of it.
+/// Returns the first broken invariant. Scans the entire state.
 pub fn check(state: &State) -> Result<(), Violation> {
     let mut leases = BTreeSet::new();
     let mut claimable = 0;
@@ -266,7 +209,7 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     if has_all { Ok(()) } else { Err(Violation::FromConfig(job.id)) }
 }
 
-/// Parents know their children, and wait for them.
+/// Checks the links between parents and children, and the run tokens.
 fn check_family(state: &State) -> Result<(), Violation> {
     for job in state.jobs.values() {
         if job.ending.is_some() != state.family.ending.contains(&job.id)
@@ -297,8 +240,7 @@ fn check_family(state: &State) -> Result<(), Violation> {
     without.map_or(Ok(()), |job| Err(Violation::RunToken(job)))
 }
 
-/// Its unique key leads to it and it alone, and it expires if it can be claimed. One that has
-/// expired waits for its children at most.
+/// Checks the unique-key and expiry indexes. An expired job may only be live while it waits for its children.
 fn check_policy(state: &State, job: &Job) -> Result<(), Violation> {
     if let Some(key) = &job.policy.unique_key {
         let holder = state.index.unique(&job.spec.action, key);
@@ -316,7 +258,7 @@ fn check_policy(state: &State, job: &Job) -> Result<(), Violation> {
     }
 }
 
-/// Crons and action configs, which stand under their actions, and calendars.
+/// Checks the crons, action configs and calendars.
 fn check_configuration(state: &State) -> Result<(), Violation> {
     let (crons, action_configs) = (state.crons.len(), state.action_configs.len());
     if crons > limits::CRONS_MAX || action_configs > limits::ACTION_CONFIGS_MAX {
@@ -337,7 +279,7 @@ fn check_configuration(state: &State) -> Result<(), Violation> {
     if state.are_calendars_right() { Ok(()) } else { Err(Violation::Calendars) }
 }
 
-/// Declared actions have numbers that were given, and leave with their last job.
+/// Checks that declared actions have valid revisions, and that removed ones are still in use.
 fn check_declared(state: &State) -> Result<(), Violation> {
     let number = state.declared_number;
     let all = || state.declared.values().chain(state.declared.leaving());
@@ -350,7 +292,7 @@ fn check_declared(state: &State) -> Result<(), Violation> {
 }
 
 fn check_ticks(cron: &Cron) -> Result<(), Violation> {
-    // The last tick may be of a former schedule, and so be before the anchor of this one.
+    // The last tick may belong to an earlier schedule, and so precede the current anchor.
     let last = cron.last_tick.unwrap_or_default().max(cron.anchor);
     let records = &cron.history.records;
     let are_in_order = cron.next_run.is_none_or(|next| next > last)
@@ -363,7 +305,7 @@ fn check_ticks(cron: &Cron) -> Result<(), Violation> {
     if are_in_order { Ok(()) } else { Err(Violation::Ticks(cron.spec.action.clone())) }
 }
 
-/// A closed cluster has an administrator for ever, an open one has no tokens.
+/// Checks that a closed cluster has a non-expiring admin token, and that an open one has no tokens.
 fn check_tokens(state: &State) -> Result<(), Violation> {
     for (id, token) in &state.tokens {
         if *id != token.id || *id != TokenId::of(token.hash) {

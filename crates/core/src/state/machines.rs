@@ -1,4 +1,4 @@
-//! Which machines may join, and which were here once.
+//! Stores the invitations for remote workers, and the ids of removed ones.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +11,7 @@ use crate::state::{Roster, State};
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Machines {
     pub(crate) invitations: BTreeMap<[u8; 32], MachineInvitation>,
-    /// The oldest first.
+    /// The revoked and forgotten workers, oldest first.
     pub(crate) former: VecDeque<FormerMachine>,
 }
 
@@ -30,10 +30,11 @@ impl Machines {
 }
 
 impl State {
-    /// What [`crate::MachinesChange::Admit`] would answer at `now`, so that a stranger causes no entry.
+    /// Predicts the result of [`crate::MachinesChange::Admit`] at `now`, so that an unauthorized caller
+    /// causes no log entry.
     ///
-    /// A machine that is admitted already needs no valid invitation. Whoever has neither learns nothing
-    /// about the ids in use.
+    /// A worker that is already admitted needs no valid invitation. A caller with neither a token nor an
+    /// invitation learns nothing about the ids in use.
     pub fn may_admit(
         &self,
         invitation: TokenHash,
@@ -67,7 +68,7 @@ impl State {
         })
     }
 
-    /// Refuses a machine that was revoked or forgotten.
+    /// Refuses a remote worker that was revoked or forgotten.
     pub fn check_not_former(&self, id: WorkerId) -> Result<(), Refusal> {
         let is_revoked = match self.workers.get(&id) {
             Some(worker) => worker.is_revoked().then_some(true),
@@ -80,18 +81,18 @@ impl State {
         }
     }
 
-    /// Whether a machine has this id, or had it.
+    /// Checks whether this id belongs to a current or removed remote worker.
     pub(crate) fn is_of_machine(&self, id: WorkerId) -> bool {
         self.workers.get(&id).is_some_and(|worker| worker.machine.is_some())
             || self.check_not_former(id).is_err()
     }
 
-    /// The machine that is forgotten next, and when.
+    /// Returns the next remote worker to be forgotten, and when.
     pub(crate) fn next_forgotten(&self) -> Option<(Timestamp, WorkerId)> {
         self.roster.first_gone().map(|(since, id)| (since.plus(self.settings.absence_max()), id))
     }
 
-    /// Whether the roster follows from the workers, and the machines are as they can be.
+    /// Checks that the roster matches the workers, and that the remote worker records are valid.
     pub(crate) fn are_machines_right(&self) -> bool {
         let Machines { invitations, former } = &self.machines;
         self.roster == Roster::of(self.workers())

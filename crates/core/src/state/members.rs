@@ -1,20 +1,18 @@
-//! The invitations that are remembered, and the replicas that were removed.
+//! Stores the replica invitations and the ids of removed replicas.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::record::{Invitation, MembersRefusal, Refusal, Taker, TokenHash, WorkerId, limits};
 use crate::state::State;
 
-/// The invitations and the removed replicas of a state.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Members {
     pub(crate) invitations: BTreeMap<[u8; 32], Invitation>,
-    /// The oldest first.
+    /// Oldest first.
     pub(crate) removed: VecDeque<WorkerId>,
 }
 
 impl Members {
-    /// As a checkpoint has it.
     pub(crate) fn from_parts(invitations: Vec<Invitation>, removed: Vec<WorkerId>) -> Self {
         let invitations = invitations.into_iter().map(|one| (one.hash.0, one)).collect();
         Self { invitations, removed: removed.into() }
@@ -39,24 +37,24 @@ impl Members {
 }
 
 impl State {
-    /// All invitations that are remembered, expired and taken ones too.
+    /// Returns all stored invitations, including expired and used ones.
     pub fn invitations(&self) -> impl Iterator<Item = &Invitation> {
         self.members.invitations()
     }
 
-    /// Whether this disk of this replica has taken the invitation.
+    /// Checks whether this replica redeemed the invitation from this disk.
     pub fn has_taken(&self, hash: TokenHash, replica: WorkerId, disk: [u8; 16]) -> bool {
         let invitation = self.members.invitations.get(&hash.0);
         let is_by = |by: &Taker| (by.replica, by.disk) == (replica, disk);
         invitation.is_some_and(|one| one.taken_by.as_ref().is_some_and(is_by))
     }
 
-    /// Whether the replica was removed from the cluster.
+    /// Checks whether the replica was removed from the cluster.
     pub fn is_removed(&self, replica: WorkerId) -> bool {
         self.members.is_removed(replica)
     }
 
-    /// A worker of a removed replica gets neither lease nor jobs.
+    /// Refuses the worker of a removed replica.
     pub(crate) fn check_not_removed(&self, worker: WorkerId) -> Result<(), Refusal> {
         if self.is_removed(worker) {
             return Err(MembersRefusal::ReplicaRemoved(worker).into());

@@ -1,4 +1,4 @@
-//! The state taken apart for a checkpoint, and put together again.
+//! Converts the state to and from the records of a checkpoint.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,82 +14,70 @@ use crate::state::{
     State,
 };
 
-/// What a checkpoint has to keep of a [`State`]; everything else follows from it.
+/// The part of a [`State`] that a checkpoint stores. Everything else is derived from it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Parts {
-    /// [`State::now`].
     pub now: Timestamp,
-    /// [`State::sequence`].
     pub sequence: u64,
-    /// The last lease that was given.
+    /// The last lease that was issued.
     pub last_lease: LeaseId,
-    /// [`Job::sequence`] of the last job that was created.
+    /// The [`Job::sequence`] of the last job that was created.
     pub last_job: u64,
-    /// How far time has been carried out: claimable jobs up to here are due.
+    /// Claimable jobs up to this key are due.
     pub due_mark: ListKey,
     /// The live jobs.
     pub jobs: Vec<Arc<Job>>,
-    /// All workers.
     pub workers: Vec<Arc<Worker>>,
-    /// The actions whose queues are paused.
+    /// The paused queues, by action.
     pub paused: Vec<(String, QueuePause)>,
-    /// The jobs that ended last, oldest first, each with the command that ended it.
+    /// The most recently finished jobs, oldest first, each with the sequence number of the command that ended
+    /// it.
     pub recently_ended: Vec<(u64, JobId)>,
-    /// The command that ended the last job that is not remembered any more.
+    /// The sequence number of the newest entry that was dropped from `recently_ended`.
     pub recently_ended_floor: u64,
-    /// All crons.
     pub crons: Vec<Arc<Cron>>,
-    /// [`Cron::generation`] of the last cron that was created.
+    /// The [`Cron::generation`] of the last cron that was created.
     pub last_generation: Generation,
-    /// All action configs.
     pub action_configs: Vec<Arc<ActionConfig>>,
-    /// [`State::declared_actions`].
     pub declared: Vec<Arc<DeclaredAction>>,
-    /// [`State::leaving_actions`].
+    /// See [`State::leaving_actions`].
     pub leaving: Vec<Arc<DeclaredAction>>,
-    /// [`State::calendars`].
     pub calendars: Vec<Arc<Calendar>>,
-    /// [`State::rules`].
     pub rules: Vec<Arc<DeclaredRule>>,
-    /// [`State::retained_rules`].
+    /// See [`State::retained_rules`].
     pub retained: Vec<Arc<RetainedRule>>,
-    /// What is used up of rates.
+    /// The token buckets of rate limits.
     pub buckets: Vec<Bucket>,
-    /// [`State::healths`].
     pub healths: Vec<Arc<Health>>,
-    /// [`State::storms`].
     pub storms: Vec<Storm>,
-    /// [`State::declared_number`].
+    /// See [`State::declared_number`].
     pub declared_number: u64,
-    /// [`State::revision`].
+    /// See [`State::revision`].
     pub revision: u64,
-    /// [`State::settings`].
     pub settings: Settings,
-    /// All tokens.
     pub tokens: Vec<Arc<Token>>,
-    /// [`State::is_closed`].
+    /// See [`State::is_closed`].
     pub is_closed: bool,
-    /// [`State::invitations`].
+    /// The invitations for replicas.
     pub invitations: Vec<Invitation>,
-    /// The replicas that were removed from the cluster, the oldest first.
+    /// The removed replicas, oldest first.
     pub removed: Vec<WorkerId>,
-    /// The invitations for machines that are remembered.
+    /// The invitations for remote workers.
     pub machine_invitations: Vec<MachineInvitation>,
-    /// The machines that were revoked or forgotten, the oldest first.
+    /// The revoked and forgotten remote workers, oldest first.
     pub former_machines: Vec<FormerMachine>,
-    /// The actions with jobs that may be kept for a preferred worker, and until when.
+    /// The actions whose jobs may be reserved for a preferred worker, and until when.
     pub patient: BTreeMap<String, Timestamp>,
-    /// Who last claimed a job of each action.
+    /// The worker that last claimed a job of each action.
     pub last_workers: BTreeMap<String, WorkerId>,
-    /// [`State::level`].
     pub level: Level,
-    /// [`State::notches`].
+    /// See [`State::notches`].
     #[cfg(feature = "next-level")]
     pub notches: u64,
 }
 
 impl State {
-    /// What a checkpoint has to keep.
+    /// Returns the records for a checkpoint.
     pub fn parts(&self) -> Parts {
         Parts {
             now: self.now,
@@ -134,7 +122,7 @@ impl State {
         }
     }
 
-    /// The state that `parts` were taken of. Parts that no state can have are an error.
+    /// Rebuilds a state from a checkpoint. Fails if the result breaks an invariant.
     pub fn from_parts(parts: Parts) -> Result<Self, Violation> {
         let mut state = Self {
             now: parts.now,
@@ -206,7 +194,7 @@ impl State {
     }
 }
 
-/// Records of which each action has one.
+/// Indexes records by action. Fails if an action has more than one.
 fn by_action<T>(
     records: Vec<Arc<T>>,
     action: fn(&T) -> &str,

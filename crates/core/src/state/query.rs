@@ -1,4 +1,4 @@
-//! Reading the state: single records, ordered lists, and why a job waits.
+//! Read-only queries: single records, counts and ordered job lists.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, btree_set};
@@ -11,52 +11,46 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// The place of a job in a list: by scheduled time, then by id. Lists run from the largest down, unless
-/// their [`Order`] is the other one.
+/// The sort key of a job in a list: its scheduled time, then its id. Lists are descending by default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ListKey {
-    /// From when on the job can be claimed.
     pub scheduled_at: Timestamp,
-    /// The job.
     pub id: JobId,
 }
 
 impl ListKey {
-    /// The place of this job.
     pub fn of(job: &Job) -> Self {
         Self { scheduled_at: job.scheduled_at, id: job.id }
     }
 
-    /// The first place of all jobs scheduled from `instant` on.
+    /// Returns the smallest key with this scheduled time.
     const fn start_of(instant: Timestamp) -> Self {
         Self { scheduled_at: instant, id: JobId::from_bytes([0; 16]) }
     }
 
-    /// The last place of all jobs scheduled up to `instant`.
+    /// Returns the largest key with this scheduled time.
     pub(crate) const fn end_of(instant: Timestamp) -> Self {
         Self { scheduled_at: instant, id: JobId::from_bytes([0xff; 16]) }
     }
 }
 
 impl Default for ListKey {
-    /// The place before all jobs.
+    /// Returns the smallest possible key.
     fn default() -> Self {
         Self { scheduled_at: Timestamp::ZERO, id: JobId::from_bytes([0; 16]) }
     }
 }
 
-/// From which end a list is read.
+/// The sort order of a job list, by scheduled time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Order {
-    /// From what is scheduled latest.
     #[default]
     NewestFirst,
-    /// From what is scheduled earliest.
     OldestFirst,
 }
 
 impl Order {
-    /// How two places stand to each other in a list; the smaller one comes first.
+    /// Compares two keys in this order. The one that is `Less` comes first.
     pub fn compare(self, a: &ListKey, b: &ListKey) -> Ordering {
         match self {
             Self::NewestFirst => b.cmp(a),
@@ -65,47 +59,46 @@ impl Order {
     }
 }
 
-/// Which jobs a list has; `None` is any.
+/// The conditions that a listed job must meet. `None` matches any job.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Filter {
     /// Only jobs of this action.
     pub action: Option<String>,
     /// Only jobs that this worker runs or ran last.
     pub worker: Option<WorkerId>,
-    /// Only jobs that run now, or only those that do not.
+    /// Only running jobs if true, and only other jobs if false.
     pub is_running: Option<bool>,
-    /// Only jobs of these statuses; of any, if there is none.
+    /// Only jobs with one of these statuses. An empty set matches all.
     pub statuses: BTreeSet<Status>,
-    /// Only jobs that are scheduled for this instant or later.
+    /// Only jobs scheduled at or after this time.
     pub since: Option<Timestamp>,
-    /// Only jobs that are scheduled for this instant or earlier.
+    /// Only jobs scheduled at or before this time.
     pub until: Option<Timestamp>,
-    /// Only jobs whose latest attempt began at this instant or later.
+    /// Only jobs whose latest attempt started at or after this time.
     pub started_since: Option<Timestamp>,
-    /// Only jobs whose latest attempt began at this instant or earlier.
+    /// Only jobs whose latest attempt started at or before this time.
     pub started_until: Option<Timestamp>,
-    /// Only jobs that are over, and ended at this instant or later.
+    /// Only jobs that finished at or after this time.
     pub ended_since: Option<Timestamp>,
-    /// Only jobs that are over, and ended at this instant or earlier.
+    /// Only jobs that finished at or before this time.
     pub ended_until: Option<Timestamp>,
     /// Only children of this job.
     pub parent: Option<JobId>,
     /// Only jobs of this cron.
     pub cron: Option<CronId>,
-    /// Only jobs with this text in the name or the value of a parameter.
+    /// Only jobs with this text in a parameter name or value.
     pub text: Option<String>,
     /// Only jobs of this priority.
     pub priority: Option<Priority>,
     /// Only jobs with this unique key.
     pub unique_key: Option<String>,
-    /// Only jobs that have failed for good: [`Job::has_failed_for_good`].
+    /// Only jobs whose failure is final: see [`Job::has_failed_for_good`].
     pub is_failed: bool,
-    /// Only jobs up to this one in the order of creation: [`Job::sequence`].
+    /// Only jobs whose [`Job::sequence`] is at most this.
     pub created_up_to: Option<u64>,
 }
 
 impl Filter {
-    /// Whether the list has this job.
     pub fn matches(&self, job: &Job) -> bool {
         self.action.as_ref().is_none_or(|action| *action == job.spec.action)
             && self.worker.is_none_or(|worker| Some(worker) == job.worker)
@@ -128,16 +121,17 @@ impl Filter {
             && self.created_up_to.is_none_or(|last| job.sequence <= last)
     }
 
-    /// Whether nothing that is alive can match.
+    /// Checks whether only finished jobs can match.
     pub fn is_of_history(&self) -> bool {
         let is_over = |status: &Status| {
             matches!(status, Status::Done | Status::Error | Status::Cancel | Status::Deleted)
         };
-        // What has lost its worker for good keeps its status.
+        // An abandoned job keeps `worker_dead` or `worker_shutdown`, so those statuses match both live and
+        // finished jobs.
         self.is_failed || !self.statuses.is_empty() && self.statuses.iter().all(is_over)
     }
 
-    /// Whether nothing that is over can match.
+    /// Checks whether only live jobs can match.
     pub fn is_of_state(&self) -> bool {
         let is_alive = |status: &Status| {
             matches!(
@@ -152,21 +146,21 @@ impl Filter {
             || !self.statuses.is_empty() && self.statuses.iter().all(is_alive)
     }
 
-    /// Whether action, worker and the times of the schedule say all of it, where a job is over.
+    /// Checks whether, for finished jobs, the filter depends only on the action, worker and scheduled time.
     pub fn is_plain(&self) -> bool {
         let (action, worker) = (self.action.clone(), self.worker);
         let (is_running, since, until) = (self.is_running, self.since, self.until);
         *self == Self { action, worker, is_running, since, until, ..Self::default() }
     }
 
-    /// Whether only jobs that run now can match.
+    /// Checks whether only running jobs can match.
     fn is_of_running(&self) -> bool {
         self.is_running == Some(true)
             || !self.statuses.is_empty() && self.statuses.iter().all(|status| status.is_running())
     }
 }
 
-/// Whether it has happened within these bounds, if there are any.
+/// Checks whether the time from `at` is within the bounds. Without bounds, the time may be absent.
 fn within(
     (since, until): (Option<Timestamp>, Option<Timestamp>),
     at: impl FnOnce() -> Option<Timestamp>,
@@ -182,75 +176,75 @@ fn has_text(job: &Job, text: &str) -> bool {
     parameters.into_iter().any(|(name, value)| name.contains(text) || value.contains(text))
 }
 
-/// A part of a list.
+/// One page of a job list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Scan {
-    /// The jobs that match, in the order of the list.
+    /// The matching jobs, in list order.
     pub jobs: Vec<Arc<Job>>,
-    /// The last place that was looked at, if there are more behind it.
+    /// The last key that was examined, if more follow it.
     pub stopped: Option<ListKey>,
 }
 
 impl State {
-    /// The cluster's clock: the time of the last entry.
+    /// Returns the log time, which is the timestamp of the last entry.
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// How many commands have been applied.
+    /// Returns the number of commands that have been applied.
     pub fn sequence(&self) -> u64 {
         self.sequence
     }
 
-    /// What all replicas have agreed to understand.
+    /// Returns the cluster's feature level.
     pub fn level(&self) -> Level {
         self.level
     }
 
-    /// How many notches there are.
+    /// Returns the dummy counter for upgrade tests.
     #[cfg(feature = "next-level")]
     pub fn notches(&self) -> u64 {
         self.notches
     }
 
-    /// [`Job::sequence`] of the last job that was created.
+    /// Returns the [`Job::sequence`] of the last job that was created.
     pub fn last_job(&self) -> u64 {
         self.last_job
     }
 
-    /// A job that is not over.
+    /// Returns a live job. Finished jobs are in history.
     pub fn job(&self, id: JobId) -> Option<&Arc<Job>> {
         self.jobs.get(&id)
     }
 
-    /// The ids of those jobs that are not over, within these.
+    /// Returns the ids of the live jobs in this range.
     pub fn job_ids(&self, within: RangeInclusive<JobId>) -> impl Iterator<Item = JobId> {
         self.jobs.range(within).map(|(id, _)| *id)
     }
 
-    /// The jobs that are not over, in no order that a list has.
+    /// Returns the live jobs by id, which is not the order of a job list.
     pub fn jobs(&self) -> impl ExactSizeIterator<Item = &Arc<Job>> {
         self.jobs.values()
     }
 
-    /// A worker, dead ones included.
+    /// Returns a worker, even if it is dead.
     pub fn worker(&self, id: WorkerId) -> Option<&Arc<Worker>> {
         self.workers.get(&id)
     }
 
-    /// All workers in the order of their ids.
+    /// Returns all workers, sorted by id.
     pub fn workers(&self) -> impl ExactSizeIterator<Item = &Arc<Worker>> {
         self.workers.values()
     }
 
-    /// Whether the action is declared, or any worker, alive or not, offers it.
+    /// Checks whether the action is declared, or offered by any live or dead worker.
     pub fn offers(&self, action: &str) -> bool {
         self.declared.get(action).is_some() || self.roster.first_offering(action).is_some()
     }
 
-    /// What the cluster knows of an action: what is declared, or else the offer of the worker with the
-    /// lowest id among those that live, or else among those that did; replicas come before machines.
-    /// `None` if nobody has ever offered it.
+    /// Returns the properties of an action, or `None` if it is unknown. A declared action takes precedence.
+    /// Otherwise the offer of one worker is used: live before dead, replicas before remote workers, then
+    /// lowest id.
     pub fn offer(&self, action: &str) -> Option<&ActionOffer> {
         if let Some(declared) = self.declared.get(action) {
             return Some(&declared.offer);
@@ -258,73 +252,71 @@ impl State {
         self.workers.get(&self.roster.first_offering(action)?)?.actions.get(action)
     }
 
-    /// A cron: of an action alone it is the one without a name.
+    /// Returns a cron. An action name alone selects its unnamed cron.
     pub fn cron(&self, which: impl Into<CronKey>) -> Option<&Arc<Cron>> {
         self.crons.get(&which.into())
     }
 
-    /// All crons in the order of their actions, and then of their names.
+    /// Returns all crons, sorted by action and name.
     pub fn crons(&self) -> impl ExactSizeIterator<Item = &Arc<Cron>> {
         self.crons.values()
     }
 
-    /// The config of an action.
     pub fn action_config(&self, action: &str) -> Option<&Arc<ActionConfig>> {
         self.action_configs.get(action)
     }
 
-    /// All action configs in the order of their actions.
+    /// Returns all action configs, sorted by action.
     pub fn action_configs(&self) -> impl ExactSizeIterator<Item = &Arc<ActionConfig>> {
         self.action_configs.values()
     }
 
-    /// The settings of the cluster.
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// A token, which may have expired.
+    /// Returns a token, even if it has expired.
     pub fn token(&self, id: TokenId) -> Option<&Arc<Token>> {
         self.tokens.get(&id)
     }
 
-    /// All tokens, also those that have expired, in the order of their ids.
+    /// Returns all tokens sorted by id, including expired ones.
     pub fn tokens(&self) -> impl ExactSizeIterator<Item = &Arc<Token>> {
         self.tokens.values()
     }
 
-    /// Whether callers need a token: there has been one, and it is never forgotten that there was.
+    /// Checks whether callers need a token, which is the case once the cluster has ever had one.
     pub fn is_closed(&self) -> bool {
         self.is_closed
     }
 
-    /// How many jobs are not over, by status.
+    /// Returns the number of live jobs by status.
     pub fn count_by_status(&self) -> &BTreeMap<Status, usize> {
         self.index.count_by_status()
     }
 
-    /// How many jobs are not over.
+    /// Returns the number of live jobs.
     pub fn live_count(&self) -> usize {
         self.jobs.len()
     }
 
-    /// How many jobs are due and not claimed.
+    /// Returns the number of jobs that are due and unclaimed.
     pub fn due_count(&self) -> usize {
         self.queue.len()
     }
 
-    /// The same of one action.
+    /// Returns the number of an action's jobs that are due and unclaimed.
     pub fn due_count_of(&self, action: &str) -> usize {
         self.queue.len_of(action)
     }
 
-    /// How many claimable jobs are scheduled for later.
+    /// Returns the number of claimable jobs that are scheduled for later.
     pub fn later_count(&self) -> usize {
         self.later.len()
     }
 
-    /// The actions that have jobs which are due and not claimed: how many, and since when the
-    /// oldest of them is due. Its cost is that of the shapes and of what runs, not of what waits.
+    /// Returns each action with due jobs, their number and the oldest due time. The cost depends on the
+    /// number of shapes and running jobs, and not on the queue length.
     pub fn due_by_action(&self) -> impl Iterator<Item = (&str, usize, Timestamp)> {
         self.queue.actions().map(|action| {
             let queue = self.queue_of(action);
@@ -332,12 +324,12 @@ impl State {
         })
     }
 
-    /// Live jobs that match, newest first: those after `after` in that order, at most `limit`.
+    /// Returns up to `limit` matching live jobs that follow `after`, newest first.
     pub fn list(&self, filter: &Filter, after: Option<ListKey>, limit: usize) -> Vec<Arc<Job>> {
         self.scan(filter, Order::NewestFirst, after, limit, usize::MAX).jobs
     }
 
-    /// The same in either order, but no more than `places_max` jobs are looked at.
+    /// Like [`Self::list`], but in either order, and examines at most `places_max` jobs.
     pub fn scan(
         &self,
         filter: &Filter,
@@ -351,7 +343,7 @@ impl State {
         }
         let mut scan = Scan::default();
         let Some(bounds) = bounds(filter, order, after) else { return scan };
-        // Of all jobs there is no list, but one for each action: they are read together.
+        // There is no global index, so merge the per-action ones.
         let take = |keys: &mut btree_set::Range<'_, ListKey>| match order {
             Order::NewestFirst => keys.next_back().copied(),
             Order::OldestFirst => keys.next().copied(),
@@ -387,8 +379,7 @@ impl State {
         scan
     }
 
-    /// The workers know what they run, and the family who waits for children, so that the waiting
-    /// jobs need not be walked over.
+    /// Lists running jobs from the workers' runs and the waiting parents, without scanning the queued jobs.
     fn list_running(
         &self,
         filter: &Filter,
@@ -416,7 +407,7 @@ impl State {
     }
 }
 
-/// The places that a list may have behind `after`; `None` if there cannot be any.
+/// Returns the key range that a list covers after `after`, or `None` if it is empty.
 fn bounds(
     filter: &Filter,
     order: Order,
@@ -424,7 +415,7 @@ fn bounds(
 ) -> Option<(Bound<ListKey>, Bound<ListKey>)> {
     let since = filter.since.map_or(ListKey::default(), ListKey::start_of);
     let until = filter.until.map(ListKey::end_of);
-    // Of two bounds of one side the narrower one counts, and what is excluded is.
+    // Use the tighter bound on each side. On a tie, the exclusive one is tighter.
     let (lower, upper) = match (order, after) {
         (Order::NewestFirst, Some(after)) if until.is_none_or(|until| until >= after) => {
             (Bound::Included(since), Bound::Excluded(after))

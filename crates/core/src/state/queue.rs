@@ -1,7 +1,7 @@
-//! The jobs that can be claimed, ordered so that a claim never walks over what cannot run.
+//! The queue of due jobs, organized so that a claim never scans jobs that it cannot take.
 //!
-//! Jobs of one action and one [`Shape`] stand in one line: if the first of them does not fit, none
-//! does. A claim looks at the first job of each shape, so its cost does not grow with the queue.
+//! Jobs with the same action and [`Shape`] share a subqueue: if its first job does not fit a worker, none
+//! does. A claim inspects only the head of each subqueue, so its cost does not grow with the queue length.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -14,16 +14,16 @@ mod pick;
 
 use keyed::Keyed;
 
-/// The order of claims: [`Job::place`], which is the time with the head start of the priority, and
-/// then the order of creation.
+/// The claim order from [`Job::place`]: the due time adjusted for priority, then the creation order.
 pub(crate) type Order = (Timestamp, u64);
 
-/// The jobs of one shape.
+/// The queued jobs of one shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct WaitingLine {
-    /// Each with the number of its concurrency key, so that a claim need not read its parameters.
+    /// The jobs that can be claimed, each with the hash of its concurrency key so that a claim need not read
+    /// parameters.
     open: BTreeMap<Order, (JobId, u64)>,
-    /// How many more wait for their keys.
+    /// The number of further jobs that are blocked by their concurrency keys.
     parked: usize,
 }
 
@@ -33,15 +33,15 @@ impl WaitingLine {
     }
 }
 
-/// The lines of one action.
+/// The subqueues of one action.
 type WaitingLines = BTreeMap<Shape, WaitingLine>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
     shapes: BTreeMap<String, WaitingLines>,
-    /// By action.
+    /// The per-key state of each action that has a per-key limit.
     keyed: BTreeMap<String, Keyed>,
-    /// How many jobs each action has in all its lines.
+    /// The number of queued jobs of each action.
     counts: BTreeMap<String, usize>,
 }
 
@@ -63,7 +63,7 @@ impl Queue {
         }
     }
 
-    /// Takes the job out, and says whether it was in. If it runs now, it counts for its key.
+    /// Removes a job and returns whether it was queued. If the job is now running, it counts against its key.
     pub(crate) fn remove(&mut self, job: &Job) -> bool {
         let Some(lines) = self.shapes.get_mut(&job.spec.action) else { return false };
         let shape = Shape::of(job);
@@ -86,7 +86,7 @@ impl Queue {
         was_in
     }
 
-    /// The run of a job is over, which makes room for the next of its key.
+    /// Frees a slot for the next job with the same key when a run ends.
     pub(crate) fn end_run(&mut self, job: &Job) {
         if let Some(keyed) = self.keyed.get_mut(&job.spec.action) {
             keyed.end(
@@ -96,7 +96,8 @@ impl Queue {
         }
     }
 
-    /// Orders an action by another key, or by none. These are its jobs, but for those that are for later.
+    /// Rebuilds an action's subqueues for a new per-key limit. `jobs` are its live jobs, except those
+    /// scheduled for later.
     pub(crate) fn set_per_key<'a>(
         &mut self,
         action: &str,
@@ -119,7 +120,7 @@ impl Queue {
         self.keyed.keys()
     }
 
-    /// Whether the job waits for others of its key.
+    /// Checks whether the job is blocked by other jobs with the same key.
     pub(crate) fn is_parked(&self, job: &Job) -> bool {
         self.keyed.get(&job.spec.action).is_some_and(|keyed| keyed.is_parked(job))
     }
@@ -129,19 +130,19 @@ impl Queue {
         line.is_some_and(|line| line.open.contains_key(&job.place()) || self.is_parked(job))
     }
 
-    /// The actions that have jobs here.
+    /// Returns the actions that have queued jobs.
     pub(crate) fn actions(&self) -> impl Iterator<Item = &str> {
         self.shapes.keys().map(String::as_str)
     }
 
-    /// Each action with the shapes of its jobs, and how many jobs have each.
+    /// Returns each action and shape with its number of queued jobs.
     pub(crate) fn shapes(&self) -> impl Iterator<Item = (&str, &Shape, usize)> {
         self.shapes.iter().flat_map(|(action, shapes)| {
             shapes.iter().map(move |(shape, line)| (action.as_str(), shape, line.len()))
         })
     }
 
-    /// How many jobs of the action there are.
+    /// Returns the number of queued jobs of the action.
     pub(crate) fn len_of(&self, action: &str) -> usize {
         self.counts.get(action).copied().unwrap_or(0)
     }
@@ -152,19 +153,19 @@ impl Queue {
 }
 
 impl State {
-    /// The actions whose queues are paused, in the order of their names.
+    /// Returns the paused queues, sorted by action.
     pub fn paused(&self) -> impl Iterator<Item = (&str, &QueuePause)> {
         self.paused.iter().map(|(action, pause)| (action.as_str(), pause))
     }
 
-    /// The names behind `after` of actions that are declared or offered, in their order: the first `max`.
+    /// Returns the first `max` declared or offered action names that sort after `after`.
     pub fn actions(&self, after: &str, max: usize) -> BTreeSet<&str> {
         let own = self.roster.actions_behind(after, max);
         first(own.chain(self.declared.behind(after, max)), max)
     }
 
-    /// The queues behind `after` of actions that are declared, offered, built in or paused, or that have
-    /// jobs which are not over; in the order of their names, and the first `max`.
+    /// Returns the first `max` queues whose names sort after `after`. This covers actions that are declared,
+    /// offered, built in or paused, or that have live jobs.
     pub fn queues(&self, after: &str, max: usize) -> Vec<QueueStatus> {
         let known = self.actions(after, max).into_iter();
         let built_in = BUILT_IN_ACTIONS.into_iter().filter(|action| *action > after);
@@ -173,24 +174,24 @@ impl State {
         first(all, max).into_iter().map(|action| self.queue_of(action)).collect()
     }
 
-    /// Those that have jobs which are not over. How many actions there are makes no difference.
+    /// Returns the queues that have live jobs, without visiting idle actions.
     pub fn busy_queues(&self) -> Vec<QueueStatus> {
         self.index.actions().map(|action| self.queue_of(action)).collect()
     }
 
-    /// The queue of an action, whether anybody knows that or not.
+    /// Returns the queue status of an action. An unknown action has an empty queue.
     pub fn queue_of(&self, action: &str) -> QueueStatus {
         let keys = self.index.keys(Some(action), None);
         let live = keys.iter().map(|keys| keys.len()).sum::<usize>();
         let (due, running) = (self.queue.len_of(action), self.index.running_of(action));
-        // Where none is due, all that is scheduled would be walked for nothing.
+        // Without due jobs, the search below would scan all scheduled jobs in vain.
         let jobs = keys.into_iter().filter(|_| due > 0).flatten();
         let oldest = jobs.map(|key| self.expect_job(key.id)).find(|job| job.is_claimable());
         QueueStatus {
             action: action.to_owned(),
             pause: self.paused.get(action).cloned(),
             due,
-            // Beside these there are the jobs that wait for their returned worker, a moment.
+            // This also counts jobs that briefly wait for a returned worker to confirm.
             scheduled: live.saturating_sub(due + running),
             running,
             oldest_due: oldest.map(|job| job.scheduled_at),
@@ -198,7 +199,7 @@ impl State {
     }
 }
 
-/// The first keys behind `after`.
+/// Returns the first `max` keys that sort after `after`.
 pub(crate) fn behind<'a, T>(
     all: &'a BTreeMap<String, T>,
     after: &str,

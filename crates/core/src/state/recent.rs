@@ -1,4 +1,4 @@
-//! The ids of the jobs that ended last, so that a submission proposed twice is still one job.
+//! Remembers the ids of recently finished jobs, to detect a submission that is proposed twice.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -7,10 +7,10 @@ use crate::record::limits::RECENTLY_ENDED_MAX;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Recent {
-    /// Oldest first, each with the number of the command that ended it.
+    /// The ids, oldest first, each with the sequence number of the command that ended the job.
     ended: VecDeque<(u64, JobId)>,
     ids: BTreeSet<JobId>,
-    /// The command that ended the last id that was forgotten.
+    /// The sequence number of the newest entry that was dropped.
     floor: u64,
 }
 
@@ -35,7 +35,7 @@ impl Recent {
         self.ids.contains(&id)
     }
 
-    /// Whether every job that has ended since command `drawn` is remembered.
+    /// Checks whether every job that finished since command `drawn` is still remembered.
     pub(crate) fn reaches_back_to(&self, drawn: u64) -> bool {
         drawn >= self.floor
     }

@@ -1,4 +1,4 @@
-//! Who offers each action, and which machines are gone: so that no entry walks over all workers.
+//! Indexes workers by offered action and by absence, so that no entry has to scan all workers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,13 +9,13 @@ use crate::state::queue::behind;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Roster {
-    /// By the actions that workers have of their own.
+    /// The workers that offer each action from their own configuration.
     offering: BTreeMap<String, BTreeSet<Rank>>,
-    /// The machines that do not run and have no disconnected runs, by since when.
+    /// The absent remote workers without disconnected runs, by the start of their absence.
     gone: BTreeSet<(Timestamp, WorkerId)>,
 }
 
-/// Of the workers that offer an action, the lowest says what the action is.
+/// The precedence of a worker's offer. The lowest rank defines the action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     is_gone: bool,
@@ -37,17 +37,17 @@ impl Roster {
         roster
     }
 
-    /// The worker whose offer of this action counts.
+    /// Returns the worker whose offer defines this action.
     pub(crate) fn first_offering(&self, action: &str) -> Option<WorkerId> {
         self.offering.get(action)?.first().map(|rank| rank.id)
     }
 
-    /// The first actions behind this name.
+    /// Returns up to `max` offered actions that sort after `after`.
     pub(crate) fn actions_behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
         behind(&self.offering, after, max)
     }
 
-    /// The machine that has been gone for longest, and since when.
+    /// Returns the remote worker that has been absent the longest, and since when.
     pub(crate) fn first_gone(&self) -> Option<(Timestamp, WorkerId)> {
         self.gone.first().copied()
     }
@@ -75,7 +75,7 @@ impl Roster {
 }
 
 impl State {
-    /// Adds a worker, or puts it in the place of its former record.
+    /// Inserts or replaces a worker.
     pub(crate) fn put_worker(&mut self, worker: Worker) {
         self.take_worker(worker.id);
         self.roster.insert(&worker);
@@ -86,9 +86,9 @@ impl State {
         self.workers.remove(&id).inspect(|worker| self.roster.remove(worker))
     }
 
-    /// Changes what the roster knows of a worker: its actions, its status, since when it is gone.
+    /// Updates a worker and reindexes it. Use this to change its actions, status or absence time.
     pub(crate) fn relist_worker(&mut self, id: WorkerId, f: impl FnOnce(&mut Worker)) {
-        let worker = self.workers.get_mut(&id).expect("the worker was found before");
+        let worker = self.workers.get_mut(&id).expect("the caller checked that the worker exists");
         self.roster.remove(worker);
         f(Arc::make_mut(worker));
         self.roster.insert(worker);

@@ -1,16 +1,18 @@
-//! What decides whether a worker can take a job, beside its action.
+//! The properties of a job, other than its action, that determine which workers can take it.
 
 use std::sync::Arc;
 
 use crate::record::{CapacityMap, Job, Placement, Prefer, Selector, Worker, WorkerId};
 
-/// Of jobs of one action and one shape, a worker that cannot take the first can take none.
+/// A job's capacity needs and placement. A worker that cannot take one job of an action and shape can take
+/// none of them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Shape {
-    /// First in the order, so that a claim passes over what is pinned to others in one step.
+    /// The pinned worker. It sorts first, so a claim skips all shapes that are pinned to other workers in one
+    /// step.
     pub(crate) worker: Option<WorkerId>,
     pub(crate) need: CapacityMap,
-    /// Without its worker.
+    /// The placement without its pinned worker.
     pub(crate) placement: Option<Arc<Placement>>,
 }
 
@@ -19,7 +21,8 @@ impl Shape {
         Self { worker: job.policy.pinned_to(), ..Self::unpinned(job) }
     }
 
-    /// As it counts against [`crate::limits::SHAPES_PER_ACTION_MAX`].
+    /// Returns the shape without its pinned worker, as counted against
+    /// [`crate::limits::SHAPES_PER_ACTION_MAX`].
     pub(crate) fn unpinned(job: &Job) -> Self {
         let placement = match &job.policy.placement {
             Some(own) if own.worker.is_some() => Placement::of(own.selector.clone(), own.prefer),
@@ -36,7 +39,7 @@ impl Shape {
         self.placement.as_ref()?.prefer
     }
 
-    /// Whether the worker has the labels that the jobs themselves ask for.
+    /// Checks whether the worker matches the jobs' own selector. The action's selector is not checked.
     pub(crate) fn selects(&self, worker: &Worker) -> bool {
         self.selector().is_none_or(|selector| selector.selects(worker))
     }

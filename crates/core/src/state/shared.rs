@@ -1,4 +1,4 @@
-//! What many jobs have alike is kept once.
+//! Deduplicates values that many jobs have in common.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,8 +6,7 @@ use std::sync::Arc;
 use crate::record::limits::SHARED_MAX;
 use crate::record::{CapacityMap, Job, Placement, Timeout};
 
-/// What the jobs have that were looked at, so that the next ones can share it. A job that is decoded
-/// has all of it for itself.
+/// An interner for the values of decoded jobs, each of which initially has its own copies.
 #[derive(Debug, Default)]
 pub struct Shared {
     capacity_maps: BTreeSet<CapacityMap>,
@@ -16,7 +15,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    /// Has a job share what it has in common with those before it.
+    /// Replaces the job's values with shared copies where earlier jobs had equal ones.
     pub fn share(&mut self, job: &mut Job) {
         let Job { spec, policy, .. } = job;
         share(&mut self.placements, &mut policy.placement);

@@ -1,4 +1,4 @@
-//! A client pauses a cron, resumes it, or wants it run at once.
+//! Pauses, resumes and manually runs crons.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use crate::change::{batch, submit};
 use crate::record::{Answer, CronKey, CronLink, Event, Events, Job, JobId, NewJob, Refusal, Reply};
 use crate::state::State;
 
-/// Stops a cron's ticks, or lets them go on. Those that come while it is paused are missed, and when it is
-/// resumed become what the policy says of missed ones. Pausing twice is pausing once.
+/// Pauses or resumes a cron. Ticks during a pause count as missed, and the `missed` policy applies to them on
+/// resume. Idempotent.
 pub(crate) fn pause(
     state: &mut State,
     events: &mut Events,
@@ -24,8 +24,8 @@ pub(crate) fn pause(
     Ok(Reply::Ok)
 }
 
-/// Creates a job of a cron at once, whatever its schedule, its policies and its pause say. Its
-/// ticks stay as they are.
+/// Creates a job from a cron now, ignoring its schedule, policies and pause state. Its ticks are not
+/// affected.
 pub(crate) fn run(
     state: &mut State,
     events: &mut Events,
@@ -48,8 +48,7 @@ pub(crate) fn run(
     submit::admit(state, events, new, Some(link)).map(Reply::Submitted)
 }
 
-/// A job for each worker that takes one now, all or none. The first has the id that was drawn, and is
-/// the answer.
+/// Atomically creates one job for each available worker. The first job gets the requested id and is returned.
 fn run_everywhere(state: &mut State, events: &mut Events, new: &NewJob, link: CronLink) -> Answer {
     let workers = everywhere::workers(state, &new.spec.action).into_iter();
     let jobs = workers.filter(|(_, reason)| reason.is_none()).map(|(worker, _)| {

@@ -1,12 +1,12 @@
-//! The ticks that a cron takes along when it goes: those that have come due, and that nothing has
-//! decided, because it was paused, or because nobody could.
+//! Accounts for undecided ticks when a cron is deleted or replaced. These are due ticks that were neither
+//! fired nor skipped, because the cron was paused or the cluster was unavailable.
 
 use crate::record::{Cron, Fate, Firing, Passed, Refusal, SkipReason, TickRecord, Timestamp};
 
-/// What is told of the ticks that go with a cron. Whoever takes it away has named them; where that
-/// does not hold any more, it has to be done anew.
+/// Returns the skip record for the undecided ticks of a cron that is being removed. The proposer lists them
+/// in `named`. If that list is out of date, the command is refused and must be proposed again.
 ///
-/// Without names, as in entries of before there were any, it is the one tick that is next.
+/// Entries from older versions have no list. For those, only the next tick is recorded.
 pub(super) fn lost(
     cron: &Cron,
     named: Option<&Firing>,
@@ -25,7 +25,8 @@ pub(super) fn lost(
     Ok(Some(TickRecord { first, last, count, at: now, fate: Fate::skip(reason), worker: None }))
 }
 
-/// Those of the named ticks that are due, from the cron's next on, if all that are due were named.
+/// Counts the listed ticks that are due, from the cron's next tick on. Returns `None` if the list lacks a due
+/// tick.
 fn due_of(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> Option<Passed> {
     let is_due = |tick: Timestamp| cron.put_off(tick) <= now;
     if named.generation != cron.generation
@@ -34,7 +35,7 @@ fn due_of(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> Opti
     {
         return None;
     }
-    // Some may have been decided since they were named.
+    // Some ticks may have been processed since the list was made.
     let (passed, ticks) = if named.mark == first {
         (named.passed, named.ticks.as_slice())
     } else {
@@ -62,7 +63,7 @@ mod tests {
     /// 2023-11-14 22:13:20.
     const ANCHOR_MS: u64 = 1_700_000_000_000;
 
-    /// As many ticks as are named here behind those that are due.
+    /// The number of future ticks that the tests list after the due ones.
     const AHEAD: u64 = 8;
 
     /// A cron with a tick every ten seconds.
@@ -91,7 +92,7 @@ mod tests {
         Timestamp::from_ms(ANCHOR_MS + seconds * 1_000)
     }
 
-    /// The ticks of the cron as whoever takes it away names them so long after its anchor.
+    /// Returns the ticks that a proposer would list `seconds` after the anchor.
     fn named(cron: &Cron, seconds: u64) -> Firing {
         let mark = cron.next_run.expect("a next tick");
         let first = (mark.as_ms() - ANCHOR_MS) / 10_000;
@@ -109,7 +110,8 @@ mod tests {
         named
     }
 
-    /// What is told of a cron that goes, by the names of one moment at another one.
+    /// Returns the first tick, last tick and count that are recorded for a list made at `named_at` and
+    /// applied at `gone_at`.
     fn told(cron: &Cron, named_at: u64, gone_at: u64) -> Result<Option<(u64, u64, u64)>, Refusal> {
         let lost = lost(cron, Some(&named(cron, named_at)), at(gone_at), SkipReason::Deleted)?;
         let since = |tick: Timestamp| (tick.as_ms() - ANCHOR_MS) / 1_000;
@@ -136,7 +138,7 @@ mod tests {
         let record = lost(&after, Some(&names), at(55), SkipReason::Replaced).expect("they hold");
         let record = record.expect("some are due");
         assert_eq!((record.first, record.last, record.count), (at(40), at(50), 2));
-        // A count cannot be taken apart.
+        // Ticks that are only counted cannot be split.
         let names = named(&before, 35);
         let other = Err(Refusal::OtherTicks("scan".into()));
         let within = Cron { next_run: Some(at(20)), ..before.clone() };

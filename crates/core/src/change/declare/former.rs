@@ -1,12 +1,12 @@
-//! What stood where a change is made, so that it can be put back if a later one of them is refused. To keep
-//! a copy of all declarations instead would cost as much as there are, however few of them change.
+//! The undo log of a `Declare` command. It saves only the items that change, because copying all declarations
+//! would cost time in proportion to their total number.
 
 use std::sync::Arc;
 
 use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange, DeclaredRule, RuleKey};
 use crate::state::{Both, State};
 
-/// What one change can take the place of; `None` where nothing was.
+/// The value of an item before one change, or `None` if the item did not exist.
 pub(super) enum Former {
     Action(String, Both),
     Cron(CronKey, Option<Arc<Cron>>),
@@ -47,7 +47,7 @@ impl Former {
         Self::Rule(key, rule)
     }
 
-    /// What it is, if it is of a rule.
+    /// Returns the key and previous value if the item is a rule.
     pub(super) fn rule(&self) -> Option<(&RuleKey, Option<&DeclaredRule>)> {
         if let Self::Rule(key, rule) = self { Some((key, rule.as_deref())) } else { None }
     }

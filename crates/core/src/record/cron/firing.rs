@@ -1,59 +1,55 @@
-//! Ticks that have come due, as the leader proposes them.
+//! The leader's proposal of due ticks.
 
 use crate::record::bounds::count;
 use crate::record::{Cron, CronKey, Day, Generation, Level, Timestamp};
 
-/// Ticks of one cron that have come due, as the leader has worked them out.
+/// The due ticks of one cron, as computed by the leader.
 ///
-/// It holds for the tick that the cron has as its next, and for no other: of two equal firings the
-/// second is void, and so is one of a cron that was replaced or paused meanwhile.
+/// A firing is valid only if it starts at the cron's next tick. So a duplicate is ignored, as is a firing for
+/// a cron that has since been replaced or paused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Firing {
-    /// The cron.
     pub cron: CronKey,
-    /// The cron's number.
     pub generation: Generation,
-    /// The tick that was next: the first of all that are named here.
+    /// The first tick in this firing, which must equal the cron's next tick.
     pub mark: Timestamp,
-    /// The oldest ticks, of which there are too many to be caught up with.
+    /// The oldest ticks, if there are too many to catch up on.
     pub passed: Option<Passed>,
-    /// The ticks after those, oldest first.
+    /// The ticks after `passed`, oldest first.
     pub ticks: Vec<Timestamp>,
-    /// Whether more have come due after these, and are told of in an entry after this.
+    /// Whether more ticks are due and will follow in a later entry.
     pub has_more: bool,
-    /// The tick that is next then; none once the schedule has ended.
+    /// The cron's new next tick, or `None` if the schedule has ended.
     pub next_run: Option<Timestamp>,
-    /// The day on which all of them are in the cron's time zone, where it has calendars: these say of each day
-    /// whether there are jobs.
+    /// The date of all these ticks in the cron's time zone. Set if the cron has calendars.
     pub day: Option<Day>,
 }
 
-/// Ticks in a row that are not named one by one.
+/// Consecutive ticks that are counted but not listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Passed {
-    /// The last of them.
+    /// The last tick in the range.
     pub last: Timestamp,
-    /// How many there are.
     pub count: u64,
 }
 
 impl Firing {
-    /// The second release knows of no days.
+    /// Returns the feature level that this firing needs. Level 2 has no calendars.
     pub(crate) fn needs_level(&self) -> Level {
         if self.day.is_some() { Level::THIRD } else { self.cron.needs_level() }
     }
 
-    /// How many ticks it names.
+    /// Returns the number of ticks, including those in `passed`.
     pub(crate) fn count(&self) -> u64 {
         self.passed.map_or(0, |passed| passed.count).saturating_add(count(self.ticks.len()))
     }
 
-    /// The last tick that it names.
+    /// Returns the last tick in the firing.
     pub(crate) fn last(&self) -> Option<Timestamp> {
         self.ticks.last().copied().or_else(|| self.passed.map(|passed| passed.last))
     }
 
-    /// Whether its ticks are in order, beginning at the mark.
+    /// Checks that the ticks are strictly increasing and start at the expected first tick.
     pub(crate) fn is_in_order(&self) -> bool {
         let (first, after) = match self.passed {
             Some(passed) => (Some(self.mark), passed.last),
@@ -71,7 +67,7 @@ impl Firing {
             && self.last().is_some_and(|last| self.next_run.is_none_or(|next| next > last))
     }
 
-    /// Whether it says what comes next for this cron now.
+    /// Checks that the firing is still valid for `cron`, and that all its ticks are due.
     pub(crate) fn holds_for(&self, cron: &Cron, now: Timestamp) -> bool {
         cron.generation == self.generation
             && !cron.is_paused()

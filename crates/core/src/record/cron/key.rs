@@ -1,37 +1,36 @@
-//! What a cron is found by: its action, and its name among the crons of that.
+//! The lookup key of a cron.
 
 use std::fmt;
 
 use crate::record::bounds::shown;
 use crate::record::{Level, limits};
 
-/// What a cron is found by.
+/// The action and optional name that identify a cron.
 ///
-/// An action has any number of crons, of which one has no name: that is *the* cron of the action for
-/// whoever knows of no names. It comes before the others.
+/// An action can have one unnamed cron, which is the only one that clients without name support see. It sorts
+/// before the named ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CronKey {
-    /// The action.
     pub action: String,
-    /// The name of the cron, if it has one.
+    /// `None` for the unnamed cron.
     pub name: Option<String>,
 }
 
 impl CronKey {
-    /// Whether a cron can have this name: letters, digits, `.`, `_` and `-`, which no shell, no address and
-    /// no file takes for something else.
+    /// Checks that a cron name has only letters, digits, `.`, `_` and `-`, which are safe in shells, URLs and
+    /// file names.
     pub fn is_name(text: &str) -> bool {
         let is_of_name =
             |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
         (1..=limits::CRON_NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_of_name)
     }
 
-    /// The second release knows of no names.
+    /// Returns the feature level that this key needs. Level 2 has no named crons.
     pub(crate) fn needs_level(&self) -> Level {
         if self.name.is_some() { Level::THIRD } else { Level::FIRST }
     }
 
-    /// As much of it as a refusal repeats.
+    /// Truncates the key for use in a refusal.
     pub(crate) fn shown(&self) -> Self {
         Self { action: shown(&self.action), name: self.name.as_deref().map(shown) }
     }
@@ -55,7 +54,7 @@ impl From<&Self> for CronKey {
     }
 }
 
-/// In a sentence that has named the action: `cron`, or `cron "weekly"`.
+/// Formats as `cron` or `cron "weekly"`, for messages that already name the action.
 impl fmt::Display for CronKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.name {

@@ -1,28 +1,26 @@
-//! What a cron does with ticks that are late, with a job that is not over at the next tick, and on the days
-//! of calendars.
+//! A cron's policies for missed ticks, overlapping jobs, jitter and calendars.
 
 use std::collections::BTreeSet;
 
 use crate::record::{CronId, Span, Timeout, Timestamp, limits};
 
-/// What becomes of ticks that were missed: nothing could carry them out within the window after
-/// their time, or the cron was paused. Ticks within the window all become jobs.
+/// The policy for missed ticks. A tick is missed if it could not be processed within its window, or if the
+/// cron was paused. Ticks within the window always fire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Missed {
-    /// None of them becomes a job.
+    /// Skip all missed ticks.
     Skip,
-    /// The last of them becomes a job, unless a tick within the window does.
+    /// Fire the last missed tick, unless a tick within the window fires.
     #[default]
     One,
-    /// Each becomes a job; of very many, the latest [`limits::TICKS_CAUGHT_UP_MAX`].
+    /// Fire every missed tick, up to the latest [`limits::TICKS_CAUGHT_UP_MAX`].
     All,
 }
 
 impl Missed {
-    /// All there are.
     pub const ALL: [Self; 3] = [Self::Skip, Self::One, Self::All];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Skip => "skip",
@@ -32,23 +30,22 @@ impl Missed {
     }
 }
 
-/// What becomes of a tick while a job that the cron has created is not over.
+/// The policy for a tick while an earlier job of the cron is unfinished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub enum Overlap {
-    /// It becomes a job like any other.
+    /// Create the job anyway.
     #[default]
     Allow,
-    /// It becomes none.
+    /// Skip the tick.
     Skip,
-    /// The former jobs are canceled, and it becomes one.
+    /// Cancel the earlier jobs and create the new one.
     Replace,
 }
 
 impl Overlap {
-    /// All there are.
     pub const ALL: [Self; 3] = [Self::Allow, Self::Skip, Self::Replace];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Allow => "allow",
@@ -58,45 +55,41 @@ impl Overlap {
     }
 }
 
-/// What a client says of a cron beside what it runs and when.
+/// The options of a cron, other than its job and schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CronPolicy {
-    /// What becomes of ticks that were missed.
     pub missed: Missed,
-    /// How late a tick may be before it is missed; `None` is [`limits::WINDOW_DEFAULT`].
+    /// How late a tick may be before it is missed. `None` means [`limits::WINDOW_DEFAULT`].
     pub window: Option<Timeout>,
-    /// What becomes of a tick while a former job is not over.
     pub overlap: Overlap,
-    /// By how much ticks are put off at most, so that crons of one schedule do not all come at
-    /// once; `None` is not at all.
+    /// The longest delay added to ticks, to spread out crons with the same schedule. `None` means no delay.
     pub jitter: Option<Timeout>,
-    /// On the days of these calendars its ticks become no jobs.
+    /// Ticks on days in these calendars are skipped.
     pub except: BTreeSet<String>,
-    /// On the days of these calendars alone its ticks become jobs, unless none is named.
+    /// If not empty, only ticks on days in these calendars fire.
     pub only: BTreeSet<String>,
-    /// Whether a tick gives a job to each worker that may run the action. `overlap` then holds for
-    /// each worker by itself.
+    /// Whether each tick creates one job per eligible worker. `overlap` then applies to each worker
+    /// separately.
     pub everywhere: bool,
 }
 
 impl CronPolicy {
-    /// The calendars that it names.
+    /// Returns the names of all calendars that the policy refers to.
     pub fn calendars(&self) -> impl Iterator<Item = &String> {
         self.except.iter().chain(&self.only)
     }
 
-    /// Whether it names any.
     pub fn has_calendars(&self) -> bool {
         self.calendars().next().is_some()
     }
 
-    /// How late a tick may be before it is missed.
+    /// Returns how late a tick may be before it is missed.
     pub fn window(&self) -> Span {
         self.window.as_ref().map_or(limits::WINDOW_DEFAULT, Timeout::span)
     }
 
-    /// When a tick is due, of the cron of this action and name. Each cron has a share of the jitter that
-    /// is the same each time, so that the time between two ticks is what the schedule says.
+    /// Adds the cron's jitter to a tick. The offset is fixed for each action and name, so the intervals
+    /// between ticks still match the schedule.
     pub fn put_off(&self, action: &str, name: Option<&str>, tick: Timestamp) -> Timestamp {
         match self.jitter.as_ref().map_or(0, |jitter| jitter.span().as_ms()) {
             0 => tick,

@@ -1,90 +1,84 @@
-//! What became of ticks: the history of a cron, and its counts.
+//! The tick history and counters of a cron.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use crate::record::{CronId, CronKey, Generation, JobId, Refusal, Timestamp, WorkerId, limits};
 
-/// What became of one tick, or of several in a row that became nothing for one reason.
+/// The outcome of one tick, or of consecutive ticks that were skipped for the same reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TickRecord {
-    /// The first of them.
+    /// The first tick.
     pub first: Timestamp,
-    /// The last of them; the same, if it is one.
+    /// The last tick, which equals `first` for a single tick.
     pub last: Timestamp,
-    /// How many there are.
     pub count: u64,
-    /// When that was decided, in log time; of several, when it was of the last.
+    /// The log time at which the last tick was processed.
     pub at: Timestamp,
-    /// What became of them.
     pub fate: Fate,
-    /// On which worker: a tick of `everywhere` has a record for each, and counts once for each.
+    /// The worker, for an `everywhere` cron. Such a tick is recorded and counted once per worker.
     pub worker: Option<WorkerId>,
 }
 
-/// What became of a tick.
+/// The outcome of a tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// This job.
+    /// The tick created this job.
     Fired(JobId),
-    /// No job.
+    /// The tick created no job.
     Skipped(Skip),
 }
 
 impl Fate {
-    /// What becomes of ticks that become no job.
     pub(crate) const fn skip(reason: SkipReason) -> Self {
         Self::Skipped(Skip { reason, job: None })
     }
 }
 
-/// Why a tick became no job.
+/// The details of a skipped tick.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Skip {
-    /// The reason.
     pub reason: SkipReason,
-    /// The job that was in its way, if one was.
+    /// The unfinished job that blocked the tick, if any.
     pub job: Option<JobId>,
 }
 
-/// Why ticks become no job.
+/// The reason why a tick created no job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SkipReason {
-    /// Nothing could carry it out within the window, and the policy makes up for none, or for
-    /// another.
+    /// The tick was not processed within its window, and the `missed` policy does not catch up on it.
     Missed,
-    /// As before, and the cron was paused at its time.
+    /// Like `Missed`, but the cron was paused at the time of the tick.
     Paused,
-    /// More ticks were to be caught up with than [`limits::TICKS_CAUGHT_UP_MAX`].
+    /// More than [`limits::TICKS_CAUGHT_UP_MAX`] ticks were waiting to be caught up on.
     TooMany,
-    /// A former job is not over.
+    /// An earlier job was unfinished.
     Overlap,
-    /// As many jobs as there may be are not over.
+    /// The limit on unfinished jobs was reached.
     QueueFull,
     /// No worker offers the action any more.
     NoSuchAction,
-    /// Jobs of the action have too many different capacity maps already.
+    /// The action's jobs already had too many different capacity maps.
     TooManyShapes,
-    /// With those of its action's config the job would have too many parameters.
+    /// The job would have had too many parameters, including those of the action config.
     TooManyParameters,
-    /// Its action does not take the parameters as they are.
+    /// The action rejected the job's parameters.
     BadParameters,
-    /// The calendars of the cron leave its day out.
+    /// The cron's calendars exclude the day.
     Calendar,
-    /// Another cron took the place of this one when the tick was due.
+    /// The cron was replaced while the tick was due.
     Replaced,
-    /// The cron was deleted when the tick was due.
+    /// The cron was deleted while the tick was due.
     Deleted,
     /// The worker was dead or stopped.
     WorkerGone,
     /// The worker was draining.
     WorkerDraining,
-    /// No worker both offers the action and has the labels for it.
+    /// No worker both offers the action and matches its selector.
     NoWorker,
 }
 
 impl SkipReason {
-    /// All there are.
     pub const ALL: [Self; 15] = [
         Self::Missed,
         Self::Paused,
@@ -103,7 +97,7 @@ impl SkipReason {
         Self::NoWorker,
     ];
 
-    /// Its name in the API.
+    /// Returns the name used in the API.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Missed => "missed",
@@ -124,7 +118,7 @@ impl SkipReason {
         }
     }
 
-    /// Why a job that was refused like this was not created.
+    /// Maps the refusal of a tick's job to a skip reason.
     pub(crate) fn of(refusal: &Refusal) -> Self {
         if matches!(refusal, Refusal::NoSuchAction(_)) {
             Self::NoSuchAction
@@ -135,7 +129,8 @@ impl SkipReason {
         } else if matches!(refusal, Refusal::BadParameter { .. }) {
             Self::BadParameters
         } else {
-            // A cron's own numbers and texts were within the limits when it was put.
+            // The cron's own values were validated when it was created, so only added parameters can exceed a
+            // limit.
             Self::TooManyParameters
         }
     }
@@ -174,12 +169,10 @@ impl fmt::Display for Skip {
     }
 }
 
-/// How many ticks of a cron became what, since it was put.
+/// The number of ticks by outcome since the cron was created.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TickCounts {
-    /// How many became jobs.
     pub fired: u64,
-    /// How many became nothing, by the reason.
     pub skipped: BTreeMap<SkipReason, u64>,
 }
 
@@ -195,18 +188,18 @@ impl TickCounts {
     }
 }
 
-/// The ticks of one cron that were decided.
+/// The processed ticks of one cron.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TickHistory {
-    /// The latest [`limits::TICK_RECORDS_KEPT`], oldest first.
+    /// The latest [`limits::TICK_RECORDS_KEPT`] records, oldest first.
     pub records: VecDeque<TickRecord>,
-    /// All of them.
+    /// Totals over all ticks, including those whose records were dropped.
     pub counts: TickCounts,
 }
 
 impl TickHistory {
-    /// Ticks that became nothing for the reason of those before them are one record with them, so
-    /// that a long outage does not push everything else out.
+    /// Appends a record. Consecutive skips for the same reason are merged, so a long outage does not evict
+    /// all other records.
     pub(crate) fn add(&mut self, record: TickRecord) {
         self.counts.add(&record);
         if let Some(last) = self.records.back_mut()
@@ -225,7 +218,7 @@ impl TickHistory {
         }
     }
 
-    /// How many records it keeps: more while they are all of one tick.
+    /// Returns the number of records to keep, which is higher while they all belong to one `everywhere` tick.
     pub(crate) fn records_max(&self) -> usize {
         let ends = self.records.front().zip(self.records.back());
         if ends
@@ -238,15 +231,12 @@ impl TickHistory {
     }
 }
 
-/// What became of ticks of a cron, as it is told to those who follow.
+/// The payload of the event that reports fired or skipped ticks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ticked {
     /// The id of the cron.
     pub id: CronId,
-    /// Its number among all crons.
     pub generation: Generation,
-    /// What it is found by.
     pub cron: CronKey,
-    /// What became of which ticks.
     pub record: TickRecord,
 }

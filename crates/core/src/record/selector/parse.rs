@@ -1,4 +1,4 @@
-//! Reads a selector.
+//! A recursive-descent parser for selectors.
 //!
 //! ```text
 //! any   = all { "||" all }
@@ -13,13 +13,12 @@ use super::Condition;
 use crate::record::labels::is_of_word;
 use crate::record::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX};
 
-/// Why a text is no selector.
+/// An error from parsing a selector.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("at character {at}: {problem}")]
 pub struct ParseSelectorError {
-    /// Where, counted from 1.
+    /// The character position, from 1.
     pub at: usize,
-    /// What is wrong there.
     pub problem: String,
 }
 
@@ -97,7 +96,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Passes over spaces, and over `sign` if that is next.
+    /// Skips whitespace, then consumes `sign` if it is next. Returns whether it was.
     fn skips(&mut self, sign: &str) -> bool {
         self.rest = self.rest.trim_ascii_start();
         let behind = self.rest.strip_prefix(sign);

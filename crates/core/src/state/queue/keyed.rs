@@ -1,7 +1,7 @@
-//! The jobs of an action that has a limit for each key.
+//! Enforces an action's per-key concurrency limit.
 //!
-//! Of each key only as many jobs stand in the line as the key has room for. The others are parked here, so that
-//! a claim never walks over them, and move up when a run of their key ends.
+//! A subqueue holds only as many jobs of a key as the key has free slots. The others are parked here, where a
+//! claim never scans them, and are promoted when a run with their key ends.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,27 +9,29 @@ use super::{Order, WaitingLine, WaitingLines};
 use crate::record::{Job, JobId, PerKey};
 use crate::state::Shape;
 
-/// [`PerKey::number`], and a shape: a job that fits nowhere does not hold back those of other shapes.
+/// A key hash from [`PerKey::number`] and a shape. With the shape, a job that fits no worker does not block
+/// other shapes.
 type Kind = (u64, Shape);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Keyed {
     pub(super) limit: PerKey,
     lanes: BTreeMap<Kind, Lane>,
-    /// Apart from the lanes, which are too many for a processor's cache: a claim changes only this.
+    /// The running counts. A claim changes only these, so they are separate from the lanes, which exceed the
+    /// CPU cache.
     running: BTreeMap<Kind, usize>,
 }
 
-/// The jobs of one kind that run or are due.
+/// The running and due jobs with one key and shape.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Lane {
-    /// Those that run or stand in the line, in their order.
+    /// The jobs that are running or in the subqueue, in claim order.
     admitted: VecDeque<Order>,
     parked: BTreeMap<Order, JobId>,
 }
 
 impl Keyed {
-    /// With these jobs that run, and none that waits.
+    /// Creates the state with these running jobs and no queued ones.
     pub(super) fn new<'a>(limit: PerKey, running: impl Iterator<Item = &'a Job>) -> Self {
         let mut keyed = Self { limit, lanes: BTreeMap::new(), running: BTreeMap::new() };
         for job in running {
@@ -44,7 +46,7 @@ impl Keyed {
         (self.limit.number(job.spec.parameters.as_ref()), Shape::of(job))
     }
 
-    /// How many more jobs of this key may run.
+    /// Returns how many more jobs with this key may run.
     pub(super) fn room(&self, key: u64) -> usize {
         let from = self.running.range((key, Shape::default())..);
         let running = from.take_while(|(kind, _)| kind.0 == key).map(|(_, count)| count).sum();
@@ -71,7 +73,7 @@ impl Keyed {
         }
     }
 
-    /// A job of this key has left the line, and runs. That takes room only from other shapes.
+    /// Counts a job that left its subqueue to run. Only the key's other shapes lose a slot by this.
     pub(super) fn start(&mut self, lines: &mut WaitingLines, job: &Job, key: u64) {
         *self.running.entry((key, Shape::of(job))).or_default() += 1;
         if lines.len() > 1 {
@@ -79,10 +81,10 @@ impl Keyed {
         }
     }
 
-    /// The run of a job is over.
+    /// Releases the slot of a job whose run has ended.
     pub(super) fn end(&mut self, lines: &mut WaitingLines, job: &Job) {
         let kind = self.kind_of(job);
-        let running = self.running.get_mut(&kind).expect("a run that ends has begun");
+        let running = self.running.get_mut(&kind).expect("the run was counted when it started");
         *running -= 1;
         if *running == 0 {
             self.running.remove(&kind);
@@ -90,7 +92,7 @@ impl Keyed {
         self.remove(lines, job);
     }
 
-    /// Forgets a job that neither runs nor stands in the line, and says whether it was known.
+    /// Removes a job that is neither running nor in a subqueue. Returns whether it was tracked.
     pub(super) fn remove(&mut self, lines: &mut WaitingLines, job: &Job) -> bool {
         let (kind, place) = (self.kind_of(job), job.place());
         let Some(lane) = self.lanes.get_mut(&kind) else { return false };
@@ -108,7 +110,7 @@ impl Keyed {
         true
     }
 
-    /// Has as many jobs of a key stand in each line as there is room for.
+    /// Parks or promotes jobs until each subqueue has as many jobs of this key as the key has free slots.
     fn balance(&mut self, lines: &mut WaitingLines, key: u64) {
         let room = self.room(key);
         let from = self.lanes.range_mut((key, Shape::default())..);

@@ -1,4 +1,4 @@
-//! Which jobs a claim takes: the first of the queue that fit the worker and the limits of the cluster.
+//! Selects the jobs for a claim: the first in the queue that fit the worker and the cluster's limits.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use crate::state::gates::Passed;
 use crate::state::{Shape, State};
 
 impl State {
-    /// The jobs that a claim of this worker takes: at most `max`. A worker that has room for none still sends
-    /// notifications, or nobody would be told that all workers are busy.
+    /// Selects up to `max` jobs for a worker. With `max` of zero it selects only notifications, so that
+    /// alerts still go out when all workers are busy.
     pub(crate) fn pick(&self, worker: &Worker, max: usize) -> Vec<JobId> {
         if worker.draining.is_some() {
             return Vec::new();
         }
-        // Of the declared actions only those are looked at that have jobs which wait.
+        // Consider only the declared actions that have queued jobs.
         let queues = worker.declared.iter().flat_map(|_| self.queue.actions());
         let is_declared = |action: &&str| {
             !worker.actions.contains_key(*action)
@@ -28,7 +28,7 @@ impl State {
         self.pick_of(own.chain(queues.filter(is_declared)), worker, max)
     }
 
-    /// At most `max` jobs of these actions, in order.
+    /// Selects up to `max` jobs of these actions, in claim order.
     fn pick_of<'a>(
         &'a self,
         actions: impl Iterator<Item = &'a str>,
@@ -43,7 +43,8 @@ impl State {
             if !self.may_run(worker, action) || oversized.is_some_and(|all| all.contains(action)) {
                 continue;
             }
-            // Within one line no key has more jobs than room.
+            // A single subqueue never holds more jobs of a key than it has free slots, so it needs no key
+            // check.
             let keyed = self.queue.keyed.get(action).filter(|_| lines.len() > 1);
             let limits = (action, self.gates.of(action), keyed);
             for (shape, line) in lines_for(lines, worker) {
@@ -60,7 +61,7 @@ impl State {
             && let Some((_, ((id, key), shape, limits, mut rest))) = heads.pop_first()
         {
             let ((action, gates, keyed), need) = (limits, &shape.need);
-            // What does not fit now does not fit later in this claim: use only grows.
+            // Drop the whole subqueue: usage only grows during a claim, so its other jobs cannot fit either.
             if !capacity.fits(&in_use, need)
                 || self.gates.closed(gates, &passed, self.now).is_some()
             {
@@ -87,19 +88,19 @@ impl State {
         picked
     }
 
-    /// Whether the worker would get a job if it asked now. Costs less than an entry in the log.
+    /// Checks whether a claim by this worker would get a job now. This is cheaper than a log entry.
     pub fn has_work_for(&self, worker: WorkerId) -> bool {
         !self.would_get(worker, 1).is_empty()
     }
 
-    /// The jobs that it would get if it asked for `max` now.
+    /// Returns the jobs that a claim for `max` jobs would get now.
     pub fn would_get(&self, worker: WorkerId, max: usize) -> Vec<JobId> {
         let worker = self.workers.get(&worker).filter(|worker| worker.is_ready());
         worker.map(|worker| self.pick(worker, max)).unwrap_or_default()
     }
 }
 
-/// The lines that are for any worker with its labels, and those that are pinned to it.
+/// Returns the subqueues that match the worker's labels and are either unpinned or pinned to it.
 fn lines_for<'a>(
     lines: &'a WaitingLines,
     worker: &Worker,
