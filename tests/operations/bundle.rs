@@ -66,7 +66,7 @@ fn has_all_of_a_replica(files: &BTreeMap<String, String>, id: &str) {
         ("status.json", "outputBytes"),
         ("machine/memory.txt", "MemTotal"),
         ("machine/threads.txt", "log-writer"),
-        ("machine/runtime.txt", "tasks alive"),
+        ("machine/runtime.txt", "live tasks"),
     ] {
         has(files, &format!("replicas/{id}/{name}"), words);
     }

@@ -34,7 +34,7 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
     cluster.kill(dead);
     wait_for("the dead replica to be told of", || {
         let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
-        let told = format!("\n{}: it has not been heard of lately", ids[dead]);
+        let told = format!("\n{}: not responding", ids[dead]);
         // The one that leads now may have heard of it before.
         let since = format!("\nreplica {} has not been heard of ", ids[dead]);
         let margin = "2 are heard of, and 2 are needed: one more loss stops all writes";

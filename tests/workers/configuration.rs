@@ -38,7 +38,7 @@ fn a_file_is_checked_and_each_mistake_has_its_line() {
         assert_eq!(run.code, Some(2), "{text}: {run:?}");
         assert!(run.err.contains("worker.toml:2:") && run.err.contains(words), "{text}: {run:?}");
     }
-    for (invitation, words) in [("", "stint worker invite"), ("stint_abc", "copied whole")] {
+    for (invitation, words) in [("", "stint worker invite"), ("stint_abc", "copied completely")] {
         let run =
             stint(&["worker", "run", "--data-dir", path(dir.path()), "--invitation", invitation]);
         assert!(run.code == Some(2) && run.err.contains(words), "{run:?}");

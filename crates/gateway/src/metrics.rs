@@ -84,7 +84,9 @@ impl Metrics {
                 }
                 Err(Error::Compacted { .. }) => self.jobs.lock().missed += 1,
                 Err(Error::ShuttingDown) => return,
-                Err(error) => return tracing::debug!(%error, "nothing is counted any more"),
+                Err(error) => {
+                    return tracing::debug!(%error, "job metrics stopped: event stream failed");
+                }
             }
         }
     }

@@ -156,7 +156,7 @@ pub(crate) fn cron_policy(
 /// Where a watch begins, by either of its two names.
 pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Option<u64>, ApiError> {
     if from.zip(index).is_some_and(|(from, index)| from != index) {
-        let why = "from and from_index differ, and are two names of one thing: give one of them";
+        let why = "from and from_index are aliases but have different values; give only one";
         return Err(ApiError::InvalidParameters(why.to_owned()));
     }
     Ok(from.or(index))

@@ -28,7 +28,7 @@ def a_replica_that_is_gone_is_told_in_words(cluster, browser):
     browser.go(f"{cluster.url(leader)}/cluster")
     until("three that are healthy", lambda: browser.text("main tbody").count("healthy") == 3)
     cluster.kill(gone)
-    browser.until_text("it has not been heard of lately", "main tbody")
+    browser.until_text("not responding", "main tbody")
     browser.until_text(IDS[gone], "#banners")
     browser.axe("a replica that is gone")
     browser.shot("one-is-gone")

@@ -16,7 +16,7 @@ def one_signs_in_by_keyboard_and_is_out_when_the_token_is_revoked(cluster, brows
     browser.axe("signing in")
     browser.shot("login")
     browser.press("stint_wrong", Keys.ENTER)
-    browser.until_text("That is no token")
+    browser.until_text("Invalid token format")
     browser.press(given["secret"], Keys.ENTER)
     until("the page that was asked for", lambda: browser.path() == "/crons")
     browser.until_text("ann", ".user")

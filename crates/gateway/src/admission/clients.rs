@@ -83,8 +83,7 @@ impl Clients {
     ) -> Result<Permit, ApiError> {
         let mut table = self.table.lock();
         let Some(client) = table.know(client, now) else {
-            let message = "this replica has requests of too many clients under way; try again, or \
-                           ask another replica";
+            let message = "this replica is serving too many clients; retry, or use another replica";
             return Err(ApiError::TooManyRequests(message.to_owned()));
         };
         let record = table.wake(&client);
@@ -119,17 +118,16 @@ impl Clients {
 
     fn too_many_at_once(&self, client: &Client) -> ApiError {
         ApiError::TooManyRequests(format!(
-            "{client}: {} requests are under way on this replica, which is all that one client may \
-             have; wait until some have ended, or have limits.requests_at_once raised",
+            "{client}: reached the limit of {} concurrent requests per client on this replica; \
+             wait for some to finish, or raise limits.requests_at_once",
             self.at_once
         ))
     }
 
     fn too_many_per_second(&self, client: &Client) -> ApiError {
         ApiError::TooManyRequests(format!(
-            "{client}: more than {} requests a second on this replica, which is all that one \
-             client may send, and to begin to follow or to watch counts as {}; wait {} s and send \
-             more slowly, or have limits.requests_per_second raised",
+            "{client}: more than {} requests a second on this replica (starting a log stream or \
+             watch counts as {}); wait {} s and slow down, or raise limits.requests_per_second",
             self.requests_per_second,
             limits::FOLLOW_COST,
             limits::RETRY_AFTER.as_secs()

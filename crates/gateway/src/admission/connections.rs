@@ -74,7 +74,7 @@ impl Connections {
                 if self.told.is_due() {
                     tracing::warn!(
                         why,
-                        "a connection was refused; others that are so soon are not told"
+                        "connection refused; further refusals are logged at most once a minute"
                     );
                 }
                 Err(ApiError::TooManyRequests(why))
@@ -133,18 +133,18 @@ pub fn raise_open_files() {
         tracing::warn!(
             limit,
             needed = limits::OPEN_FILES,
-            "the limit of open files is too low for many clients and workers: raise it \
-             (ulimit -n, LimitNOFILE)"
+            "the open file limit is too low for many clients and workers; raise it with \
+             ulimit -n or LimitNOFILE"
         );
     }
 }
 
 fn too_many(client: &Client, taken: Taken) -> String {
     match taken {
-        Taken::All => "this replica has as many connections as it may have".to_owned(),
+        Taken::All => "this replica has reached its connection limit".to_owned(),
         Taken::Own(each) => format!(
-            "{client}: {each} connections to this replica are open, which is all that one address \
-             may have; close some, or have limits.connections_per_address raised"
+            "{client}: {each} connections to this replica are open, which is the limit per \
+             address; close some, or raise limits.connections_per_address"
         ),
     }
 }

@@ -40,8 +40,9 @@ impl Api {
         let start = usize::try_from(query.start).unwrap_or(usize::MAX);
         let limit = page_limit(query.limit);
         let before = Some(query.after.as_str()).filter(|after| !after.is_empty());
-        let wrong =
-            |after| ApiError::field("after", "the `next` of an earlier answer", quoted(after));
+        let wrong = |after| {
+            ApiError::field("after", "the `next` value of an earlier response", quoted(after))
+        };
         let before = before.map(|after| after.parse().map_err(|_| wrong(after))).transpose()?;
         let filter = AuditFilter { user: query.user, since: query.since, before };
         let _turn = self.turn_to_page(caller).await?;

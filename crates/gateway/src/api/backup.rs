@@ -25,8 +25,8 @@ impl Api {
         caller: &Caller,
     ) -> Result<BackupReader, ApiError> {
         let permit = Arc::clone(&self.backups).try_acquire_owned().map_err(|_| {
-            let message = "this replica gives another backup now; wait for its end, or ask another \
-                           replica";
+            let message = "this replica is already streaming a backup; wait for it to finish, or \
+             use another replica";
             ApiError::TooManyRequests(message.to_owned())
         })?;
         let backup = self.replica.backup().await.map_err(ApiError::of_read)?;

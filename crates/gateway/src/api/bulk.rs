@@ -102,7 +102,8 @@ impl Cursor {
             return Ok(None);
         }
         let parts = text.splitn(3, '.').collect::<Vec<_>>();
-        let wrong = || ApiError::field("next", "the `next` of an earlier answer", quoted(text));
+        let wrong =
+            || ApiError::field("next", "the `next` value of an earlier response", quoted(text));
         let [id, up_to, after] = parts.as_slice() else { return Err(wrong()) };
         Ok(Some(Self {
             id: id.parse().map_err(|_| wrong())?,
@@ -126,7 +127,7 @@ impl Api {
         let began = Instant::now();
         let operation = BulkOperation::of_name(&form.operation)?;
         if form.selection == Selection::default() && !form.is_all {
-            let message = "no filter is given, which would be all jobs; give one, or set \"all\"";
+            let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
         let mut cursor = match Cursor::read(&form.next)? {
@@ -222,7 +223,7 @@ impl Api {
                 match answer {
                     Ok(_) => view.changed += 1,
                     Err(refusal) => {
-                        tracing::debug!(%refusal, "a job of a bulk was left as it is");
+                        tracing::debug!(%refusal, "bulk operation skipped a job");
                         view.refused += 1;
                     }
                 }
@@ -246,7 +247,7 @@ impl Api {
         if !job.is_over() {
             let status = job.status;
             return Err(ApiError::Conflict(format!(
-                "job {of}: its status is {status}; only a job that is over is retried"
+                "job {of}: only a finished job can be retried, but its status is {status}"
             )));
         }
         let has_key = key.is_some();

@@ -260,34 +260,35 @@ impl Api {
             return Err(ApiError::field("n", expected, count.to_string()));
         }
         let now = self.replica.now();
-        let (schedule, anchor, first, cron, days) =
-            match (key.action.is_empty(), schedule.is_empty()) {
-                (false, true) if policy.has_calendars() => {
-                    let why =
-                        "`except` and `only` go with a schedule: a cron has its own calendars";
-                    return Err(ApiError::InvalidParameters(why.to_owned()));
-                }
-                (false, true) => {
-                    let cron = self.get_cron(caller, &key).await?.cron;
-                    let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
-                    let passed = |tick: &Timestamp| *tick <= now;
-                    let first = match cron.next_run.filter(passed) {
-                        Some(_) => schedule.next_after(now, cron.anchor),
-                        None => cron.next_run,
-                    };
-                    let days = self.replica.with_state(|state| state.kept_days(&cron.policy));
-                    (schedule, cron.anchor, first, Some(cron), days)
-                }
-                (true, false) => {
-                    let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
-                    let first = schedule.first_run(now)?;
-                    (schedule, now, Some(first), None, self.days_of(caller, &policy).await?)
-                }
-                (true, true) | (false, false) => {
-                    let expected = "the text of a schedule, or else `action`, the action of a cron";
-                    return Err(ApiError::field("schedule", expected, quoted(&schedule)));
-                }
-            };
+        let (schedule, anchor, first, cron, days) = match (
+            key.action.is_empty(),
+            schedule.is_empty(),
+        ) {
+            (false, true) if policy.has_calendars() => {
+                let why = "`except` and `only` require `schedule`: an existing cron uses its own calendars";
+                return Err(ApiError::InvalidParameters(why.to_owned()));
+            }
+            (false, true) => {
+                let cron = self.get_cron(caller, &key).await?.cron;
+                let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
+                let passed = |tick: &Timestamp| *tick <= now;
+                let first = match cron.next_run.filter(passed) {
+                    Some(_) => schedule.next_after(now, cron.anchor),
+                    None => cron.next_run,
+                };
+                let days = self.replica.with_state(|state| state.kept_days(&cron.policy));
+                (schedule, cron.anchor, first, Some(cron), days)
+            }
+            (true, false) => {
+                let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
+                let first = schedule.first_run(now)?;
+                (schedule, now, Some(first), None, self.days_of(caller, &policy).await?)
+            }
+            (true, true) | (false, false) => {
+                let expected = "either a schedule or the `action` of an existing cron";
+                return Err(ApiError::field("schedule", expected, quoted(&schedule)));
+            }
+        };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let _turn = self.turn_to_page(caller).await?;
         let foretell = move || {
@@ -317,7 +318,7 @@ impl Api {
             return Ok(None);
         }
         if count > CRON_CALENDARS_MAX {
-            let expected = format!("at most {CRON_CALENDARS_MAX} calendars with those of `only`");
+            let expected = format!("at most {CRON_CALENDARS_MAX} calendars together with `only`");
             return Err(ApiError::field("except", expected, count.to_string()));
         }
         self.find(caller, |state| {

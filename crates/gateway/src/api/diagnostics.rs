@@ -63,7 +63,7 @@ impl Api {
         machine.insert(
             "runtime".to_owned(),
             format!(
-                "{} threads, {} tasks alive, {} tasks wait for a thread\n",
+                "{} threads, {} live tasks, {} queued tasks\n",
                 runtime.num_workers(),
                 runtime.num_alive_tasks(),
                 runtime.global_queue_depth()

@@ -38,7 +38,7 @@ pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
 
 fn of_member(member: &MemberStatus) -> String {
     match member.is_reachable {
-        Some(false) => "it has not been heard of lately".to_owned(),
+        Some(false) => "not responding".to_owned(),
         Some(true) => words(member.condition.iter().flat_map(|own| &own.warnings)),
         None => "unknown: ask the leader".to_owned(),
     }
@@ -64,7 +64,7 @@ mod tests {
         let all = of_all(&status(Some(2), &[WORKER_REFUSED]));
         assert_eq!(all["000000000001"], "OK", "of itself a replica knows better");
         assert_eq!(all["000000000002"], "OK");
-        assert_eq!(all["000000000003"], "it has not been heard of lately");
+        assert_eq!(all["000000000003"], "not responding");
         assert_eq!(all["000000000004"], "unknown: ask the leader");
         let all = of_all(&status(None, &["the disk is full"]));
         assert_eq!(all["000000000001"], "no leader is known; the disk is full");

@@ -100,7 +100,7 @@ impl Api {
             Ok(Reply::SubmittedBefore(id)) => {
                 match self.replica.job(id).await.map_err(ApiError::of_read)? {
                     Some(job) => repeated(job, &new),
-                    None => Err(conflict(id, "which is over and not kept any more")),
+                    None => Err(conflict(id, "which has finished and is no longer in history")),
                 }
             }
             Ok(reply) => Err(impossible(&reply)),
@@ -118,7 +118,7 @@ fn repeated(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
 /// Whether `new` asks once more for the job that has its key.
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.delete_requested {
-        Err(conflict(job.id, "which is deleted"))
+        Err(conflict(job.id, "which was deleted"))
     } else if job.is_asked_for_by(new) {
         Ok(())
     } else {
@@ -131,8 +131,8 @@ pub(super) fn other(job: JobId) -> ApiError {
 }
 
 fn conflict(job: JobId, why: &str) -> ApiError {
-    let advice = "use another key for another submission";
-    ApiError::Conflict(format!("the idempotency key is that of job {job}, {why}; {advice}"))
+    let advice = "use a new key for a new submission";
+    ApiError::Conflict(format!("the idempotency key belongs to job {job}, {why}; {advice}"))
 }
 
 #[cfg(test)]

@@ -161,9 +161,9 @@ impl LogReader {
         let lines = if first == last {
             format!("line {first} is missing")
         } else {
-            format!("the lines {first} to {last} are missing")
+            format!("lines {first} to {last} are missing")
         };
-        let text = format!("{lines}: no replica that answers has the output");
+        let text = format!("{lines}: no reachable replica has the output");
         (last, Line { stream: Stream::Note, text })
     }
 

@@ -36,8 +36,9 @@ impl Api {
         address: fn(MemberStatus) -> String,
     ) -> Result<Invited, ApiError> {
         self.barrier().await?;
-        let secret = Secret::draw()
-            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        let secret = Secret::draw().map_err(|error| {
+            ApiError::internal(&format!("failed to generate random bytes: {error}"))
+        })?;
         let good_for = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());
         let expires_at = self.replica.now().plus(good_for.max(Span::from_ms(1)));
         let members = self.replica.status().members.into_iter();

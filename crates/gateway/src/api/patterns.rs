@@ -30,8 +30,9 @@ impl Patterns {
         }
         for Pattern { parameter, text, whole } in self.0.get(action).into_iter().flatten() {
             if parameters.get(parameter).is_some_and(|value| !whole.is_match(value)) {
-                let problem =
-                    format!("it does not match {text}, by what the action \"{action}\" declares");
+                let problem = format!(
+                    "it does not match {text}, the pattern that action \"{action}\" declares"
+                );
                 return Err(ApiError::meaningless(format!("parameters.{parameter}"), problem));
             }
         }

@@ -44,7 +44,7 @@ impl Api {
         let queues = self.list_queues(caller, "").await?;
         if !queues.iter().any(|queue| queue.action == action) {
             let shown = shown_action(action);
-            let message = format!("action \"{shown}\": it is unknown, and so is its queue");
+            let message = format!("action \"{shown}\": no such action or queue");
             return Err(ApiError::NoSuchAction(message));
         }
         self.order(caller, Command::ResumeQueue { action: action.to_owned() }).await?;

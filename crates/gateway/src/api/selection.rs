@@ -66,7 +66,7 @@ fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
         // What is deleted is in no list.
         let mut all = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
         all.find(|status| status.name() == name).ok_or_else(|| {
-            let expected = "statuses like waiting or error, with commas between them";
+            let expected = "comma-separated statuses such as waiting or error";
             ApiError::field("status", expected, quoted(name))
         })
     };
@@ -87,7 +87,7 @@ fn parent(text: &str) -> Result<Option<JobId>, ApiError> {
 
 fn text(text: String) -> Result<Option<String>, ApiError> {
     if text.len() > limits::TEXT_BYTES_MAX {
-        let expected = format!("a text of at most {} bytes", limits::TEXT_BYTES_MAX);
+        let expected = format!("a string of at most {} bytes", limits::TEXT_BYTES_MAX);
         return Err(ApiError::field("text", expected, format!("{} bytes", text.len())));
     }
     Ok(Some(text).filter(|text| !text.is_empty()))
@@ -118,7 +118,7 @@ pub(crate) fn place_of(field: &str, text: &str) -> Result<PageStart, ApiError> {
         let key = ListKey { scheduled_at: Timestamp::from_ms(ms), id };
         Some(PageStart { after: Some(key), skip })
     };
-    let wrong = || ApiError::field(field, "the `next` of an earlier answer", quoted(text));
+    let wrong = || ApiError::field(field, "the `next` value of an earlier response", quoted(text));
     read().ok_or_else(wrong)
 }
 

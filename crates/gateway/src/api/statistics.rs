@@ -27,7 +27,7 @@ impl Api {
         let jobs = match counted {
             Ok(Ok(jobs)) => jobs,
             Ok(Err(error)) => {
-                tracing::debug!(%error, "jobs are not counted");
+                tracing::debug!(%error, "failed to count jobs");
                 None
             }
             Err(_) => None,

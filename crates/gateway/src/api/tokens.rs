@@ -35,8 +35,9 @@ impl Api {
         caller: &Caller,
         new: TokenRequest,
     ) -> Result<(Arc<Token>, Secret), ApiError> {
-        let secret = Secret::draw()
-            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        let secret = Secret::draw().map_err(|error| {
+            ApiError::internal(&format!("failed to generate random bytes: {error}"))
+        })?;
         let TokenRequest { user, role, expires_in, description } = new;
         let expires_at = expires_in.map(|timeout| self.replica.now().plus(timeout.span()));
         let hash = secret.hash();

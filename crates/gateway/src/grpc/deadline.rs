@@ -20,7 +20,7 @@ impl Deadline {
     /// The answer to a request that took too long.
     pub(crate) fn exceeded() -> Status {
         Status::deadline_exceeded(
-            "the deadline of the request has passed; it may or may not have been carried out",
+            "deadline exceeded; the request may or may not have been carried out",
         )
     }
 }

@@ -79,7 +79,7 @@ impl Answers {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         if !self.names.contains(request.get_ref().service.as_str()) {
-            return Err(Status::not_found("there is no service of this name"));
+            return Err(Status::not_found("unknown service"));
         }
         Ok(Response::new(answer(status(self.api.readiness().await.is_ok()))))
     }

@@ -82,7 +82,7 @@ async fn read(request: Request, limit: usize) -> Result<Bytes, ApiError> {
 pub(super) async fn read_form(request: Request) -> Result<String, ApiError> {
     let limit = limits::FORM_BYTES_MAX;
     let bytes = collect(request.into_body(), limit, limit).await?;
-    let undecodable = || ApiError::InvalidParameters("the form is no text in UTF-8".to_owned());
+    let undecodable = || ApiError::InvalidParameters("the form is not valid UTF-8".to_owned());
     String::from_utf8(bytes.to_vec()).map_err(|_| undecodable())
 }
 
@@ -152,7 +152,7 @@ fn check_kind(headers: &HeaderMap) -> Result<(), ApiError> {
     });
     if let Some(coding) = coded {
         let coding = String::from_utf8_lossy(coding.as_bytes());
-        let kind = format!("in the content encoding {}", quoted(&coding));
+        let kind = format!("(content encoding {})", quoted(&coding));
         return Err(ApiError::UnsupportedMediaType(kind));
     }
     let Some(value) = headers.get(header::CONTENT_TYPE) else { return Ok(()) };

@@ -74,8 +74,8 @@ pub(super) fn document() -> Value {
         // Messages have no fields that nobody knows.
         settings["properties"]["ignored"] = json!({
             "type": "array",
-            "description": "The fields of the change that no setting has, of which the first are named; \
-                            absent if there were none.",
+            "description": "The first few request fields that are not settings of stint. Absent if \
+                            there were none.",
             "items": {"type": "string"},
         });
     }
@@ -83,19 +83,19 @@ pub(super) fn document() -> Value {
         "swagger": "2.0",
         "info": {
             "title": "stint: the v0 job API",
-            "description": "Each path is answered with and without a slash at its end.",
+            "description": "Every path is served with and without a trailing slash.",
             "version": API_VERSION,
             "x-stint-version": VERSION,
         },
         "basePath": Operation::BASE_PATH,
         "consumes": ["application/json"],
         "securityDefinitions": {
-            "basic": {"type": "basic", "description": "A user and one of its tokens."},
+            "basic": {"type": "basic", "description": "A user name, with one of the user's tokens as the password."},
             "bearer": {
                 "type": "apiKey",
                 "in": "header",
                 "name": "Authorization",
-                "description": "The word Bearer, a space, and a token.",
+                "description": "`Bearer`, a space and a token.",
             },
         },
         "security": [{"basic": []}, {"bearer": []}],

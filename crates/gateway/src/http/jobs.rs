@@ -160,7 +160,7 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, ApiErr
     let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else { return Ok(None) };
     if values.next().is_some() {
-        return Err(ApiError::field(IDEMPOTENCY_KEY, "one such header", "more than one"));
+        return Err(ApiError::field(IDEMPOTENCY_KEY, "a single header", "more than one"));
     }
     IdempotencyKey::parse(IDEMPOTENCY_KEY, value.as_bytes()).map(Some)
 }

@@ -152,7 +152,7 @@ fn show(
 /// Takes a token, and begins a session if it is worth something.
 async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<Body>) -> Response {
     if matches!(From::of(&request), From::Foreign) {
-        return login(api, StatusCode::FORBIDDEN, "That form came from another page.", "/");
+        return login(api, StatusCode::FORBIDDEN, "The form was sent from another site.", "/");
     }
     let form = match body::read_form(request).await {
         Ok(form) => form,
@@ -163,7 +163,7 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
         Err(error) => return login(api, StatusCode::BAD_REQUEST, &error.to_string(), "/"),
     };
     let Some(secret) = Secret::parse(&token) else {
-        let problem = "That is no token: a token is the word stint_ and 43 characters.";
+        let problem = "Invalid token format. A token is stint_ followed by 43 characters.";
         return login(api, StatusCode::UNAUTHORIZED, problem, &next);
     };
     let credentials = Credentials { user: None, token: Sent::of(&secret) };
@@ -174,8 +174,7 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
             response
         }
         Err(ApiError::NotAuthenticated(_)) => {
-            let problem =
-                "That token is not valid: it is not known, has been revoked, or has expired.";
+            let problem = "That token is not valid. It is unknown, revoked or expired.";
             login(api, StatusCode::UNAUTHORIZED, problem, &next)
         }
         Err(error) => login(api, StatusCode::SERVICE_UNAVAILABLE, &error.to_string(), &next),
@@ -196,7 +195,7 @@ fn login(api: &Api, status: StatusCode, problem: &str, next: &str) -> Response {
 }
 
 fn notice(error: &ApiError) -> Response {
-    let title = "This replica cannot tell who you are right now";
+    let title = "This replica cannot verify your sign-in right now";
     let text = error.to_string();
     html(StatusCode::SERVICE_UNAVAILABLE, Notice { title, text: &text }.html())
 }

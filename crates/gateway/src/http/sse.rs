@@ -36,7 +36,7 @@ pub(super) fn put(
 /// The id that the client has seen last; empty if it has seen none.
 pub(super) fn last_id(headers: &HeaderMap) -> Result<&str, ApiError> {
     let Some(value) = headers.get(LAST_EVENT_ID) else { return Ok("") };
-    value.to_str().map_err(|_| wrong_id("what is no text"))
+    value.to_str().map_err(|_| wrong_id("non-ASCII bytes"))
 }
 
 /// The refusal of an id that was never given.

@@ -29,18 +29,20 @@ impl Invitation {
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let parts: Vec<&str> = text.trim().split('/').collect();
         let [secret, cluster, peers] = parts[..] else {
-            return Err("it is not of three parts with a slash between; was it copied whole?");
+            return Err(
+                "expected three parts separated by slashes; check that it was copied completely",
+            );
         };
-        let secret = Secret::parse(secret).ok_or("its first part, the secret, is none")?;
+        let secret = Secret::parse(secret).ok_or("the first part is not a valid secret")?;
         let is_id = cluster.len() == 32 && cluster.bytes().all(|digit| digit.is_ascii_hexdigit());
         let cluster = u128::from_str_radix(cluster, 16).ok().filter(|_| is_id);
-        let cluster = cluster.ok_or("its second part is no id of a cluster")?.to_be_bytes();
+        let cluster = cluster.ok_or("the second part is not a cluster id")?.to_be_bytes();
         let peer = |peer: &str| {
             let (id, address) = peer.split_once('=')?;
             Some((id.parse().ok()?, address.to_owned()))
         };
         let peers: Option<Vec<_>> = peers.split(',').map(peer).collect();
-        let peers = peers.ok_or("its third part does not say where members are reached")?;
+        let peers = peers.ok_or("the third part is not a list of ID=ADDRESS pairs")?;
         Ok(Self { secret, cluster, peers })
     }
 }

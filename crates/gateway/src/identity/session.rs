@@ -111,8 +111,8 @@ impl Session {
         };
         if !is_ours || !is_safe && !request.headers().contains_key(PAGE_HEADER) {
             return Err(ApiError::NotAuthorized(
-                "the session of a browser is for the pages of this address alone: this request comes \
-                 from elsewhere. A program sends its token in the header Authorization"
+                "the session cookie is valid only for requests from this server's own pages; programs \
+                 must send a token in the Authorization header"
                     .to_owned(),
             ));
         }

@@ -138,14 +138,14 @@ mod tests {
         page.each("stint_claims", [(labels("with \"quotes\"\n"), 2.0)]);
         page.times("stint_run_seconds", [(labels("x"), times.read())]);
         let page = page.text();
-        let expected = "# HELP stint_raft_term The term of Raft\n# TYPE stint_raft_term gauge\n\
+        let expected = "# HELP stint_raft_term Current Raft term\n# TYPE stint_raft_term gauge\n\
             stint_raft_term 1.5\n\
-            # HELP stint_worker_runs Jobs that the worker of this replica runs\n\
+            # HELP stint_worker_runs Jobs running on this replica's worker\n\
             # TYPE stint_worker_runs gauge\n\
-            # HELP stint_claims_total Jobs that a worker has claimed\n\
+            # HELP stint_claims_total Jobs claimed by workers\n\
             # TYPE stint_claims_total counter\n\
             stint_claims_total{action=\"with \\\"quotes\\\"\\n\"} 2.0\n\
-            # HELP stint_run_seconds From a claim to the end of the run\n\
+            # HELP stint_run_seconds Time from the claim to the end of a run\n\
             # TYPE stint_run_seconds histogram\n\
             stint_run_seconds_bucket{action=\"x\",le=\"0.00025\"} 1\n";
         assert!(page.starts_with(expected), "{page}");

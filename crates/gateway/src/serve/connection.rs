@@ -261,7 +261,7 @@ pub(crate) async fn serve(
             () = stopped(&mut stopping), if !is_stopping => is_stopping = true,
             outcome = connection.as_mut() => {
                 if let Err(error) = outcome {
-                    tracing::debug!(error, "a connection broke off");
+                    tracing::debug!(error, "connection closed with an error");
                 }
                 return;
             }

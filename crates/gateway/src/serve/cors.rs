@@ -45,12 +45,12 @@ pub struct Origin(HeaderValue);
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadOrigin {
     /// All origins at once.
-    #[error("* would let every page in the world read answers; list each origin")]
+    #[error("* would let any website read responses; list each origin instead")]
     All,
     /// Something else.
     #[error(
-        "\"{0}\" is not an origin as browsers send it: https://host or http://host, in lower case, with \
-         :port unless it is 443 or 80, and without a slash at the end"
+        "\"{0}\" is not an origin: write https://host or http://host in lower case, with :port unless it \
+         is the default, and without a trailing slash"
     )]
     Other(String),
 }

@@ -137,7 +137,7 @@ impl Frontend {
                 Err(why) => protocol.refusal(&ApiError::internal(&why.to_string())),
             }
         } else {
-            let message = "too many requests are under way; try again, or ask another replica";
+            let message = "too many concurrent requests; retry, or use another replica";
             protocol.refusal(&ApiError::TooManyRequests(message.to_owned()))
         };
         let (route, code) = protocol.sort(path, &response);
@@ -145,7 +145,7 @@ impl Frontend {
         self.api.metrics.requests.note(route, code, time);
         span.in_scope(|| tracing::debug!(code = code.text(), ?time, "answered"));
         if !has_span && matches!(code, Code::Grpc(tonic::Code::Internal)) {
-            new_span().in_scope(|| tracing::error!("a submission has failed"));
+            new_span().in_scope(|| tracing::error!("job submission failed"));
         }
         if self.config.traces.is_on() && route != Route::Probe {
             let now = SystemTime::now();
@@ -215,8 +215,9 @@ impl Frontend {
         };
         match outcome {
             Ok(response) => response,
-            Err(_panic) => protocol
-                .refusal(&ApiError::internal("internal error; the log of this replica says more")),
+            Err(_panic) => {
+                protocol.refusal(&ApiError::internal("internal error; see this replica's log"))
+            }
         }
     }
 }
@@ -307,8 +308,7 @@ impl Frontend {
             && !self.cors.lists(request.headers());
         if is_foreign {
             return Err(ApiError::NotAuthorized(
-                "this request comes from a page of another address, whose origin is not listed in \
-                 allowed_origins"
+                "cross-origin request rejected: its origin is not listed in allowed_origins"
                     .to_owned(),
             ));
         }

@@ -86,7 +86,7 @@ impl Gateway {
         self.stop.send_replace(true);
         while let Some(outcome) = self.tasks.join_next().await {
             if let Err(error) = outcome {
-                tracing::error!(%error, "a task of the gateway panicked");
+                tracing::error!(%error, "gateway task panicked");
             }
         }
     }
@@ -128,7 +128,7 @@ async fn accept(
                 Err(_) => {}
             },
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
+                tracing::warn!(%error, "failed to accept a connection");
                 tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             }
         }
@@ -171,7 +171,7 @@ async fn open(
     let accepted = tls.accept(stream, timeout).await;
     // Anyone can cause it as often as he likes, so it is not for the usual log.
     accepted
-        .inspect_err(|why| tracing::debug!(%peer, %why, "a connection was refused"))
+        .inspect_err(|why| tracing::debug!(%peer, %why, "TLS handshake failed"))
         .ok()
         .map(Socket::Left)
 }
@@ -183,14 +183,17 @@ fn tune(stream: &TcpStream) {
     let outcome =
         stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&keepalive));
     if let Err(error) = outcome {
-        tracing::debug!(%error, "a connection could not be tuned");
+        tracing::debug!(%error, "failed to set socket options");
     }
 }
 
 async fn drain(mut connections: JoinSet<()>, grace: Duration) {
     let all_ended = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(grace, all_ended).await.is_err() {
-        tracing::warn!(count = connections.len(), "connections are cut off: their time is up");
+        tracing::warn!(
+            count = connections.len(),
+            "shutdown grace period expired; closing connections"
+        );
         connections.shutdown().await;
     }
 }
@@ -200,6 +203,6 @@ async fn drain(mut connections: JoinSet<()>, grace: Duration) {
 fn turn_away(stream: &TcpStream, why: &ApiError) {
     let answer = http::last_answer(why);
     if let Err(error) = stream.try_write(&answer) {
-        tracing::debug!(%error, "nobody was there to be told why");
+        tracing::debug!(%error, "failed to send the rejection");
     }
 }

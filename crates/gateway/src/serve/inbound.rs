@@ -53,7 +53,7 @@ impl InboundError {
     }
 
     fn broken(error: &hyper::Error) -> Self {
-        Self { message: format!("the body broke off: {error}"), status: None }
+        Self { message: format!("failed to read the body: {error}"), status: None }
     }
 }
 
@@ -104,10 +104,10 @@ impl Inbound {
         let client = self.in_flight.client();
         let permit = self.large_bodies.take(client.clone()).map_err(|taken| {
             let message = match taken {
-                Taken::All => "too many large requests are under way; try again".to_owned(),
+                Taken::All => "too many large requests are in progress; try again".to_owned(),
                 Taken::Own(each) => format!(
-                    "{client}: {each} large requests are under way on this replica, which is all \
-                     that one client may have; try again when one has ended"
+                    "{client}: {each} large requests are in progress on this replica, which is the \
+                     limit per client; try again when one has finished"
                 ),
             };
             InboundError::refused(ApiError::TooManyRequests(message))

@@ -57,7 +57,7 @@ impl Wire {
         let timeout = self.write_timeout;
         let timer = self.stalled.get_or_insert_with(|| Box::pin(tokio::time::sleep(timeout)));
         timer.as_mut().poll(cx).map(|()| {
-            Err(Error::new(ErrorKind::TimedOut, "the client has stopped reading its answer"))
+            Err(Error::new(ErrorKind::TimedOut, "the client stopped reading the response"))
         })
     }
 }

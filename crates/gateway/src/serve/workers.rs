@@ -37,11 +37,12 @@ impl Workers {
         mut request: Request<Body>,
     ) -> Result<Response<Body>, ApiError> {
         let Some(mut router) = self.router.clone() else {
-            return Ok(tonic::Status::unimplemented("this replica takes no workers").into_http());
+            return Ok(tonic::Status::unimplemented("this replica does not accept remote workers")
+                .into_http());
         };
         if self.need_certificates && !connection.is_certified() {
             return Err(ApiError::NotAuthorized(
-                "workers of this cluster need a certificate that is signed by its tls.workers_ca: set \
+                "this cluster requires a worker certificate signed by its tls.workers_ca; set \
                  tls.certificate and tls.key in the worker's configuration"
                     .to_owned(),
             ));

@@ -149,7 +149,7 @@ async fn one_that_follows_all_it_can_leaves_places_for_others() {
     }
     let refused = house.ask_as("GET", "/api/v0/watch", &bearer(&ann), "").await;
     assert_eq!(refused.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
-    assert!(refused.body.contains("user ann: 2 requests follow"), "{refused:?}");
+    assert!(refused.body.contains("user ann: 2 log streams and watches"), "{refused:?}");
     let (_stream, seen) = listen(&house, "/api/v0/watch", &bob).await;
     assert!(seen.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&seen));
     drop(held);

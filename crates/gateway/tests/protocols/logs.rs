@@ -191,7 +191,7 @@ async fn output_that_no_replica_has_any_more_is_said_to_be_missing() {
     let path = format!("/api/v0/jobs/{job}/logs");
     assert_eq!(house.get(&path).await.json().as_array().expect("a list").len(), 2);
     house.lose_output_but(job, &[]).await;
-    let text = "line 1 is missing: no replica that answers has the output";
+    let text = "line 1 is missing: no reachable replica has the output";
     let line = line(text, 1, "stint");
     assert_eq!(house.get(&format!("{path}?offset=1")).await.json(), json!([line]));
     let followed = house.get(&format!("{path}?stream=true&offset=1")).await;
@@ -211,20 +211,20 @@ async fn lines_behind_a_gap_are_shown_while_a_job_runs_and_when_it_is_over() {
     house.lose_output_but(job, &[4]).await;
     let path = format!("/api/v0/jobs/{job}/logs");
     let note = |lines: &str, number: u64| {
-        let text = format!("{lines} missing: no replica that answers has the output");
+        let text = format!("{lines} missing: no reachable replica has the output");
         line(&text, number, "stint")
     };
     let expected = [
-        note("the lines 0 to 3 are", 3),
+        note("lines 0 to 3 are", 3),
         line("e", 4, "stdout"),
         line("f", 5, "stdout"),
-        note("the lines 6 to 7 are", 7),
+        note("lines 6 to 7 are", 7),
     ];
     let all = house.get(&path).await.json();
     assert_eq!(all, json!(expected));
     assert_eq!(
         house.get(&format!("{path}?offset=2&limit=3")).await.json(),
-        json!([note("the lines 2 to 3 are", 3), line("e", 4, "stdout"),])
+        json!([note("lines 2 to 3 are", 3), line("e", 4, "stdout"),])
     );
     assert_eq!(house.get(&format!("{path}?limit=1")).await.json(), json!([note("line 0 is", 0)]));
 

@@ -272,7 +272,8 @@ fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
 /// A definition of a later version may say what this one does not know.
 fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
     let why = problems.first().map(ToString::to_string).unwrap_or_default();
-    let what = format!("this replica cannot read the {kind} \"{name}\" ({why}); ask another");
+    let what =
+        format!("this replica cannot read the {kind} \"{name}\" ({why}); try another replica");
     Error::Unavailable(what).into()
 }
 

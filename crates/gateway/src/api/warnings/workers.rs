@@ -10,14 +10,14 @@ use crate::limits::WORKERS_WARNED_MAX;
 /// Those that are dead, are draining, or warn of something themselves.
 pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     let dead = each(state, "are dead", |worker| {
-        let says = "is dead: its lease is over, and it runs nothing";
+        let says = "is dead: its lease has expired and it runs no jobs";
         disconnected(state, worker).or_else(|| is_missed(status, worker).then(|| says.to_owned()))
     });
     let draining = each(state, "are draining", |worker| {
         (worker.status == WorkerStatus::Running && worker.draining.is_some()).then(|| {
             let (id, left) = (worker.id, worker.runs.len());
             format!(
-                "is draining and takes no jobs; it has {left} left. `stint worker resume {id}` ends that"
+                "is draining and takes no jobs; it has {left} left. To undo, run `stint worker resume {id}`"
             )
         })
     });

@@ -204,9 +204,9 @@ pub(super) fn said(
     place: Usage,
 ) -> String {
     let grammar = if rules::is_duration(message.descriptor.name(), field.name()) {
-        "Go's grammar, with d and w for days and weeks (30s, 1h30m, 7d)."
+        "A duration in Go's syntax, plus d for days and w for weeks (30s, 1h30m, 7d)."
     } else if type_of(field) == "Timestamp" && place == Usage::Body {
-        "RFC 3339; empty is as good as absent."
+        "An RFC 3339 time. An empty string counts as absent."
     } else {
         ""
     };

@@ -18,14 +18,14 @@ use crate::shape;
 pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
     let text = body.text()?;
     let not_json = |error: serde_json::Error| {
-        let why = if error.is_data() { "it is no object".to_owned() } else { error.to_string() };
+        let why = if error.is_data() { "expected an object".to_owned() } else { error.to_string() };
         ApiError::InvalidJson(format!("the body is not JSON like {{\"jobs\":[...]}}: {why}"))
     };
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).map_err(not_json)?;
     let mut jobs: Option<Vec<&RawValue>> = None;
     for (name, value) in fields {
         if !name.eq_ignore_ascii_case("jobs") {
-            let why = "a batch has only `jobs`; one key for all is the header Idempotency-Key";
+            let why = "a batch has only `jobs`; send a key for the whole batch as the Idempotency-Key header";
             return Err(ApiError::meaningless(shown(&name), why));
         }
         if !value.get().starts_with(['[', '{'])

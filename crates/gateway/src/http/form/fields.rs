@@ -43,8 +43,9 @@ impl<'a> Json<'a> {
             return Err(ApiError::InvalidJson("the body is empty; a JSON object is needed".into()));
         }
         let text = stint_text::decode(bytes).map(stint_text::plain_blanks);
-        let text =
-            text.map_err(|error| ApiError::InvalidJson(format!("the body is no text: {error}")))?;
+        let text = text.map_err(|error| {
+            ApiError::InvalidJson(format!("the body is not valid text: {error}"))
+        })?;
         check_depth(&text)?;
         Ok(text)
     }

@@ -112,7 +112,7 @@ fn selection(mut fields: Fields) -> Result<Selection, ApiError> {
         None => Ok(selection),
         Some(name) => {
             let field = format!("filter.{name}");
-            Err(ApiError::field(field, "a parameter of a list of jobs", "a name that is none"))
+            Err(ApiError::field(field, "a filter parameter of GET /jobs", "an unknown name"))
         }
     }
 }
