@@ -1,6 +1,5 @@
-//! Links so that a process of this program begins small: one runs beside each job as its guardian.
-//! And adds what tells the allocator how to be: a symbol that it looks for, and that safe Rust cannot
-//! define. And finds out which commit is built.
+//! Build script. Sets linker flags that keep process startup cheap (every job has a guardian process), links
+//! in jemalloc's configuration symbol, which safe Rust cannot define, and records the commit being built.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,23 +7,22 @@ use std::process::Command;
 fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-changed=src/allocator.c");
-    // The addresses that the loader has to fix take a fortieth of the room, and of the time. musl before 1.2.4
-    // would not fix them.
+    // Packed relocations take a fortieth of the space and load time. musl before 1.2.4 does not support them.
     if std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|libc| libc == "gnu") {
         println!("cargo:rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
     }
-    // Nobody refers to it, and jemalloc has a weak symbol in its place: so it is linked as a whole, by
-    // whatever program has this crate.
+    // Nothing references the symbol and jemalloc has a weak default for it, so every program that depends on
+    // this crate must link the whole archive.
     cc::Build::new().cargo_metadata(false).file("src/allocator.c").compile("stint_allocator");
-    let out = std::env::var("OUT_DIR").expect("cargo sets it");
+    let out = std::env::var("OUT_DIR").expect("cargo sets OUT_DIR");
     println!("cargo:rustc-link-search=native={out}");
     println!("cargo:rustc-link-lib=static:+whole-archive,-bundle=stint_allocator");
     println!("cargo:rustc-env=STINT_ORIGIN={}", origin());
 }
 
-/// What `--version` says after the number. The date is the commit's, so that two builds are the same.
+/// Returns the suffix of `--version`. It uses the commit date so that builds are reproducible.
 fn origin() -> String {
-    // At the desk each commit would compile this crate and all stories again.
+    // In development, embedding the commit would rebuild this crate and all tests after every commit.
     if std::env::var("PROFILE").is_ok_and(|profile| profile == "debug") {
         return "debug build".to_owned();
     }
@@ -32,7 +30,7 @@ fn origin() -> String {
 }
 
 fn commit() -> Option<String> {
-    // Sources that were unpacked inside another repository are not of its commit.
+    // A source archive unpacked inside another repository must not report that repository's commit.
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
     for name in ["HEAD", "logs/HEAD"] {
         let file = git(&["rev-parse", "--git-path", name])?;

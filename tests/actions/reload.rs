@@ -98,7 +98,7 @@ fn a_wrong_configuration_changes_nothing_and_is_told_until_it_is_right() {
     let line = 1 + line.lines().position(|line| line.starts_with("retires")).expect("the line");
     let said = health("unknown key \"retires\"");
     assert!(said.contains(&format!(":{line}:1:")), "{said}");
-    assert!(cluster.log(0).contains("the configuration is wrong, and nothing changes"));
+    assert!(cluster.log(0).contains("invalid configuration; keeping the current one"));
     assert_eq!(cluster.get(0, "/readyz").expect("an answer").status, 200);
     let job = cluster.submit(0, r#"{"action":"same"}"#);
     cluster.wait_for_status(0, &job, "done");

@@ -35,7 +35,7 @@ fn a_replica_that_is_left_alone_goes_on_after_a_repair_and_not_before() {
 
     let looked = stint(&["repair", "--look", "--config", text(&config), "--also", text(&older)]);
     assert_eq!(looked.code, Some(0), "{looked:?}");
-    assert!(looked.out.contains("the newest is the first of them"), "{looked:?}");
+    assert!(looked.out.contains("the newest is the first one listed"), "{looked:?}");
     let last = last_entry(&looked.out);
 
     // Nobody has confirmed it.
@@ -129,7 +129,7 @@ fn runs_of_before_a_repair_are_lost_and_no_lease_is_given_twice() {
     // The copy goes where there is a place for it, and into itself it does not go.
     let inside = cluster.replicas[0].data_dir.join("output");
     for (place, why) in
-        [(inside, "in the data directory itself"), (PathBuf::from("/not/there"), "No such")]
+        [(inside, "inside the data directory"), (PathBuf::from("/not/there"), "No such")]
     {
         let run = stint(&[&repair[..], &[text(&place)]].concat());
         assert_eq!(run.code, Some(1), "{run:?}");

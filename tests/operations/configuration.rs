@@ -71,7 +71,7 @@ fn a_check_refuses_what_can_never_work_and_a_replica_starts_with_it() {
         if log.contains("there is no user") { Ok(()) } else { Err(log) }
     });
     for (level, expected, words) in
-        [("warning", 0, ""), ("wran", 2, "no level, and no part of stint")]
+        [("warning", 0, ""), ("wran", 2, "not a log level or a stint target")]
     {
         let level = format!("log.level={level}");
         let sets = ["config", "check", "--set", &level, "--set", "worker.enabled=false"];

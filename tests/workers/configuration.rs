@@ -60,7 +60,7 @@ fn a_missing_program_is_told_and_a_reload_mends_it_under_the_same_lease() {
 
     machine.write("worker.toml", "[worker");
     machine.signal(Signal::HUP);
-    machine.writes("log", "nothing changes");
+    machine.writes("log", "keeping the current one");
     machine.write("worker.toml", &file("true", "us"));
     machine.signal(Signal::HUP);
     job_that_is(&cluster, "done", &json!({"action": "own", "where": "zone == us"}));

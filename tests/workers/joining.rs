@@ -75,7 +75,7 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
     let mut second = second.start(&cluster);
     second.stop();
     second.args = foreign;
-    second.is_refused(&cluster, "the invitation is to cluster ffff");
+    second.is_refused(&cluster, "the invitation is for cluster ffff");
 
     for (dir, words) in [
         (first.file("data"), "another worker runs"),

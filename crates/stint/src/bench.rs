@@ -1,4 +1,4 @@
-//! `stint bench`: measures a cluster from outside, through the client that everybody uses.
+//! `stint bench`: benchmarks a cluster through the public client library.
 
 mod batch;
 mod cost;
@@ -34,29 +34,29 @@ use crate::stops::Signals;
 use cost::Meter;
 use saved::Saved;
 
-/// How long a replica may take to say that it is there.
+/// Timeout for probing whether a replica is up.
 const FIND_MAX: Duration = Duration::from_secs(2);
 
-/// Jobs that are made or removed at a time beside a measurement.
+/// Maximum concurrent requests during setup and cleanup.
 const AT_ONCE_MAX: usize = 64;
 
-/// What is run by everything here: it is built in, and does nothing.
+/// The built-in action that the benchmarks run by default. It does nothing.
 const ACTION: &str = "noop";
 
-/// Whether the load is to end early.
+/// Becomes true when a signal ends the benchmark early.
 type Stopped = watch::Receiver<bool>;
 
-/// A cluster that is measured.
+/// The cluster under test.
 struct Target {
     connections: Vec<Client>,
-    /// How workers get there.
+    /// The route for simulated remote workers.
     route: Route,
     meter: Meter,
     stopped: Stopped,
 }
 
 impl Target {
-    /// Any of the connections.
+    /// Returns one of the connections.
     fn client(&self) -> anyhow::Result<&Client> {
         self.connections.first().context("no connections")
     }
@@ -73,7 +73,7 @@ pub(crate) fn run(global: &Global, bench: Bench) -> anyhow::Result<Exit> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .context("the runtime cannot be started")?;
+        .context("cannot start the async runtime")?;
     let rows = runtime.block_on(until_stopped(global, load))?;
     let saved = Saved::of(name, &rows);
     let is_printed = record.json.as_deref().is_some_and(|path| path.as_os_str() == "-");
@@ -96,7 +96,7 @@ pub(crate) fn run(global: &Global, bench: Bench) -> anyhow::Result<Exit> {
     Ok(if worse.is_empty() { Exit::Done } else { Exit::Failed })
 }
 
-/// Measures. A signal ends the load early and leaves time to remove its jobs, a second one does not.
+/// Runs the benchmark. The first signal stops the load and cleans up; the second exits immediately.
 async fn until_stopped(global: &Global, command: Command) -> anyhow::Result<Vec<Row>> {
     let mut signals = Signals::listen()?;
     let (stop, stopped) = watch::channel(false);
@@ -106,9 +106,9 @@ async fn until_stopped(global: &Global, command: Command) -> anyhow::Result<Vec<
             rows = &mut measured => return rows,
             signal = signals.next() => {
                 if stop.send_replace(true) {
-                    bail!("{signal}: ended at once; the jobs that were made are still there");
+                    bail!("{signal}: exiting immediately; the benchmark's jobs were not deleted");
                 }
-                print::note(&format!("{signal}: ending the load; once more to leave its jobs"));
+                print::note(&format!("{signal}: stopping the load; send it again to skip cleanup"));
             }
         }
     }
@@ -144,7 +144,7 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
     }
 }
 
-/// Connections to the replicas that answer, in turn, and one to each of them that asks what it costs.
+/// Opens `count` connections round-robin to the reachable replicas, plus one to each for resource metering.
 async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result<Target> {
     let token = global.token()?;
     let client = |addresses: &[String], timeout| {
@@ -159,11 +159,11 @@ async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result
         }
     }
     if live.is_empty() {
-        // The usual call says what is wrong with each of them.
+        // Repeat the call with all addresses to get an error that covers each of them.
         client(&global.address, Some(FIND_MAX))?.cluster_status().await?;
-        bail!("no replica answers");
+        bail!("no replica is reachable");
     }
-    print::note(&format!("measuring by {}", live.join(", ")));
+    print::note(&format!("using replicas {}", live.join(", ")));
     let mut connections = Vec::new();
     for _ in 0..count {
         connections.push(client(&live, global.timeout)?);
@@ -172,7 +172,7 @@ async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result
     Ok(Target { connections, route: route(global, &live), meter: Meter::new(each), stopped })
 }
 
-/// Workers speak as the clients do.
+/// Returns a worker route with the same addresses and TLS settings as the clients.
 fn route(global: &Global, live: &[String]) -> Route {
     let is_plain = live.iter().any(|address| address.starts_with("http://"));
     let ca = global.ca.clone().filter(|_| !is_plain);
@@ -184,9 +184,9 @@ fn route(global: &Global, live: &[String]) -> Route {
     }
 }
 
-/// Has so many jobs of nothing done, and says which.
+/// Runs `count` no-op jobs to completion and returns their IDs.
 async fn finished(target: &Target, count: u32) -> anyhow::Result<Vec<String>> {
-    print::note(&format!("{count} jobs are made first"));
+    print::note(&format!("creating {count} jobs first"));
     let clients = (0..count).zip(target.connections.iter().cycle());
     let jobs = stream::iter(clients).map(async |(_, client): (u32, &Client)| {
         let job = v0::SubmitJobRequest { action: ACTION.to_owned(), ..Default::default() };
@@ -201,7 +201,7 @@ async fn finished(target: &Target, count: u32) -> anyhow::Result<Vec<String>> {
     Ok(ids)
 }
 
-/// Deletes the jobs of a measurement. That they are gone already is fine.
+/// Deletes the benchmark's jobs, ignoring those that are already gone.
 async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> {
     print::note(&format!("deleting {} jobs; keep them with --keep", ids.len()));
     let clients = connections.iter().cycle();
@@ -219,12 +219,12 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
         }
     }
     match failed {
-        Some(error) => bail!("{count} jobs were not deleted: {error}"),
+        Some(error) => bail!("failed to delete {count} jobs: {error}"),
         None => Ok(()),
     }
 }
 
-/// The rows of a distribution of times.
+/// Returns the percentile and maximum rows of a latency histogram.
 fn distribution(
     names: [&'static str; 4],
     what: &str,

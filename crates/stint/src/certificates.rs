@@ -1,4 +1,4 @@
-//! The certificates of a replica, while it runs: read at its start, and again when they change.
+//! Loads a replica's certificates at startup and reloads them when they change.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::config::Config;
 use crate::limits::{CERTIFICATES_LOOK, CERTIFICATES_TOLD};
 
-/// What encrypts the connections of a replica; plain text where there is nothing.
+/// A replica's TLS state. `None` means that the listener uses plain text.
 #[derive(Debug, Clone)]
 pub(crate) struct Certificates {
     pub(crate) clients: Option<Server>,
@@ -21,7 +21,7 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Reads all files that the configuration names.
+    /// Loads all certificate files named in the configuration.
     pub(crate) fn load(config: &Config) -> Result<Self, stint_tls::Error> {
         let me = PeerName { replica: config.id.get(), cluster: config.cluster };
         let server = |files| Server::load_with_workers(files, config.tls.workers_ca.clone());
@@ -31,7 +31,7 @@ impl Certificates {
         })
     }
 
-    /// Which of them end soon, or have ended.
+    /// Returns a notice for each certificate that has expired or expires soon.
     fn notices(&self) -> Vec<Notice> {
         let now = SystemTime::now();
         let of_clients = self.clients.iter().flat_map(|clients| clients.notices(now));
@@ -40,7 +40,7 @@ impl Certificates {
 
     fn reload(&self, is_asked: bool) {
         if let Err(why) = failpoint!("stint::certificates::reload") {
-            return tracing::error!(%why, "certificates could not be read");
+            return tracing::error!(%why, "failed to reload certificates");
         }
         if let Some(clients) = &self.clients {
             clients.reload(is_asked);
@@ -51,12 +51,12 @@ impl Certificates {
     }
 }
 
-/// Listens to SIGHUP, which says that files have changed, and does not end a replica.
+/// Installs a SIGHUP handler, so that the signal triggers a reload instead of ending the process.
 pub(crate) fn hang_ups() -> anyhow::Result<Signal> {
-    signal(SignalKind::hangup()).context("SIGHUP cannot be handled")
+    signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")
 }
 
-/// What was told last of certificates that end.
+/// The expiry notices that were last logged.
 #[derive(Default)]
 struct Told {
     at: Option<Instant>,
@@ -64,7 +64,7 @@ struct Told {
 }
 
 impl Told {
-    /// Logs what there is, if it is new, or a day old.
+    /// Logs the notices if they have changed or were last logged a day ago.
     fn tell(&mut self, notices: &[Notice]) {
         let of: Vec<_> =
             notices.iter().map(|notice| (notice.file.clone(), notice.urgency)).collect();
@@ -82,7 +82,7 @@ impl Told {
     }
 }
 
-/// Looks at the files every so often, and when a signal asks for it; says which certificates end.
+/// Reloads the certificates periodically and on SIGHUP, and reports those that are expiring.
 pub(crate) async fn keep_fresh(
     certificates: Certificates,
     replica: Replica,
@@ -95,14 +95,14 @@ pub(crate) async fn keep_fresh(
         let is_asked = tokio::select! {
             _ = looks.tick() => false,
             _ = hang_ups.recv() => {
-                tracing::info!("SIGHUP: certificates are read again");
+                tracing::info!("SIGHUP: reloading certificates");
                 true
             }
         };
         let reloading = certificates.clone();
         let reload = tokio::task::spawn_blocking(move || reloading.reload(is_asked));
         if let Err(error) = reload.await {
-            tracing::error!(%error, "certificates could not be looked at");
+            tracing::error!(%error, "certificate reload task failed");
         }
         let notices = certificates.notices();
         told.tell(&notices);

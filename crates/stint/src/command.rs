@@ -1,4 +1,4 @@
-//! The calls of the command line to a cluster.
+//! The subcommands that call a cluster's API.
 
 pub(crate) mod action;
 pub(crate) mod action_config;
@@ -33,23 +33,23 @@ use crate::args::Global;
 use crate::exit::Usage;
 use crate::print::{self, Printer};
 
-/// How long a call looks for a replica that answers, unless `--timeout` says otherwise: long enough
-/// for an election, short enough for somebody who has forgotten to start the cluster.
+/// Default time to keep trying replicas: long enough for an election, short enough for a user who forgot to
+/// start the cluster.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
 
-/// How long a call goes on where nobody listens, unless `--timeout` says otherwise: scripts outlast a
-/// replica that starts anew, people want to know at once.
+/// Default time that a script keeps retrying refused connections, enough to outlast a replica restart.
+/// Interactive calls fail immediately.
 const ABSENCE_MAX: Duration = Duration::from_secs(3);
 
-/// What each call needs: the cluster, and how to print.
+/// The client and output settings shared by all subcommands.
 pub(crate) struct Caller {
     pub(crate) client: Client,
-    /// The certificate of the authority, for more clients of the same cluster.
+    /// The CA certificate, for creating more clients of the same cluster.
     pub(crate) ca: Option<PathBuf>,
     pub(crate) printer: Printer,
-    /// Who calls, if anybody says so.
+    /// The API token, if any.
     pub(crate) token: Option<String>,
-    /// How long to wait for a job; as long as it takes if `None`.
+    /// How long to wait for a job. `None` waits indefinitely.
     pub(crate) patience: Option<Duration>,
 }
 
@@ -71,7 +71,7 @@ impl Caller {
     }
 }
 
-/// A client of the replicas at `addresses`, encrypted if there is the certificate of an authority.
+/// Builds a client for the replicas at `addresses`, using TLS if `ca` is given.
 pub(crate) fn client(
     addresses: &[String],
     ca: Option<&Path>,
@@ -79,7 +79,7 @@ pub(crate) fn client(
     timeout: Option<Duration>,
 ) -> Result<Client, stint_client::Error> {
     let mut builder = Client::builder().endpoints(addresses).deadline(timeout.unwrap_or(DEADLINE));
-    // The default ports may be those of two clusters: a replica's, and one of `stint dev`.
+    // The default addresses may belong to two clusters: a local replica's and one from `stint dev`.
     builder = builder.prefer_leader(addresses != crate::args::ADDRESSES);
     if timeout.is_none() {
         let is_watched = io::stderr().is_terminal();
@@ -94,7 +94,7 @@ pub(crate) fn client(
     }
 }
 
-/// The parameters as the API has them, each name once.
+/// Collects parameters into a map, rejecting duplicate names.
 pub(crate) fn parameters(given: Vec<(String, String)>) -> Result<BTreeMap<String, String>, Usage> {
     let mut parameters = BTreeMap::new();
     for (name, value) in given {
@@ -106,23 +106,23 @@ pub(crate) fn parameters(given: Vec<(String, String)>) -> Result<BTreeMap<String
     Ok(parameters)
 }
 
-/// Whether there is a terminal with somebody to ask.
+/// Returns whether the user can be prompted on a terminal.
 fn is_somebody_there() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Whether somebody at this terminal agrees. A script goes on as it does.
+/// Asks for confirmation on a terminal. Non-interactive calls proceed without asking.
 fn is_agreed(question: &str) -> anyhow::Result<bool> {
     if !is_somebody_there() {
         return Ok(true);
     }
     print::note(question);
     let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).context("the answer cannot be read")?;
+    io::stdin().lock().read_line(&mut answer).context("cannot read the confirmation")?;
     Ok(matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
-/// A runtime for one call after the other.
+/// Builds a single-threaded runtime.
 pub(crate) fn runtime() -> anyhow::Result<Runtime> {
-    Builder::new_current_thread().enable_all().build().context("the runtime cannot be started")
+    Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")
 }

@@ -1,8 +1,8 @@
-//! The configuration of a replica or a machine: a TOML file with the environment and the command line over it,
-//! checked as a whole before anything starts.
+//! Configuration of a replica or remote worker: a TOML file, overridden by environment variables and the
+//! command line, and fully validated before anything starts.
 //!
-//! A mistake is answered with its file, line and column, and with what would be right; nothing is
-//! ignored. What an operator can write is in `file.rs`; what it means is [`Config`].
+//! Errors give the file, line and column and say what is expected. Nothing is silently ignored. `file.rs`
+//! defines the file format, and [`Config`] is the validated result.
 
 mod actions;
 mod apart;
@@ -45,42 +45,39 @@ pub(crate) use tls::Tls;
 use place::Source;
 use show::Reader;
 
-/// All that a replica is told, ready for use.
+/// The validated configuration of a replica.
 #[derive(Debug)]
 pub(crate) struct Config {
-    /// Its id, which is also its worker's.
+    /// The replica's ID, which is also the ID of its worker.
     pub(crate) id: WorkerId,
-    /// The cluster's id.
+    /// The cluster ID.
     pub(crate) cluster: [u8; 16],
-    /// Where its data is.
     pub(crate) data_dir: PathBuf,
-    /// Where it listens to clients.
+    /// The listen address for clients.
     pub(crate) client_address: SocketAddr,
-    /// How much memory it may take, where that is not all there is.
+    /// The memory limit, if one is configured.
     pub(crate) memory_bytes: Option<u64>,
-    /// How it serves them, and whether they need a token.
+    /// Client limits and authentication settings.
     pub(crate) gateway: stint_gateway::Config,
-    /// The hash of the first token, which closes the cluster.
+    /// The hash of the first admin token, which turns on authentication.
     pub(crate) admin_token_hash: Option<TokenHash>,
-    /// Where it listens to its peers.
+    /// The listen address for other replicas.
     pub(crate) peer_address: SocketAddr,
-    /// What encrypts its connections.
     pub(crate) tls: Tls,
-    /// The replicas that found the cluster; none if this one joins it.
+    /// The cluster's initial members. Empty if this replica joins an existing cluster.
     pub(crate) founders: BTreeMap<WorkerId, Member>,
-    /// Where this replica is reached.
+    /// This replica's advertised addresses.
     pub(crate) member: Member,
-    /// The pace of Raft.
+    /// Raft timeouts.
     pub(crate) timing: Timing,
-    /// Its worker; `None` if it runs no jobs.
+    /// `None` if the replica runs no jobs.
     pub(crate) worker: Option<stint_worker::Config>,
-    /// How it logs.
     pub(crate) log: Log,
-    /// Where its traces go; `None` if it tells none.
+    /// `None` if tracing is off.
     pub(crate) traces: Option<stint_trace::Config>,
 }
 
-/// How a replica logs.
+/// Logging settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Log {
     pub(crate) format: LogFormat,
@@ -89,24 +86,24 @@ pub(crate) struct Log {
 }
 
 impl Config {
-    /// Reads and checks all layers.
+    /// Reads and validates all layers.
     pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
         check::config(layers.read()?.source())
     }
 
-    /// The same of a file over which nothing stands.
+    /// Loads a file without any overrides.
     pub(crate) fn of_file(path: &Path) -> Result<Self, Error> {
         Self::load(&Layers::file(path))
     }
 
-    /// Whose data directory is expected.
+    /// Returns the identity that the data directory must have.
     pub(crate) fn identity(&self) -> Identity {
         Identity { replica: self.id.get(), cluster: self.cluster }
     }
 }
 
-/// What the layers say, as one file, with where each value comes from and with the defaults.
-/// Secrets are left out unless they are asked for.
+/// Renders the effective configuration as one file, with defaults and the source of each value. Secrets are
+/// hidden unless `with_secrets` is set.
 pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
     if layers.is_of_a_machine()? {
         Machine::load(layers)?;
@@ -116,7 +113,7 @@ pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error>
     shown_to(layers, if with_secrets { Reader::Program } else { Reader::Operator })
 }
 
-/// The same for whoever is told of a cluster that is not well.
+/// Like [`show`], but redacted further for debug bundles.
 pub(crate) fn told(layers: &Layers) -> Result<String, Error> {
     shown_to(layers, Reader::Helper)
 }
@@ -127,8 +124,8 @@ fn shown_to(layers: &Layers, reader: Reader) -> Result<String, Error> {
     show::text(text.source(), reader)
 }
 
-/// The actions of a configuration, whether its worker is enabled or not, or of a file that has
-/// nothing else.
+/// Returns the actions of a configuration, even if its worker is disabled, or of a file that only has
+/// actions.
 pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, Error> {
     let text = layers.read()?;
     let source = text.source();
@@ -141,7 +138,7 @@ pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, E
     Ok(Machine::load(layers)?.worker.actions)
 }
 
-/// Reads a file of `[actions.NAME]` tables, as `stint dev` takes it.
+/// Reads a file of `[actions.NAME]` tables, as accepted by `stint dev`.
 pub(crate) fn read_actions(path: &Path) -> Result<BTreeMap<String, Action>, Error> {
     let text = read(path)?;
     let source = Source { file: path, text: &text, parts: &[] };
@@ -149,7 +146,7 @@ pub(crate) fn read_actions(path: &Path) -> Result<BTreeMap<String, Action>, Erro
     Ok(actions::all(source, None, webhook, actions)?.0)
 }
 
-/// The text of a file in TOML, as whoever has saved it meant it.
+/// Reads a TOML file, normalizing its encoding and whitespace.
 fn read(path: &Path) -> Result<String, Error> {
     let file = || path.to_owned();
     let unreadable = |reason| Error::Unreadable { file: file(), reason };

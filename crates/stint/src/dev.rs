@@ -1,7 +1,7 @@
-//! `stint dev`: three replicas on this machine, each a process of this same program.
+//! `stint dev`: runs three local replicas as child processes.
 //!
-//! They run the very `stint serve` that an operator runs, with configurations that this writes.
-//! They end with this process however it ends: their standard input is a pipe that it holds.
+//! Each is an ordinary `stint serve` with a generated configuration. Their standard input is a pipe held by
+//! this process, so they exit whenever it does.
 
 mod guide;
 mod plan;
@@ -23,15 +23,13 @@ use crate::stops::Signals;
 use plan::{Layout, Plan};
 use replica::Replica;
 
-/// How long the cluster may take until it has a leader and all its workers. It takes about two
-/// seconds on an idle machine.
+/// Timeout for electing a leader and starting all workers, which takes about two seconds on an idle machine.
 const START_MAX: Duration = Duration::from_mins(1);
 
-/// How often it is asked.
+/// How often to poll the cluster.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How long the replicas may take to stop before they are killed. They themselves allow running
-/// jobs less.
+/// How long the replicas have to stop before they are killed. This exceeds their own drain limit.
 const STOP_MAX: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
@@ -49,15 +47,15 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
             signal = stops.next() => signal,
         };
         if signal != "SIGHUP" || terminal.has_gone() {
-            print::note(&format!("{signal}: stopping all replicas; once more to kill them"));
+            print::note(&format!("{signal}: stopping all replicas; send it again to kill them"));
             break Ok(());
         }
         reload(&plan, &replicas);
     };
-    // Those that were started by hand end with it.
+    // Closing the FIFO stops the replicas that were restarted manually.
     drop(line);
     let stopped = stop_all(&plan, &mut replicas, &mut stops).await;
-    // Nobody holds it any more, and whoever opened it would wait for ever.
+    // Without a writer, opening the FIFO would block forever.
     drop(std::fs::remove_file(plan.line()));
     let (dir, is_kept) = (plan.dir().to_owned(), plan.is_kept());
     drop(plan);
@@ -68,8 +66,8 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// The terminal that this process was started from, if there is one. When it goes, it says so by the
-/// signal that otherwise asks for a new look at the actions.
+/// Whether this process was started from a terminal. Used to tell a terminal hangup from a SIGHUP that
+/// requests a reload.
 struct Terminal(bool);
 
 impl Terminal {
@@ -86,29 +84,27 @@ fn is_at_terminal() -> bool {
     stdin().is_terminal() || stdout().is_terminal() || stderr().is_terminal()
 }
 
-/// Has the replicas read the actions again, if they are right.
+/// Validates the actions file and makes the replicas reload it.
 fn reload(plan: &Plan, replicas: &[Replica]) {
     let read = match plan.actions() {
         Ok(None) => {
-            return print::note(
-                "SIGHUP: there is no file of actions (--actions FILE) to read again",
-            );
+            return print::note("SIGHUP: there is no file to reload; start with --actions FILE");
         }
         Ok(Some(actions)) => actions.len(),
         Err(error) => {
-            return print::note(&format!("SIGHUP: the actions stay as they are: {error}"));
+            return print::note(&format!("SIGHUP: keeping the current actions: {error}"));
         }
     };
     for replica in replicas {
         if let Err(error) = replica.reload() {
-            print::note(&format!("SIGHUP: replica {} cannot be told: {error}", replica.id()));
+            print::note(&format!("SIGHUP: cannot signal replica {}: {error}", replica.id()));
         }
     }
-    print::note(&format!("SIGHUP: the replicas read {} again", print::counted(read, "action")));
+    print::note(&format!("SIGHUP: reloading {}", print::counted(read, "action")));
 }
 
-/// Waits until the cluster works, says what can be done with it, unless that was said, and then tells of
-/// each replica that ends. Ends by itself only when it cannot go on.
+/// Waits for the cluster to be ready, prints the guide once, and then reports each replica that exits. Only
+/// returns with an error.
 async fn supervise(
     plan: &Plan,
     replicas: &mut [Replica],
@@ -118,7 +114,7 @@ async fn supervise(
         let leader = tokio::select! {
             leader = wait_until_whole(plan) => leader?,
             dead = any_end(replicas) => bail!(
-                "replica {} ended before the cluster was complete ({}); its log ends with:\n{}",
+                "replica {} exited before the cluster was ready ({}); its log ends with:\n{}",
                 dead.id, dead.status, dead.log_tail
             ),
         };
@@ -129,14 +125,14 @@ async fn supervise(
         let dead = any_end(replicas).await;
         print::line(&guide::obituary(plan, &dead))?;
     }
-    // All that is left was started by hand.
+    // Any remaining replicas were restarted manually.
     while plan.places.iter().any(Layout::is_in_use) {
         sleep(LOOK_INTERVAL).await;
     }
-    bail!("all replicas have ended")
+    bail!("all replicas have exited")
 }
 
-/// Returns the leader once there is one and all workers live.
+/// Waits until there is a leader and all workers are live, and returns the leader.
 async fn wait_until_whole(plan: &Plan) -> anyhow::Result<String> {
     let client = client(&plan.addresses(), None, None, Some(START_MAX))?;
     let deadline = Instant::now() + START_MAX;
@@ -147,7 +143,7 @@ async fn wait_until_whole(plan: &Plan) -> anyhow::Result<String> {
         };
         if Instant::now() > deadline {
             bail!(
-                "the cluster was not complete within {START_MAX:?}: {seen:#}; the logs are in {}",
+                "the cluster was not ready within {START_MAX:?}: {seen:#}; the logs are in {}",
                 plan.dir().display()
             );
         }
@@ -158,7 +154,7 @@ async fn wait_until_whole(plan: &Plan) -> anyhow::Result<String> {
 async fn look(client: &Client, count: usize) -> anyhow::Result<String> {
     let live = client.list_workers().await?.iter().filter(|it| it.status == "running").count();
     if live < count {
-        bail!("{live} of {count} workers live");
+        bail!("{live} of {count} workers are live");
     }
     let leader = client.cluster_status().await?.leader;
     if leader.is_empty() {
@@ -167,7 +163,7 @@ async fn look(client: &Client, count: usize) -> anyhow::Result<String> {
     Ok(leader)
 }
 
-/// Returns when one of the replicas that live has ended.
+/// Waits for any running replica to exit.
 async fn any_end(replicas: &mut [Replica]) -> replica::End {
     let ends = replicas.iter_mut().filter(|it| it.is_alive()).map(|it| Box::pin(it.end()));
     let ends: Vec<_> = ends.collect();
@@ -177,8 +173,8 @@ async fn any_end(replicas: &mut [Replica]) -> replica::End {
     futures_util::future::select_all(ends).await.0
 }
 
-/// Tells all at once to stop, and waits for them. They stop together, so that each can still say
-/// goodbye to a majority.
+/// Stops all replicas and waits for them. They stop together, so that each can still commit its shutdown to a
+/// majority.
 async fn stop_all(
     plan: &Plan,
     replicas: &mut [Replica],
@@ -192,10 +188,10 @@ async fn stop_all(
         while replicas.iter().any(Replica::is_alive) {
             let end = any_end(replicas).await;
             if !end.status.success() {
-                failed.push(format!("replica {} ended with {}", end.id, end.status));
+                failed.push(format!("replica {} exited with {}", end.id, end.status));
             }
         }
-        // Those that were started by hand are nobody's children here.
+        // Manually restarted replicas are not child processes, so poll their data directories.
         while plan.places.iter().any(Layout::is_in_use) {
             sleep(LOOK_INTERVAL).await;
         }
@@ -210,11 +206,15 @@ async fn stop_all(
         Some(failed) => bail!("{}", failed.join("; ")),
         None => {
             for replica in replicas {
-                replica.kill().await.context("a replica cannot be killed")?;
+                replica.kill().await.context("cannot kill a replica")?;
             }
             let left: Vec<_> = plan.places.iter().filter(|place| place.is_in_use()).collect();
             if let Some(place) = left.first() {
-                bail!("replica {} was started by hand, and still runs: stop it there", place.id);
+                bail!(
+                    "replica {} was started manually and is still running; stop it in its own \
+                     terminal",
+                    place.id
+                );
             }
             bail!("the replicas were killed")
         }

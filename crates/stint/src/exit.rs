@@ -1,4 +1,4 @@
-//! What the exit code says: scripts read it instead of the text.
+//! Exit codes, which scripts can rely on instead of parsing messages.
 
 use std::process::ExitCode;
 
@@ -6,45 +6,45 @@ use stint_client::{Code, Error, v0};
 
 use crate::config;
 
-/// How a run of the program ended.
+/// The outcome of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// What was asked for is done; a job that was waited for is `done`.
+    /// The command succeeded, or the awaited job is `done`.
     Done,
-    /// It failed; a job that was waited for ended as `error`.
+    /// The command failed, or the awaited job ended with `error`.
     Failed,
-    /// The command line or the configuration is wrong.
+    /// The command line or the configuration is invalid.
     Usage,
     /// `stint apply --dry-run` would change something.
     WouldChange,
-    /// The job that was waited for was canceled or deleted.
+    /// The awaited job was canceled or deleted.
     Canceled,
-    /// The job that was waited for lost its worker and may not run again.
+    /// The awaited job lost its worker and may not run again.
     WorkerLost,
-    /// The job that was waited for is not over.
+    /// The awaited job did not finish in time.
     TimedOut,
-    /// No replica answered, or none knows whether the call was carried out.
+    /// No replica responded, or the outcome of the call is unknown.
     Unreachable,
     /// There is no such job, worker, action, cron, action config, check, notifier or token.
     NotFound,
-    /// As the command that `stint check` has run.
+    /// The exit code of the command that `stint check` ran.
     Passed(u8),
 }
 
-/// The same, as `--help` says it.
+/// The exit codes as listed in `--help`.
 pub(crate) const HELP: &str = "\
 Exit codes:
-  0  done; a job that was waited for is done
-  1  failed; a job that was waited for ended as error; `status` has found something
-  2  the command line or the configuration is wrong; `apply --dry-run` would change something
-  3  the job that was waited for was canceled or deleted
-  4  the job that was waited for lost its worker, and may not run a second time
-  5  the job that was waited for is not over (--timeout)
-  6  no replica answered in time, or the outcome is unknown
-  7  there is no such job, worker, action, cron, action config, check, notifier or token";
+  0  success; the awaited job is done
+  1  failure; the awaited job ended with an error; `status` found a problem
+  2  invalid command line or configuration; `apply --dry-run` found changes
+  3  the awaited job was canceled or deleted
+  4  the awaited job lost its worker and may not run again
+  5  the awaited job did not finish within --timeout
+  6  no replica responded in time, or the outcome is unknown
+  7  no such job, worker, action, cron, action config, check, notifier or token";
 
 impl Exit {
-    /// What the end of a job means to whoever waited for it.
+    /// Returns the exit code for a finished job.
     pub(crate) fn of_job(job: &v0::Job) -> Self {
         match job.status.as_str() {
             "done" => Self::Done,
@@ -54,7 +54,7 @@ impl Exit {
         }
     }
 
-    /// What the end of all its children means to the process that waited for them.
+    /// Returns the exit code for a job whose children have all finished.
     pub(crate) fn of_children(parent: &v0::Job) -> Self {
         if parent.children_failed.is_none_or(|failed| failed == 0) {
             Self::Done
@@ -63,7 +63,7 @@ impl Exit {
         }
     }
 
-    /// What an error means.
+    /// Returns the exit code for an error.
     pub(crate) fn of_error(error: &anyhow::Error) -> Self {
         if error.is::<config::Error>() || error.is::<stint_tls::Error>() || error.is::<Usage>() {
             return Self::Usage;
@@ -125,7 +125,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// The command line asks for something that makes no sense, in words.
+/// An invalid use of the command line, with its message.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Usage(pub(crate) String);
@@ -183,7 +183,7 @@ mod tests {
             (Error::BadEndpoint { endpoint: text(), reason: text() }, Exit::Usage),
         ] {
             let shown = format!("{error:?}");
-            let error = anyhow::Error::new(error).context("while something was done");
+            let error = anyhow::Error::new(error).context("some context");
             assert_eq!(Exit::of_error(&error), expected, "{shown}");
         }
         assert_eq!(Exit::of_error(&Usage(text()).into()), Exit::Usage);

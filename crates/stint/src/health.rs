@@ -1,4 +1,4 @@
-//! `stint health`: whether a replica can serve, for whoever watches over a container or a machine.
+//! `stint health`: a readiness probe for container runtimes and service managers.
 
 use std::io;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::args::Health;
 use crate::exit::Exit;
 use crate::print;
 
-/// Longer than a replica takes to find out that it cannot serve.
+/// Longer than a replica takes to determine that it is not ready.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// What is read of an answer: a line or two.
+/// Maximum response size. The body is only a line or two.
 const ANSWER_BYTES_MAX: u64 = 16 * 1024;
 
 const QUESTION: &[u8] =
@@ -23,20 +23,20 @@ const QUESTION: &[u8] =
 pub(crate) async fn run(args: &Health) -> anyhow::Result<Exit> {
     let address = &args.replica;
     let answer = match tokio::time::timeout(TIMEOUT, ask(address)).await {
-        Ok(answer) => answer.with_context(|| format!("{address}: no replica answers"))?,
+        Ok(answer) => answer.with_context(|| format!("{address}: no replica is reachable"))?,
         Err(_) => bail!("{address}: no answer within {} s", TIMEOUT.as_secs()),
     };
     let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
     match head.split(' ').nth(1) {
         Some("200") => print::line(body.trim())?,
         Some("503") => bail!("{address}: the replica is not ready: {}", body.trim()),
-        _ => bail!("{address}: this is no replica: {:?}", head.lines().next().unwrap_or_default()),
+        _ => bail!("{address}: not a stint replica: {:?}", head.lines().next().unwrap_or_default()),
     }
     Ok(Exit::Done)
 }
 
-/// Encrypted, or else in plain text: which of them the replica speaks is in its configuration, and that may
-/// just be being changed.
+/// Tries TLS and then plain text. The configuration is not consulted, because it may differ from what the
+/// replica is running with.
 async fn ask(address: &str) -> io::Result<String> {
     let stream = TcpStream::connect(address).await?;
     match stint_tls::connect_to_anybody(stream).await {
@@ -49,7 +49,7 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result
     stream.write_all(QUESTION).await?;
     let mut answer = Vec::new();
     let read = stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await;
-    // Who has answered may end the connection without a word.
+    // Ignore an unclean close after a response.
     if answer.is_empty() {
         read?;
     }

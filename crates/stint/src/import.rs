@@ -10,10 +10,10 @@ use crate::print::{self, counted};
 mod host;
 mod input;
 
-/// Warnings that the summary shows. The output has all of them.
+/// Maximum warnings in the summary. The output contains all of them.
 const WARNINGS_MAX: usize = 50;
 
-/// Actions that the summary names for one warning.
+/// Maximum actions that the summary names for one warning.
 const ACTIONS_MAX: usize = 3;
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
@@ -55,7 +55,7 @@ fn summary(imported: &Imported) -> Vec<String> {
     lines.push(match warnings.len() {
         0 => count,
         all @ ..=WARNINGS_MAX => format!("{count}; {}", counted(all, "warning")),
-        all => format!("{count}; {all} warnings, of which the output has the rest as comments"),
+        all => format!("{count}; {all} warnings, the rest of which are comments in the output"),
     });
     lines
 }

@@ -1,4 +1,4 @@
-//! `stint init`: prepares the data directory of a new replica of a new cluster, once.
+//! `stint init`: initializes the data directory of an initial member of a new cluster.
 
 use std::path::Path;
 
@@ -15,8 +15,8 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     if config.founders.is_empty() {
         bail!(
-            "replica {} has no cluster.members, so it is no founder of a cluster. A new replica of a \
-             cluster that runs joins it with: stint cluster join --config {}",
+            "replica {} has no cluster.members, so it cannot start a new cluster. To join a \
+             running cluster, use: stint cluster join --config {}",
             config.id,
             args.layered.config.display()
         );
@@ -28,9 +28,9 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     if let Some(file) = &args.admin_token_file {
         first_token::draw(file, &config.data_dir)?;
     }
-    // Standard output may be for the token alone.
+    // Standard output may be reserved for the token.
     print::note(&format!(
-        "{}: prepared for replica {} of cluster {}; start it with: stint serve --config {}",
+        "{}: initialized for replica {} of cluster {}; start it with: stint serve --config {}",
         config.data_dir.display(),
         config.id,
         hex(config.cluster),
@@ -39,11 +39,11 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Refuses a replica that has lost its disk, as far as others run that know it. Before it votes it asks them
-/// again.
+/// Rejects a replica that lost its disk, if a running peer remembers it. The replica checks again before it
+/// votes.
 fn ask_founders(config: &Config) -> anyhow::Result<()> {
     let Ok(certificates) = Certificates::load(config) else {
-        // They may come later, and nobody speaks to one who has none.
+        // The certificates may be installed later, and peers would reject a connection without them.
         return Ok(());
     };
     let (id, founders, peers) = (config.id, &config.founders, certificates.peers);
@@ -51,34 +51,35 @@ fn ask_founders(config: &Config) -> anyhow::Result<()> {
     Ok(command::runtime()?.block_on(asked)?)
 }
 
-/// Writes what a new replica has. A directory that is anybody's already is left alone.
+/// Initializes a new data directory. Fails without changes if it is already initialized.
 pub(crate) fn prepare(config: &Config) -> anyhow::Result<()> {
     let dir = config.data_dir.as_path();
     ownership::may_write(dir)?;
     if let Some(owner) = owner(dir)? {
         bail!(
-            "{}: it is prepared already, for replica {:012x} of cluster {}; nothing was changed",
+            "{}: already initialized for replica {:012x} of cluster {}; nothing was changed",
             dir.display(),
             owner.replica,
             hex(owner.cluster)
         );
     }
     let store = Store::open(dir, config.identity())
-        .with_context(|| format!("{}: the data directory cannot be prepared", dir.display()))?;
+        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))?;
     if !store.is_new() {
-        bail!("{}: another process has prepared it just now", dir.display());
+        bail!("{}: another process initialized it at the same time", dir.display());
     }
     Ok(())
 }
 
-/// Whose directory this is; `None` if it is nobody's yet. One that this version cannot read is refused.
+/// Returns the identity stored in the directory, or `None` if it is uninitialized. Fails if this version
+/// cannot read it.
 pub(crate) fn owner(dir: &Path) -> anyhow::Result<Option<Identity>> {
     let owner = Store::identity_of(dir)?;
     stint_consensus::check_level(dir)?;
     Ok(owner)
 }
 
-/// An id of a cluster as it is written.
+/// Formats a cluster ID.
 pub(crate) fn hex(id: [u8; 16]) -> String {
     format!("{:032x}", u128::from_be_bytes(id))
 }

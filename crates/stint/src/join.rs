@@ -1,4 +1,4 @@
-//! `stint cluster join`: a new replica of a cluster that runs, once.
+//! `stint cluster join`: adds a new replica to a running cluster.
 
 use std::path::Path;
 
@@ -19,16 +19,16 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     let invitation = invitation(args)?;
     if invitation.cluster != config.cluster {
         bail!(
-            "the invitation is to cluster {}, and the configuration is for cluster {}; set cluster.id \
-             to the former if this replica is to be one of it",
+            "the invitation is for cluster {}, but the configuration is for cluster {}; to \
+             join, set cluster.id to the invitation's cluster",
             hex(invitation.cluster),
             hex(config.cluster)
         );
     }
     if !config.founders.is_empty() {
         bail!(
-            "replica {} has cluster.members, as a founder of a cluster has; leave the list out for a \
-             replica that joins: the cluster tells it who its members are",
+            "replica {} has cluster.members, which is only for initial members; remove the \
+             list, because a joining replica learns the members from the cluster",
             config.id
         );
     }
@@ -44,8 +44,8 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     };
     let members = command::runtime()?.block_on(join(joining, &store))?;
     print::note(&format!(
-        "replica {} is a member of cluster {}, which has {members} now; start it with: stint serve \
-         --config {}",
+        "replica {} joined cluster {}, which now has {members} members; start it with: stint \
+         serve --config {}",
         config.id,
         hex(config.cluster),
         args.layered.config.display()
@@ -60,13 +60,13 @@ fn invitation(args: &Join) -> anyhow::Result<Invitation> {
             stint_text::read_from(std::io::stdin()).context("standard input")?
         }
         (_, Some(file)) => stint_text::read(file).with_context(|| file.display().to_string())?,
-        (None, None) => return Err(Usage("there is no invitation".to_owned()).into()),
+        (None, None) => return Err(Usage("no invitation was given".to_owned()).into()),
     };
     Ok(Invitation::parse(stint_text::word(&text))
         .map_err(|why| Usage(format!("the invitation: {why}")))?)
 }
 
-/// The data directory of a replica that joins: new, or prepared by an attempt before this one.
+/// Opens the data directory, which is either new or left by an earlier attempt to join.
 fn prepare(config: &Config) -> anyhow::Result<Store> {
     let dir = config.data_dir.as_path();
     ownership::may_write(dir)?;
@@ -74,12 +74,12 @@ fn prepare(config: &Config) -> anyhow::Result<Store> {
         && (owner.replica != config.id.get() || owner.cluster != config.cluster)
     {
         bail!(
-            "{}: it is prepared already, for replica {:012x} of cluster {}; nothing was changed",
+            "{}: already initialized for replica {:012x} of cluster {}; nothing was changed",
             dir.display(),
             owner.replica,
             hex(owner.cluster)
         );
     }
     Store::open(dir, config.identity())
-        .with_context(|| format!("{}: the data directory cannot be prepared", dir.display()))
+        .with_context(|| format!("{}: cannot initialize the data directory", dir.display()))
 }

@@ -1,82 +1,84 @@
-//! Every bound of the program, with its reason.
+//! The program's limits and timeouts, each with its reason.
 
 use std::time::Duration;
 
-/// Members that found a cluster. Raft asks a majority for each entry, so more are slower, not safer.
+/// Maximum initial members. Raft needs a majority for every entry, so larger clusters are only slower.
 pub(crate) const MEMBERS_MAX: usize = 9;
 
-/// A follower waits at least so many heartbeats before it stands for election: one lost message
-/// must not depose a leader.
+/// Minimum election timeout in heartbeats, so that one lost message cannot depose a leader.
 pub(crate) const HEARTBEATS_PER_ELECTION_MIN: u32 = 2;
 
-/// The shortest heartbeat: below that the leader does little else.
+/// Minimum heartbeat interval. Below this, the leader does little but send heartbeats.
 pub(crate) const HEARTBEAT_MIN: Duration = Duration::from_millis(10);
 
-/// The longest election timeout and request timeout: beyond it an outage looks like a hang.
+/// Maximum election and request timeout. Beyond this, an outage looks like a hang.
 pub(crate) const RAFT_TIME_MAX: Duration = Duration::from_mins(1);
 
-/// Bytes of a snapshot that are sent in a second, at least: slower than that, the log grows faster on
-/// a busy cluster than a replica that was away comes nearer to its end.
+/// Minimum snapshot transfer rate in bytes per second. Below this, a busy cluster's log grows faster than a
+/// lagging replica catches up.
 pub(crate) const SNAPSHOT_PACE_MIN: u64 = 1 << 20;
 
-/// How often a replica looks whether its certificates have changed: they are renewed days before
-/// they end, and whoever waits for it sends SIGHUP.
+/// How often to check for changed certificates. They are renewed days before they expire, and SIGHUP forces
+/// an immediate check.
 pub(crate) const CERTIFICATES_LOOK: Duration = Duration::from_secs(10);
 
-/// How often it is said again that a certificate ends soon, or has ended.
+/// How often to repeat a warning about an expiring or expired certificate.
 pub(crate) const CERTIFICATES_TOLD: Duration = Duration::from_hours(24);
 
-/// Origins whose pages may read answers: each request looks through them.
+/// Maximum allowed CORS origins. Every request scans the list.
 pub(crate) const ORIGINS_MAX: usize = 64;
 
-/// How often the command line looks whether what it waits for has come about.
+/// How often the command line polls for something that it is waiting for.
 pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(500);
 
-/// Bytes of a secret that signs webhooks: fewer can be guessed, more are another file.
+/// Size limits of a webhook secret. A shorter one could be guessed, and a longer one is probably the wrong
+/// file.
 pub(crate) const SECRET_BYTES_MIN: u64 = 16;
 /// See [`SECRET_BYTES_MIN`].
 pub(crate) const SECRET_BYTES_MAX: u64 = 4_096;
 
-/// The least memory that a replica can be told to do with: half of it is taken before there is any job.
+/// Minimum memory limit of a replica. Half of it is in use before there are any jobs.
 pub(crate) const MEMORY_MIN: u64 = 64 << 20;
 
-/// How long a test waits for a worker that accepts its notifier: one that was just declared is being read.
+/// How long `notifier test` waits for a worker to accept the notifier, which may have just been declared.
 pub(crate) const NOTIFIER_PATIENCE: Duration = Duration::from_secs(3);
 
-/// How long the report of a check waits for the last output of a command that has ended.
+/// How long `stint check` waits for remaining output after the command exits.
 pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
 
-/// Bytes of a file that `apply` checks before it sends it. Beyond this that takes a fifth of the whole time.
+/// Largest file that `apply` validates before sending. Above this, local validation takes a fifth of the
+/// total time.
 pub(crate) const APPLY_READ_FIRST_BYTES_MAX: usize = 1024 * 1024;
 
-/// Threads of a machine's runtime, however many processors it has: they are there for its jobs.
+/// Runtime threads of a remote worker, regardless of the CPU count. The CPUs are for its jobs.
 pub(crate) const MACHINE_THREADS: usize = 2;
 
-/// How long a machine's tasks that nobody waits for have at the very end.
+/// How long a remote worker's background tasks get to finish at exit.
 pub(crate) const MACHINE_LINGER: Duration = Duration::from_secs(1);
 
-/// The pause before a machine asks to join once more.
+/// The delay between a remote worker's attempts to join.
 pub(crate) const JOIN_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often a machine looks whether it has heard of new replicas.
+/// How often a remote worker checks for new replica addresses to save.
 pub(crate) const ADDRESSES_LOOK: Duration = Duration::from_secs(1);
 
-/// Addresses that a machine saves: those of a whole cluster, and of the one that has replaced it.
+/// Maximum addresses that a remote worker saves: enough for a full cluster and its replacement.
 pub(crate) const ADDRESSES_KEPT: usize = 2 * MEMBERS_MAX;
 
-/// Workers that are named with a warning that they share: one line of a terminal.
+/// Maximum workers named in a shared warning, so that it fits on one line.
 pub(crate) const WARNED_WORKERS_SHOWN: usize = 3;
 
-/// Lines of a result that `job get` shows: the end of a traceback fits.
+/// Lines of a result that `job get` shows, enough for the end of a traceback.
 pub(crate) const RESULT_LINES_SHOWN: usize = 20;
 
-/// Characters of each of them.
+/// Characters shown of each of those lines.
 pub(crate) const RESULT_LINE_CHARS_SHOWN: usize = 500;
 
-/// Bytes of the jobs of one batch: a message takes 4 MiB, and each job up to 4 bytes beside its own.
+/// Maximum encoded size of one batch. A message can have 4 MiB, and each job adds up to 4 bytes of framing.
 pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
 
-/// Wrong jobs of a file that are told; the rest is counted. Most files have one mistake on every line.
+/// Invalid jobs reported for a file; the rest are only counted. A bad file usually has the same error on
+/// every line.
 pub(crate) const WRONG_JOBS_SHOWN: usize = 10;
 
 /// How long the new program of an upgrade has to check the configuration and, for a worker, the connection.
@@ -94,18 +96,19 @@ pub(crate) const UPGRADE_RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How long a connection to the upgrade socket may take to send its request. Others wait meanwhile.
 pub(crate) const UPGRADE_REQUEST_MAX: Duration = Duration::from_secs(5);
 
-/// How long `stint upgrade` waits for the next line of the answer: the check, and a slow start.
+/// How long `stint upgrade` waits for the next response line. This covers the check and a slow start.
 pub(crate) const UPGRADE_ANSWER_MAX: Duration = Duration::from_mins(5);
 
 /// How long requests in progress have to finish in an upgrade. This and the next two limits leave the new program
 /// about half of the default lease in the worst case.
 pub(crate) const UPGRADE_GATEWAY_MAX: Duration = Duration::from_secs(1);
 
-/// How long a replica has to pass on leadership and close its disk in an upgrade. After that it is as after a crash.
+/// How long a replica has to transfer leadership and close its storage in an upgrade. After that, it recovers
+/// as from a crash.
 pub(crate) const UPGRADE_REPLICA_MAX: Duration = Duration::from_secs(2);
 
 /// How long the last traces may take to be sent in an upgrade.
 pub(crate) const UPGRADE_TRACES_MAX: Duration = Duration::from_millis(200);
 
-/// How long the last look for a signal before `exec` takes: one turn of a runtime.
+/// How long to wait for a pending signal before `exec`: one turn of the runtime.
 pub(crate) const UPGRADE_SIGNAL_WAIT: Duration = Duration::from_millis(1);

@@ -1,6 +1,6 @@
-//! Times as people type and read them: what their own clock shows, in their own time zone.
+//! Parses and formats times in the user's time zone.
 //!
-//! Programs get and give RFC 3339, in which the zone stands. What has none is the time of whoever types.
+//! A time with an offset, as in RFC 3339, is taken as written. A time without one is local.
 
 use std::time::SystemTime;
 
@@ -12,44 +12,42 @@ use stint_client::Timestamp;
 use stint_core::Timeout;
 use stint_schedule::Zone;
 
-/// A time with all that is known of it, for people and programs: RFC 3339 with the offset of this terminal,
-/// which is `Z` where that is none.
+/// Formats a time as RFC 3339 with the local offset, or `Z` if that is zero.
 pub(crate) fn full(at: &Timestamp) -> String {
     full_in(at, &Zone::here())
 }
 
-/// A time in twelve characters: `Dec 23 14:05`, or `Dec 23  2025` in another year than this one.
+/// Formats a time in twelve characters: `Dec 23 14:05`, or `Dec 23  2025` for another year.
 pub(crate) fn brief(at: &Timestamp) -> String {
     brief_in(at, &Zone::here(), SystemTime::now().into())
 }
 
-/// A time with its day of the week, by the clock of some zone: `Thu 2026-12-24 09:00:00 +01:00`.
+/// Formats a time in `zone` with its weekday: `Thu 2026-12-24 09:00:00 +01:00`.
 pub(crate) fn day_and_time(at: &Timestamp, zone: &Zone) -> String {
     in_zone(at, zone, "%a %Y-%m-%d %H:%M:%S %:z")
 }
 
-/// What the clock of this terminal shows at that time, in full and with its zone: what a time means that
-/// somebody has typed without one.
+/// Formats a local time with its zone name, to show how a time typed without a zone was interpreted.
 pub(crate) fn in_full(at: &Timestamp) -> String {
     format!("{} ({})", day_and_time(at, &Zone::here()), zone_name())
 }
 
-/// The name of the time zone of this terminal.
+/// Returns the name of the local time zone.
 pub(crate) fn zone_name() -> String {
     Zone::here().name().unwrap_or("local time").to_owned()
 }
 
-/// A time to come: a duration is so long from now, a time without a date the next such time.
+/// Parses a future time. A duration counts from now, and a time of day means its next occurrence.
 pub(crate) fn ahead(text: &str) -> Result<Timestamp, String> {
     moment(text, Towards::Future, &Zone::here(), SystemTime::now().into())
 }
 
-/// A time that has passed: a duration is so long ago, a time without a date the last such time.
+/// Parses a past time. A duration counts back from now, and a time of day means its last occurrence.
 pub(crate) fn ago(text: &str) -> Result<Timestamp, String> {
     moment(text, Towards::Past, &Zone::here(), SystemTime::now().into())
 }
 
-/// Where a time lies that is written without a date.
+/// The direction in which relative times are resolved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Towards {
     Past,
@@ -82,29 +80,29 @@ fn moment(text: &str, towards: Towards, zone: &Zone, now: Timestamp) -> Result<T
             Towards::Past => now.checked_sub_signed(span).map(|at| at.max(DateTime::UNIX_EPOCH)),
             Towards::Future => now.checked_add_signed(span),
         };
-        return at.map(timestamp).ok_or_else(|| format!("\"{text}\" from now is no time"));
+        return at.map(timestamp).ok_or_else(|| format!("the duration \"{text}\" is out of range"));
     }
     let Some(wall) = wall(text, towards, now.with_timezone(zone).naive_local()) else {
-        // With an offset or a Z it is the same time everywhere.
+        // A time with an offset or `Z` does not depend on the local zone.
         return text.parse().map_err(|_| {
-            "write a time like 2030-01-31 12:00, which is yours, or 2030-01-31T12:00:00Z, or a duration \
-             like 10m or 2d"
+            "expected a local time like 2030-01-31 12:00, an RFC 3339 time like \
+             2030-01-31T12:00:00Z, or a duration like 10m or 2d"
                 .to_owned()
         });
     };
     match zone.from_local_datetime(&wall) {
-        // What is shown twice is the first of them.
+        // A time that occurs twice when the clocks go back means the first occurrence.
         MappedLocalTime::Single(at) | MappedLocalTime::Ambiguous(at, _) => {
             Ok(timestamp(at.to_utc()))
         }
         MappedLocalTime::None => Err(format!(
-            "there is no {wall} in {}: the clock is set forward then; write a later time",
+            "{wall} does not exist in {} because the clocks go forward; use a later time",
             zone.name().unwrap_or("your time zone")
         )),
     }
 }
 
-/// A time without a zone, if it is one.
+/// Parses a wall-clock time without a zone.
 fn wall(text: &str, towards: Towards, now: NaiveDateTime) -> Option<NaiveDateTime> {
     let both = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%dT%H:%M"];
     let both = both.iter().find_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
@@ -147,7 +145,7 @@ mod tests {
             ("2026-12-24", "2026-12-23T23:00:00Z"),
             ("2026-12-24T09:00:00Z", "2026-12-24T09:00:00Z"),
             ("2026-12-24T09:00:00+02:00", "2026-12-24T07:00:00Z"),
-            // The first of the two.
+            // This time occurs twice, and the first is used.
             ("2026-10-25 02:30", "2026-10-25T00:30:00Z"),
         ] {
             assert_eq!(read(text, Towards::Future).as_deref(), Ok(expected), "{text}");
@@ -173,9 +171,9 @@ mod tests {
         for (text, said) in [
             ("tomorrow", "like 2030-01-31 12:00"),
             ("10", "like 10m or 2d"),
-            ("2026-13-01", "write a time"),
-            ("", "write a time"),
-            ("2027-03-28 02:30", "there is no 2027-03-28 02:30:00 in Europe/Berlin"),
+            ("2026-13-01", "expected a local time"),
+            ("", "expected a local time"),
+            ("2027-03-28 02:30", "2027-03-28 02:30:00 does not exist in Europe/Berlin"),
         ] {
             let error = read(text, Towards::Future).expect_err(text);
             assert!(error.contains(said), "{text}: {error}");

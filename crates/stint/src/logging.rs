@@ -1,4 +1,4 @@
-//! The log of a replica, on standard error.
+//! Sets up logging to standard error.
 
 use std::io::{self, IsTerminal as _, stderr};
 use std::sync::Arc;
@@ -11,18 +11,17 @@ use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::config::{Log, LogFormat};
 
-/// openraft tells each step of an election and each failed call; what matters of it is said by us.
-/// A level that names it says otherwise.
+/// Openraft logs every election step and failed call, and stint logs the important ones itself. A filter that
+/// names `openraft` overrides this.
 const QUIET: &str = "openraft=error";
 
-/// What is logged.
+/// Builds the log filter.
 pub(crate) fn filter(log: &Log) -> anyhow::Result<EnvFilter> {
     let level = format!("{QUIET},{}", log.level);
-    EnvFilter::builder().parse(level).context("log.level is no filter")
+    EnvFilter::builder().parse(level).context("log.level is not a valid filter")
 }
 
-/// Begins to log, on standard error and into what administrators are told of this process. To be called
-/// once.
+/// Starts logging to standard error and to the in-memory buffer used for diagnostics. Call it only once.
 pub(crate) fn start(log: &Log, process_info: &Arc<ProcessInfo>) -> anyhow::Result<()> {
     let process_info = Arc::clone(process_info);
     let kept = fmt::layer().with_ansi(false).with_writer(move || Kept(Arc::clone(&process_info)));
@@ -33,12 +32,12 @@ pub(crate) fn start(log: &Log, process_info: &Arc<ProcessInfo>) -> anyhow::Resul
         LogFormat::Json => all.with(lines.json()).init(),
     }
     std::panic::set_hook(Box::new(|panic| {
-        tracing::error!(%panic, "a bug: this is not supposed to happen");
+        tracing::error!(%panic, "panic: this is a bug in stint");
     }));
     Ok(())
 }
 
-/// Where lines are kept for a while.
+/// Writes log lines to the diagnostics buffer.
 struct Kept(Arc<ProcessInfo>);
 
 impl io::Write for Kept {

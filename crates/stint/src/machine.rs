@@ -1,5 +1,5 @@
-//! `stint worker run`: a worker on a machine that holds no data of the cluster. It joins once, and works
-//! until it is stopped or shut out.
+//! `stint worker run`: a remote worker, which stores no cluster data. It joins once, then runs until it is
+//! stopped or revoked.
 
 mod entry;
 mod home;
@@ -30,30 +30,30 @@ pub(crate) use entry::draw;
 /// `stint worker run`.
 #[derive(Debug, Args)]
 pub(crate) struct Run {
-    /// The configuration; deploy/worker.example.toml describes it. Without one the worker runs all
-    /// actions that are declared in the cluster.
+    /// Configuration file, described in deploy/worker.example.toml. Without one, the worker runs all actions
+    /// declared in the cluster.
     #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = args::file())]
     config: Option<PathBuf>,
-    /// What `stint worker invite` has printed; needed for the first start. Other users of this machine
-    /// can see an argument: for an invitation of several uses set the variable, or name a file.
+    /// Invitation from `stint worker invite`, needed for the first start. Arguments are visible to other
+    /// users of this machine, so pass a multi-use invitation in the environment variable or a file.
     #[arg(long, env = "STINT_INVITATION", hide_env_values = true, value_name = "TEXT")]
     invitation: Option<String>,
-    /// A file that has the invitation; `-` is standard input.
+    /// Read the invitation from this file, or from standard input with `-`.
     #[arg(long, value_name = "FILE")]
     invitation_file: Option<PathBuf>,
-    /// Where the worker keeps its identity [default: /var/lib/stint-worker for root, else
+    /// Directory for the worker's identity [default: /var/lib/stint-worker for root, otherwise
     /// ~/.local/state/stint-worker].
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     #[arg(from_global)]
     ca: Option<PathBuf>,
-    /// Do not encrypt, though replicas are on other hosts: for a network that is private by itself.
+    /// Connect to replicas on other hosts without TLS. Only use this on a private network.
     #[arg(long)]
     insecure_plain_text: bool,
-    /// Set one key of the configuration, as in `--set worker.labels.zone=eu`.
+    /// Override one configuration key, such as `--set worker.labels.zone=eu`.
     #[arg(long, value_name = "KEY=VALUE", value_parser = args::pair)]
     set: Vec<(String, String)>,
-    /// Stop gracefully when standard input ends: the worker does not outlive whoever started it.
+    /// Shut down gracefully when standard input closes, so that the worker exits with its parent.
     #[arg(long, hide = true)]
     stop_on_stdin_eof: bool,
     /// Only check that this program can take over from the running one. `stint upgrade` uses it.
@@ -72,16 +72,16 @@ pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
     }
     logging::start(&config.log, &Arc::default())?;
     match start(args, &layers, &config) {
-        // Whoever reads the log as JSON reads only that.
+        // With JSON logging, the fatal error must be JSON too.
         Err(error) if config.log.format == LogFormat::Json => {
-            tracing::error!(error = format!("{error:#}"), "this worker ends");
+            tracing::error!(error = format!("{error:#}"), "worker exiting after an error");
             Ok(Exit::of_error(&error))
         }
         outcome => outcome,
     }
 }
 
-/// All that a machine looks at before it connects. What only looks unfinished is returned.
+/// Runs the checks that precede connecting. Returns a note if the worker still needs an invitation.
 pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     let entry = Entry { config, given: None };
@@ -103,7 +103,7 @@ async fn check_connection(config: &Machine) -> anyhow::Result<()> {
     let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
     let mut link = stint_dispatch::connect(way::route(config, &saved.addresses), saved.identity);
     match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.news.recv()).await {
-        Ok(Some(News::Stopped(error))) => bail!("the cluster refuses this worker: {error}"),
+        Ok(Some(News::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
         Ok(Some(_)) => Ok(()),
         Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_MAX:?}"),
     }
@@ -123,7 +123,7 @@ fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> 
         .worker_threads(MACHINE_THREADS)
         .enable_all()
         .build()
-        .context("the runtime cannot be started")?;
+        .context("cannot start the async runtime")?;
     let entry = Entry { config, given };
     let outcome = runtime.block_on(async {
         let reasons = Reasons::listen(args.stop_on_stdin_eof)?;
@@ -136,7 +136,7 @@ fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> 
     outcome?.finish()
 }
 
-/// Joins and works, and once more whenever the cluster has forgotten it.
+/// Joins and runs the worker, and joins again whenever the cluster has forgotten it.
 async fn work(
     layers: &Layers,
     entry: &Entry<'_>,
@@ -152,7 +152,7 @@ async fn work(
         let mut saved = tokio::select! {
             saved = entry.enter(home, is_forgotten) => saved?,
             why = reasons.next() => {
-                tracing::info!(why, "stopped before it has joined");
+                tracing::info!(why, "stopped before joining");
                 return Ok(End::Exit(Exit::Done));
             }
         };
@@ -160,7 +160,7 @@ async fn work(
         tracing::info!(worker = %saved.identity.worker, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
         let route = way::route(config, &saved.addresses);
         let page_url = way::page_url(&route);
-        // What a reload has changed holds for the next life, too.
+        // Keep reloaded settings after rejoining.
         let latest = Machine::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
         let mut latest = stint_worker::Config { data_dir, ..latest };
         latest.page_url.get_or_insert_with(|| page_url.clone());
@@ -186,24 +186,26 @@ async fn work(
                 home.save(&Saved { stage: Stage::Revoked, ..saved })?;
                 bail!(Usage(Revoked.to_string()));
             }
-            Err(Stopped(Refused(why))) => bail!(Usage(format!("this worker is refused: {why}"))),
-            Err(error) => return Err(error).context("this worker has failed"),
+            Err(Stopped(Refused(why))) => {
+                bail!(Usage(format!("the cluster rejected this worker: {why}")))
+            }
+            Err(error) => return Err(error).context("the worker failed"),
         }
     }
 }
 
 async fn stop(worker: Worker, why: &str, mut reasons: Reasons) -> anyhow::Result<Exit> {
     supervisor::stopping();
-    tracing::info!(why, "stopping; a second signal ends the process at once");
+    tracing::info!(why, "stopping; a second signal exits immediately");
     tokio::select! {
         () = worker.shutdown() => tracing::info!("stopped"),
-        signal = reasons.second_signal() => bail!("{signal} while stopping: ended at once"),
+        signal = reasons.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
     Ok(Exit::Done)
 }
 
 impl Run {
-    /// Flags are keys by shorter names, whose paths start where the command is typed.
+    /// Turns the flags into configuration overrides. Their paths are relative to the current directory.
     fn layers(&self) -> anyhow::Result<Layers> {
         let mut set = self.set.clone();
         for (key, path) in [
@@ -230,7 +232,8 @@ impl Run {
         self.invitation_file.as_deref() == Some(Path::new("-"))
     }
 
-    /// The invitation, unless it is in a file. One that is named here wins over a variable that is just set.
+    /// Returns the invitation from the command line, environment or standard input. `--invitation-file` takes
+    /// precedence.
     fn invitation(&self) -> anyhow::Result<Option<String>> {
         if self.is_piped() {
             return Ok(Some(stint_text::read_from(std::io::stdin()).context("standard input")?));

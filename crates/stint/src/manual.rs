@@ -1,5 +1,4 @@
-//! `stint completion` and `stint man`: the command line as shells and `man` know one, from its own
-//! definition.
+//! `stint completion` and `stint man`, both generated from the command line definition.
 
 use std::fs;
 
@@ -11,7 +10,7 @@ use crate::args::{Cli, Man};
 use crate::exit::Exit;
 use crate::print;
 
-/// What makes a shell complete the words of this program.
+/// Prints the completion script for `shell`.
 pub(crate) fn completion(shell: Shell) -> anyhow::Result<Exit> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "stint", &mut script);
@@ -19,7 +18,7 @@ pub(crate) fn completion(shell: Shell) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// The page of the program itself, or all pages as files.
+/// Prints the top-level man page, or writes all pages to a directory.
 pub(crate) fn man(args: &Man) -> anyhow::Result<Exit> {
     let command = Cli::command();
     let Some(dir) = &args.dir else {
@@ -28,7 +27,7 @@ pub(crate) fn man(args: &Man) -> anyhow::Result<Exit> {
         print::text(&String::from_utf8(page)?)?;
         return Ok(Exit::Done);
     };
-    let cannot = || format!("{}: the pages cannot be written", dir.display());
+    let cannot = || format!("{}: cannot write the man pages", dir.display());
     fs::create_dir_all(dir).with_context(cannot)?;
     clap_mangen::generate_to(command, dir).with_context(cannot)?;
     Ok(Exit::Done)

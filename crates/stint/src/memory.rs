@@ -1,20 +1,20 @@
-//! How much memory this process may have, and how much it has.
+//! Determines this process's memory limit and usage.
 
 use std::fs;
 
 use stint_consensus::Memory;
 
-/// What the machine has, or less where a container or a service gets less, or an operator says so.
+/// Uses the smallest of the host's memory, the cgroup limit and the configured limit.
 pub(crate) fn of_this_process(told_bytes: Option<u64>) -> Memory {
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let machine = kib_of(&machine, "MemTotal:").filter(|kib| *kib > 0);
     let all = [machine.map(|kib| kib * 1024), stint_worker::memory_limit(), told_bytes];
     let Some(limit_bytes) = all.into_iter().flatten().min() else { return Memory::default() };
-    tracing::info!(limit_mib = limit_bytes >> 20, "memory");
+    tracing::info!(limit_mib = limit_bytes >> 20, "memory limit");
     Memory::new(limit_bytes, used_bytes)
 }
 
-/// What belongs to this process alone: pages of files can go whenever others need the room.
+/// Returns anonymous and swapped memory. File-backed pages are excluded, because the kernel can reclaim them.
 fn used_bytes() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = ["RssAnon:", "VmSwap:"].into_iter().filter_map(|name| kib_of(&status, name));
@@ -34,8 +34,8 @@ mod tests {
     fn a_process_knows_what_it_has() {
         assert_eq!(kib_of("MemFree: 1 kB\nMemTotal:       16 kB\n", "MemTotal:"), Some(16));
         assert_eq!(kib_of("MemTotal: much\n", "MemTotal:"), None);
-        // Other tests of this process take and free memory meanwhile.
+        // Other tests in this process allocate and free concurrently, so only check a lower bound.
         let own = vec![7_u8; 64 << 20];
-        assert!(used_bytes() >= 64 << 20, "{} bytes are there", own.len());
+        assert!(used_bytes() >= 64 << 20, "{} bytes are allocated", own.len());
     }
 }

@@ -1,5 +1,5 @@
-//! Whose a data directory is to the operating system. What root writes into one that is another user's,
-//! a replica that runs as that user cannot open afterwards.
+//! Keeps root from writing to another user's data directory, where it would create files that the replica
+//! cannot open.
 
 use std::fs;
 use std::io;
@@ -10,8 +10,7 @@ use anyhow::{Context as _, bail};
 
 const ROOT: u32 = 0;
 
-/// Refuses to have root write into the directory of another user. Of one that is not there yet nobody is
-/// the user.
+/// Fails if this process is root and `dir` belongs to another user. A missing directory is accepted.
 pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
     let owner = match fs::metadata(dir) {
         Ok(metadata) => metadata.uid(),
@@ -21,14 +20,15 @@ pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
     if is_spoiled(rustix::process::geteuid().as_raw(), owner) {
         let dir = dir.display();
         bail!(
-            "{dir}: it belongs to another user, who could not open what root writes there; nothing was \
-             changed. Do the same as that user: runuser -u $(stat -c %U {dir}) -- stint ..."
+            "{dir}: the directory belongs to another user, who could not open files written by \
+             root; nothing was changed. Run the command as that user: runuser -u $(stat -c %U \
+             {dir}) -- stint ..."
         );
     }
     Ok(())
 }
 
-/// Any other user can write there only where its owner wants it to.
+/// Only root is a risk: other users can only write where the owner allows it.
 const fn is_spoiled(us: u32, owner: u32) -> bool {
     us == ROOT && owner != ROOT
 }
@@ -42,14 +42,14 @@ mod tests {
         for (us, owner, expected) in
             [(0, 995, true), (0, 0, false), (995, 995, false), (10001, 0, false)]
         {
-            assert_eq!(is_spoiled(us, owner), expected, "{us} in what is of {owner}");
+            assert_eq!(is_spoiled(us, owner), expected, "user {us}, owner {owner}");
         }
     }
 
     #[test]
     fn own_directories_and_those_that_are_not_there_are_fit_for_use() {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        may_write(dir.path()).expect("it is ours");
-        may_write(&dir.path().join("not-there")).expect("it is nobody's");
+        may_write(dir.path()).expect("own directory");
+        may_write(&dir.path().join("not-there")).expect("missing directory");
     }
 }

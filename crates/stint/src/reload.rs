@@ -1,7 +1,7 @@
-//! The configuration of a replica or a machine that runs, read again on SIGHUP.
+//! Reloads the configuration of a replica or remote worker on SIGHUP.
 //!
-//! What its worker offers and how much it takes on can change; all else is said to need a restart.
-//! A configuration that is wrong changes nothing, and is told until one that is right is read.
+//! The worker's actions and limits can change; for any other key, a warning says that it needs a restart. An
+//! invalid configuration changes nothing, and is reported until a valid one is loaded.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -15,24 +15,24 @@ use tokio::signal::unix::Signal;
 
 use crate::config::{self, Config, Layers, Machine};
 
-/// What the warning of a replica is about.
+/// The topic of the replica warning for an invalid configuration.
 const TOPIC: &str = "configuration";
 
-/// What a process runs by, and where that is from.
+/// The state needed to reload a configuration.
 pub(crate) struct Reload {
     layers: Layers,
-    /// The values of the keys that it cannot take up without a restart, as it was started.
+    /// The startup values of the keys that need a restart to change.
     fixed: BTreeMap<&'static str, String>,
-    /// Nothing where it runs no jobs.
+    /// `None` if the process runs no jobs.
     worker: Option<Reloader>,
     owner: Owner,
 }
 
-/// Whose configuration it is.
+/// The kind of process being reloaded.
 enum Owner {
-    /// With where it is kept for whoever asks.
+    /// A replica, with the diagnostics that hold a copy of its configuration.
     Replica(Replica, Arc<ProcessInfo>),
-    /// With where links lead unless the file says it.
+    /// A remote worker, with the default base URL for links.
     Machine { page_url: String },
 }
 
@@ -56,20 +56,20 @@ impl Reload {
         Self { layers, fixed, worker: Some(worker), owner: Owner::Machine { page_url } }
     }
 
-    /// Reads the configuration again whenever a signal asks for it.
+    /// Reloads the configuration on every SIGHUP.
     pub(crate) async fn on(mut self, mut hang_ups: Signal) -> Infallible {
         (self, ()) = self.aside(Self::warn_of_missing).await;
         loop {
             if hang_ups.recv().await.is_none() {
-                // There are no signals any more.
+                // The signal stream has closed.
                 std::future::pending::<()>().await;
             }
             let read;
             (self, read) = self.aside(Self::read).await;
             let mut warnings = Vec::new();
             if let Err(why) = read {
-                tracing::error!(%why, "SIGHUP: the configuration is wrong, and nothing changes");
-                warnings.push(format!("the configuration is wrong, and is not used: {why}"));
+                tracing::error!(%why, "SIGHUP: invalid configuration; keeping the current one");
+                warnings.push(format!("the configuration is invalid and was not reloaded: {why}"));
             }
             if let Owner::Replica(replica, _) = &self.owner {
                 replica.notice(TOPIC, warnings);
@@ -77,7 +77,7 @@ impl Reload {
         }
     }
 
-    /// Does something where it may wait for a slow disk.
+    /// Runs `work` on a blocking thread, because it may wait for a slow disk.
     async fn aside<T: Send + 'static>(self, work: fn(&Self) -> T) -> (Self, T) {
         let working = tokio::task::spawn_blocking(move || {
             let done = work(&self);
@@ -86,7 +86,7 @@ impl Reload {
         match working.await {
             Ok(done) => done,
             Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-            // The runtime is going down.
+            // The runtime is shutting down.
             Err(_) => std::future::pending().await,
         }
     }
@@ -105,7 +105,7 @@ impl Reload {
         if let (Some(worker), Some(config)) = (&self.worker, config) {
             let actions = config.actions.len();
             worker.reload(config).map_err(|error| error.to_string())?;
-            tracing::info!(actions, "SIGHUP: the worker goes on by the configuration as it is now");
+            tracing::info!(actions, "SIGHUP: reloaded the worker configuration");
         }
         if let Owner::Replica(_, process_info) = &self.owner {
             process_info.configured(told);
@@ -125,11 +125,11 @@ impl Reload {
         }
     }
 
-    /// Says what keeps jobs of some actions from starting here. May wait for the system's user database.
+    /// Warns about actions that cannot run on this host. May block on the system's user database.
     fn warn_of_missing(&self) {
-        // What cannot be read has been told already.
+        // Errors in reading the configuration have already been reported.
         for error in config::look(&self.layers).unwrap_or_default().missing {
-            tracing::warn!(%error, "no job of this action can start here");
+            tracing::warn!(%error, "this action cannot run on this host");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! `stint repair`: after the loss of a majority for good, one replica that is left goes on alone; or one
-//! whose state is damaged gets it from the others; or one is made ready for the version before.
+//! `stint repair`: makes a surviving replica the only member after a majority is lost, restores damaged state
+//! from a peer, or downgrades the storage format.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -32,11 +32,11 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         return downgrade(&config);
     }
     let own = stint_consensus::examine(dir)
-        .with_context(|| format!("{}: it cannot be repaired", dir.display()))?;
+        .with_context(|| format!("{}: cannot be repaired", dir.display()))?;
     if own.identity != config.identity() {
         bail!(
-            "{}: it is the data of replica {:012x} of cluster {}, and the configuration is of replica \
-             {} of cluster {}",
+            "{}: this is the data of replica {:012x} of cluster {}, but the configuration is \
+             for replica {} of cluster {}",
             dir.display(),
             own.identity.replica,
             init::hex(own.identity.cluster),
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     if let Some(newer) = newer {
-        bail!("{newer} has newer entries: repair that one. Nothing was changed");
+        bail!("{newer} has newer entries: repair that one instead. Nothing was changed");
     }
     print::text(&consequences(&own))?;
     if !is_confirmed(args.confirm, &own)? {
@@ -58,13 +58,14 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     }
     let copy = copied(dir, args.copy_to.as_deref())?;
     let alone = config.founders.get(&config.id).cloned();
-    let alone = alone.or_else(|| member(&own)).context("no address of this replica is known")?;
+    let alone =
+        alone.or_else(|| member(&own)).context("cannot determine this replica's addresses")?;
     stint_consensus::repair(dir, config.id, &alone, now())
-        .with_context(|| format!("{}: it is not repaired", dir.display()))?;
+        .with_context(|| format!("{}: repair failed", dir.display()))?;
     print::note(&format!(
-        "replica {} is the only member of its cluster now; a copy of its data as it was is in {}. Start it \
-         with: stint serve --config {}. The lost replicas must not come back with their old data: wipe \
-         them, and let new ones join (stint cluster invite)",
+        "replica {} is now the only member of its cluster; a copy of its previous data is in \
+         {}. Start it with: stint serve --config {}. The lost replicas must not return with \
+         their old data: wipe them and join new ones (stint cluster invite)",
         config.id,
         copy.display(),
         args.layered.config.display()
@@ -72,7 +73,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Has a replica whose checkpoint or history is damaged get both from another one.
+/// Replaces a damaged checkpoint and history with those of another replica.
 fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
     let founders = config.founders.iter();
     let founders = founders.map(|(id, member)| (*id, member.peer_address.clone()));
@@ -85,37 +86,38 @@ fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
     let recovered = command::runtime()?.block_on(stint_consensus::recover(recovering));
     let dir = config.data_dir.display();
     let Recovered { from, index, last, kept } =
-        recovered.with_context(|| format!("{dir}: it is not repaired"))?;
+        recovered.with_context(|| format!("{dir}: repair failed"))?;
     let kept = kept.map_or_else(String::new, |kept| {
-        format!(" The damaged file is kept as {}, and can be deleted.", kept.display())
+        format!(" The damaged file was kept as {} and can be deleted.", kept.display())
     });
     print::note(&format!(
-        "replica {} has state and history from replica {from} as of entry {index}, and its own log up to \
-         entry {last}.{kept} Start it with: stint serve --config {}",
+        "replica {} has state and history from replica {from} as of entry {index}, and its own \
+         log up to entry {last}.{kept} Start it with: stint serve --config {}",
         config.id,
         args.layered.config.display()
     ));
     Ok(Exit::Done)
 }
 
-/// Gives a data directory the format of the versions that know no more than feature level 4.
+/// Converts a data directory to the format used by versions up to feature level 4.
 fn downgrade(config: &Config) -> anyhow::Result<Exit> {
     let dir = config.data_dir.display();
     if Store::identity_of(&config.data_dir)?.is_none() {
-        bail!("{dir}: there is no data of a replica");
+        bail!("{dir}: there is no data of a replica in this directory");
     }
     let level = Level::new(Store::level_of(&config.data_dir)?);
     if level >= Level::FIFTH {
         bail!(
-            "{dir}: the feature level has risen to {level}, which no version with format 1 knows; \
-             nothing was changed. To go back, restore a backup from before the upgrade"
+            "{dir}: the feature level has risen to {level}, which no version with format 1 \
+             supports; nothing was changed. To go back, restore a backup from before the upgrade"
         );
     }
     let is_changed = Store::downgrade(&config.data_dir, config.identity())
-        .with_context(|| format!("{dir}: it is not downgraded"))?;
+        .with_context(|| format!("{dir}: downgrade failed"))?;
     let when = if is_changed { "now" } else { "already" };
     print::note(&format!(
-        "{dir} has format 1 {when}. Start the former version on it; this one would convert it again"
+        "{dir} has format 1 {when}. Start the previous version on it; this version would \
+         convert it again"
     ));
     Ok(Exit::Done)
 }
@@ -125,9 +127,9 @@ fn found(dir: &Path, of: &Survivor) -> String {
     let at = of.last_at.map_or_else(|| "an unknown time".to_owned(), backup::rfc3339);
     let mut text = format!(
         "{}: replica {:012x} of cluster {}\n\
-         \x20 its last entry is {index} of term {term}, stamped at {at}; the last term that it knows is {}\n\
-         \x20 it knows that the entries up to {} are committed; of {} more it cannot say whether they are\n\
-         \x20 members, as it knows them:",
+         \x20 its last entry is {index} of term {term}, written at {at}; its current term is {}\n\
+         \x20 entries up to {} are known to be committed; {} more may or may not be\n\
+         \x20 known members:",
         dir.display(),
         of.identity.replica,
         init::hex(of.identity.cluster),
@@ -136,21 +138,22 @@ fn found(dir: &Path, of: &Survivor) -> String {
         of.uncertain(),
     );
     for (id, member, is_voter) in &of.members {
-        let kind = if *is_voter { "" } else { " (without a vote)" };
+        let kind = if *is_voter { "" } else { " (learner)" };
         let _never = write!(text, " {id:012x} at {}{kind}", member.peer_address);
     }
     text.push('\n');
     text
 }
 
-/// Says who knows most; the directory of one that is newer than ours, if there is one.
+/// Prints the state of the other survivors, and returns the directory of the newest if it is newer than this
+/// one.
 fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
     let mut newest = (own.last, None);
     for dir in also {
         let other = stint_consensus::examine(dir)
-            .with_context(|| format!("{}: it cannot be compared", dir.display()))?;
+            .with_context(|| format!("{}: cannot be compared", dir.display()))?;
         if other.identity.cluster != own.identity.cluster {
-            bail!("{}: it is of another cluster", dir.display());
+            bail!("{}: belongs to another cluster", dir.display());
         }
         print::text(&found(dir, &other))?;
         if other.last > newest.0 {
@@ -158,7 +161,7 @@ fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
         }
     }
     if !also.is_empty() {
-        let name = newest.1.as_deref().unwrap_or("the first of them");
+        let name = newest.1.as_deref().unwrap_or("the first one listed");
         print::line(&format!("the newest is {name}"))?;
     }
     Ok(newest.1)
@@ -168,14 +171,14 @@ fn consequences(own: &Survivor) -> String {
     let majority = own.voters() / 2 + 1;
     format!(
         "\n\
-         This is for a cluster that has lost {majority} or more of its {} voters for good. If so many of \
-         them can be started again, start them: nothing is lost then.\n\
-         What may be lost: whatever the others committed after entry {}, jobs that were answered with 202 \
-         and results among it. Nobody can say whether there was anything.\n\
-         What stays: all entries up to {}, also those {} that may never have been committed.\n\
-         All jobs that ran lose their workers, and run again unless their action says otherwise; a run that \
-         goes on elsewhere is not fenced from them. Of other replicas that are left, repair the newest \
-         only (--look, --also).\n\n",
+         Only use this if the cluster has permanently lost {majority} or more of its {} voters. If a majority \
+         can be restarted, restart them instead, and nothing is lost.\n\
+         What may be lost: anything that the others committed after entry {}, including accepted jobs and \
+         their results. There is no way to tell whether they committed anything.\n\
+         What is kept: all entries up to {}, including {} that may never have been committed.\n\
+         All running jobs lose their workers and run again, unless their action forbids it. Runs that \
+         continue elsewhere are not fenced. If several replicas survive, repair only the newest \
+         (--look, --also).\n\n",
         own.voters(),
         own.last.1,
         own.last.1,
@@ -191,19 +194,19 @@ fn is_confirmed(given: Option<u64>, own: &Survivor) -> anyhow::Result<bool> {
         }
         return Ok(true);
     }
-    print::note(&format!("To go on, write the index of the last entry ({expected}):"));
+    print::note(&format!("To continue, type the index of the last entry ({expected}):"));
     let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).context("the answer cannot be read")?;
+    io::stdin().lock().read_line(&mut answer).context("cannot read the confirmation")?;
     Ok(answer.trim() == expected.to_string())
 }
 
-/// The address of the replica as the log has it, where the configuration names no founders any more.
+/// Returns the replica's addresses from its log, for a configuration without `cluster.members`.
 fn member(own: &Survivor) -> Option<Member> {
     let id = own.identity.replica;
     own.members.iter().find(|(member, _, _)| *member == id).map(|(_, member, _)| member.clone())
 }
 
-/// Copies the data directory beside itself, or to another place.
+/// Copies the data directory next to itself or to `--copy-to`, and returns the copy's path.
 fn copied(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
     if let Some(place) = place
         && fs::canonicalize(place)
@@ -211,7 +214,7 @@ fn copied(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
             .starts_with(fs::canonicalize(dir)?)
     {
         bail!(
-            "--copy-to {}: it is in the data directory itself; nothing was changed",
+            "--copy-to {}: the path is inside the data directory; nothing was changed",
             place.display()
         );
     }
@@ -220,8 +223,8 @@ fn copied(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
     let to = place.or_else(|| dir.parent()).unwrap_or_else(|| Path::new("")).join(name);
     copy(dir, &to).with_context(|| {
         format!(
-            "{}: no copy of the data can be made; nothing was changed. Name a directory that has room, and \
-             that this user may write to, by --copy-to",
+            "{}: cannot copy the data directory; nothing was changed. Use --copy-to with a \
+             writable directory that has enough free space",
             to.display()
         )
     })?;
@@ -229,7 +232,7 @@ fn copied(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
 }
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    // It has what the data directory has, and whoever reads that may not read this.
+    // The copy is as sensitive as the data directory, and its parent may be readable by others.
     fs::DirBuilder::new().mode(0o700).create(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;

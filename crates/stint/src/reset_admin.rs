@@ -1,8 +1,8 @@
-//! `stint token reset-admin`: the way back into a closed cluster when the secrets of all its
-//! administrators are lost. Whoever can write into a replica's data directory can do it.
+//! `stint token reset-admin`: regains access to a cluster when all admin tokens are lost. It only needs write
+//! access to a replica's data directory.
 //!
-//! The hash of a new token is laid beside the replica's data. At its next start the replica proposes
-//! it, and takes it away once it is in the log.
+//! The hash of a new token is written to the data directory. On its next start, the replica proposes the hash
+//! and deletes the file once it is committed.
 
 use std::convert::Infallible;
 use std::fs;
@@ -18,13 +18,13 @@ use crate::exit::Exit;
 use crate::first_token::{self, RETRY_INTERVAL};
 use crate::{init, ownership, print};
 
-/// What the audit log says instead of a request id.
+/// The request ID recorded in the audit log.
 const REQUEST_ID: &str = "reset-admin";
 
 /// The name of the command in the audit log.
 const OPERATION: &str = "ResetAdmin";
 
-/// Records of the audit log that are looked through at a time.
+/// Page size for searching the audit log.
 const AUDIT_PAGE: usize = 10_000;
 
 pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
@@ -34,8 +34,8 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
     match init::owner(dir)? {
         Some(owner) if owner == config.identity() => {}
         Some(owner) => bail!(
-            "{}: it is the data of replica {:012x} of cluster {}, and {} is of replica {id} of \
-             cluster {}; nothing was changed",
+            "{}: this is the data of replica {:012x} of cluster {}, but {} is for replica {id} \
+             of cluster {}; nothing was changed",
             dir.display(),
             owner.replica,
             init::hex(owner.cluster),
@@ -47,15 +47,15 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
     let secret = first_token::draw_secret(&args.admin_token_file)?;
     first_token::write_hash(&path(dir), secret.hash())?;
     print::note(&format!(
-        "restart replica {id}: it brings the token {} into the cluster, as one of the user {}, as soon \
-         as there is a leader. Revoke the tokens that are lost: stint token list, stint token revoke ID",
+        "restart replica {id} to activate token {} for user {}; this needs a leader. Then \
+         revoke the lost tokens: stint token list, stint token revoke ID",
         TokenId::of(secret.hash()),
         stint_core::FIRST_USER
     ));
     Ok(Exit::Done)
 }
 
-/// The hash that waits beside the data, if one does.
+/// Returns the pending token hash in the data directory, if there is one.
 pub(crate) fn waiting(data_dir: &Path) -> anyhow::Result<Option<TokenHash>> {
     first_token::read_hash(&path(data_dir))
 }
@@ -64,8 +64,8 @@ fn path(data_dir: &Path) -> PathBuf {
     data_dir.join("admin_token_reset")
 }
 
-/// Brings the token into the cluster, as soon as there is a leader, and then takes its hash away: it
-/// must not come back at a later start, when it may have been revoked. Does not return.
+/// Commits the token as soon as there is a leader, then deletes its hash so that a later start cannot bring
+/// it back after a revocation. Only returns on an error.
 pub(crate) async fn carry_out(
     replica: &Replica,
     data_dir: &Path,
@@ -80,22 +80,22 @@ pub(crate) async fn carry_out(
     let id = TokenId::of(hash);
     loop {
         let outcome = match was_brought(replica, id).await {
-            // This replica was killed between the entry and the removal of the file.
+            // The replica was killed after the commit but before it deleted the file.
             Ok(true) => break,
             Ok(false) => replica.propose_for(&origin, Command::ResetAdmin { hash }).await,
             Err(error) => Err(error),
         };
         match outcome {
             Ok(Ok(_)) => {
-                tracing::warn!(%id, "a token of an administrator was drawn on this machine, and is good from now on");
+                tracing::warn!(%id, "activated an admin token from `stint token reset-admin`");
                 break;
             }
             Ok(Err(refusal)) => {
-                tracing::error!(%refusal, "the token that was drawn on this machine is not taken");
+                tracing::error!(%refusal, "the token from `stint token reset-admin` was refused");
                 break;
             }
             Err(error) => {
-                tracing::debug!(%error, "the token that was drawn on this machine is not in the log yet");
+                tracing::debug!(%error, "the token from `stint token reset-admin` is not committed yet");
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
@@ -103,15 +103,15 @@ pub(crate) async fn carry_out(
     let file = path(data_dir);
     fs::remove_file(&file)
         .and_then(|()| fs::File::open(data_dir)?.sync_all())
-        .with_context(|| format!("{}: cannot be removed, and must not stay", file.display()))?;
+        .with_context(|| format!("cannot remove {}; delete it manually", file.display()))?;
     std::future::pending().await
 }
 
-/// Whether the token has been brought into the cluster by an earlier life of this replica. It may have
-/// been revoked since.
+/// Returns whether the token was committed before this start. It may have been revoked since, so this
+/// searches the audit log.
 async fn was_brought(replica: &Replica, id: TokenId) -> Result<bool, Error> {
     let id = id.to_string();
-    // Nobody asked for it, by name.
+    // The reset is recorded without a user.
     let mut filter = AuditFilter { user: Some(String::new()), ..AuditFilter::default() };
     loop {
         let page = replica.audit(&filter, 0, AUDIT_PAGE).await?;

@@ -1,4 +1,4 @@
-//! `stint restore`: the data directory of a founder of a new cluster, out of a backup.
+//! `stint restore`: initializes an initial member of a new cluster from a backup.
 
 use anyhow::Context as _;
 
@@ -12,7 +12,7 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let dir = config.data_dir.as_path();
     ownership::may_write(dir)?;
     let info = stint_consensus::restore(&args.file, dir, config.identity(), &config.founders)
-        .with_context(|| format!("{}: it is not restored", args.file.display()))?;
+        .with_context(|| format!("{}: restore failed", args.file.display()))?;
     print::text(&backup::text(&info))?;
     let file = args.layered.config.display();
     print::note(&format!(
@@ -25,8 +25,8 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<Exit> {
     let others: Vec<_> = others.map(ToString::to_string).collect();
     if !others.is_empty() {
         print::note(&format!(
-            "restore the others ({}) from the same file, with the same cluster in their configuration. \
-             `stint init` is not for them: what it prepares is a stranger to this one",
+            "restore the others ({}) from the same file, with the same [cluster] configuration. \
+             Do not use `stint init` for them: they would not be accepted as part of this cluster",
             others.join(", ")
         ));
     }

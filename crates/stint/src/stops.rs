@@ -1,4 +1,4 @@
-//! What asks a process to stop: signals, and the end of standard input.
+//! Shutdown triggers: signals and the end of standard input.
 
 use std::io::{ErrorKind, Read as _};
 
@@ -6,28 +6,28 @@ use anyhow::Context as _;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
-/// The signals that came and are still to come.
+/// A stream of termination signals.
 pub(crate) struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// `None` if it asks for something else.
+    /// `None` if SIGHUP does not mean termination.
     hang_up: Option<Signal>,
 }
 
 impl Signals {
-    /// From now on these signals end nothing by themselves.
+    /// Installs handlers for SIGTERM, SIGINT and SIGHUP, replacing their default action.
     pub(crate) fn listen() -> anyhow::Result<Self> {
         Ok(Self { hang_up: Some(listen(SignalKind::hangup())?), ..Self::but_hang_up()? })
     }
 
-    /// The same for a program that does not stop when a terminal hangs up.
+    /// Installs handlers for SIGTERM and SIGINT only.
     pub(crate) fn but_hang_up() -> anyhow::Result<Self> {
         let terminate = listen(SignalKind::terminate())?;
         let interrupt = listen(SignalKind::interrupt())?;
         Ok(Self { terminate, interrupt, hang_up: None })
     }
 
-    /// The name of the next one.
+    /// Waits for the next signal and returns its name.
     pub(crate) async fn next(&mut self) -> &'static str {
         let hung_up = async {
             match &mut self.hang_up {
@@ -44,30 +44,30 @@ impl Signals {
 }
 
 fn listen(kind: SignalKind) -> anyhow::Result<Signal> {
-    signal(kind).context("signals cannot be handled")
+    signal(kind).context("cannot install signal handlers")
 }
 
-/// All that asks a replica to stop.
+/// Everything that can ask a replica or worker to stop.
 pub(crate) struct Reasons {
     signals: Signals,
-    /// Ends when standard input has ended; `None` if that is no reason, or not any more.
+    /// Completes when standard input closes. `None` if that is not watched or has already happened.
     stdin: Option<oneshot::Receiver<()>>,
-    /// Whether a signal has come.
+    /// Whether a signal has been received.
     is_signaled: bool,
 }
 
 impl Reasons {
-    /// Begins to listen; to standard input only if `with_stdin`.
+    /// Starts listening for signals, and for the end of standard input if `with_stdin` is set.
     pub(crate) fn listen(with_stdin: bool) -> anyhow::Result<Self> {
         let stdin = if with_stdin { Some(end_of_stdin()?) } else { None };
         Ok(Self { signals: Signals::but_hang_up()?, stdin, is_signaled: false })
     }
 
-    /// The next one, in words.
+    /// Waits for the next request to stop and describes it.
     pub(crate) async fn next(&mut self) -> &'static str {
         let stdin_ended = async {
             match &mut self.stdin {
-                // The sender says it by its own end.
+                // The sender signals by being dropped.
                 Some(stdin) => stdin.await.unwrap_or_default(),
                 None => std::future::pending().await,
             }
@@ -84,8 +84,8 @@ impl Reasons {
         }
     }
 
-    /// The second signal: somebody is in a hurry. Whoever sends one may well have closed standard
-    /// input, too, so that its end does not count.
+    /// Waits for a second signal, which forces an immediate exit. The end of standard input does not count as
+    /// the first, because a parent often closes it along with sending a signal.
     pub(crate) async fn second_signal(&mut self) -> &'static str {
         let signal = self.signals.next().await;
         if std::mem::replace(&mut self.is_signaled, true) {
@@ -95,11 +95,10 @@ impl Reasons {
     }
 }
 
-/// Standard input is a sign of life of whoever started the process. What comes there is thrown
-/// away.
+/// Watches for the end of standard input, which means that the parent has exited. Any input is discarded.
 fn end_of_stdin() -> anyhow::Result<oneshot::Receiver<()>> {
     let (alive, end) = oneshot::channel();
-    // A thread of its own, because reading cannot be given up; it ends with the process.
+    // Use a dedicated thread, because the blocking read cannot be canceled. It ends with the process.
     std::thread::Builder::new()
         .name("stdin".to_owned())
         .spawn(move || {
@@ -114,6 +113,6 @@ fn end_of_stdin() -> anyhow::Result<oneshot::Receiver<()>> {
             }
             drop(alive);
         })
-        .context("standard input cannot be watched")?;
+        .context("cannot watch standard input")?;
     Ok(end)
 }

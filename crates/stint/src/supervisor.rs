@@ -1,5 +1,4 @@
-//! What has started this process and watches over it, where that is systemd: it is told when the
-//! listeners are open, that the replica still moves, and that it stops. Others hear nothing.
+//! systemd integration: readiness, watchdog and stopping notifications. Without systemd these do nothing.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -7,10 +6,10 @@ use std::time::Duration;
 use sd_notify::NotifyState;
 use stint_consensus::Replica;
 
-/// How often in the time of the watchdog a sign of life is given: one that is late is no death.
+/// Keepalives per watchdog period, so that one late keepalive does not cause a restart.
 const SIGNS_PER_WATCHDOG: u32 = 3;
 
-/// The listeners are open.
+/// Reports that the listeners are open.
 pub(crate) fn ready() {
     tell(&[NotifyState::Ready]);
 }
@@ -20,19 +19,19 @@ pub(crate) fn alive() {
     tell(&[NotifyState::Watchdog]);
 }
 
-/// The replica stops, and that may take a while.
+/// Reports that a shutdown has begun, which may take a while.
 pub(crate) fn stopping() {
     tell(&[NotifyState::Stopping]);
 }
 
-/// Gives signs of life for as long as tasks run and the state can be looked at. A replica that
-/// hangs gives none, and is started anew.
+/// Sends keepalives as long as the runtime is responsive and the state can be read. systemd restarts a
+/// replica that hangs.
 pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
     let mut signs = signs().await;
     loop {
         signs.tick().await;
         let looked = replica.clone();
-        // Not on a thread of the runtime: whoever waits for the state must not hold up the rest.
+        // Use a blocking thread, so that waiting for the state lock does not stall the runtime.
         let look = tokio::task::spawn_blocking(move || {
             looked.with_state(stint_core::State::now);
             looked.status()
@@ -47,12 +46,13 @@ pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
                 );
                 tell(&[NotifyState::Watchdog, NotifyState::Status(&text)]);
             }
-            Err(error) => tracing::error!(%error, "the state cannot be looked at"),
+            Err(error) => tracing::error!(%error, "watchdog failed to read the replica's state"),
         }
     }
 }
 
-/// The same of a machine, for as long as its tasks run. That its cluster is away is no reason for a restart.
+/// Sends keepalives as long as the runtime is responsive. An unreachable cluster is no reason to restart a
+/// worker.
 pub(crate) async fn keep_alive() -> Infallible {
     let mut signs = signs().await;
     loop {
@@ -61,7 +61,7 @@ pub(crate) async fn keep_alive() -> Infallible {
     }
 }
 
-/// When signs of life are due. Never returns if nobody wants them.
+/// Returns the keepalive timer. Never returns if the watchdog is disabled.
 async fn signs() -> tokio::time::Interval {
     let Some(watchdog) = sd_notify::watchdog_enabled().filter(|time| *time > Duration::ZERO) else {
         return std::future::pending().await;
@@ -73,6 +73,6 @@ async fn signs() -> tokio::time::Interval {
 
 fn tell(news: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(news) {
-        tracing::warn!(%error, "systemd cannot be told how this process is");
+        tracing::warn!(%error, "sd_notify failed");
     }
 }

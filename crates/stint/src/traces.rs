@@ -1,9 +1,9 @@
-//! What happens to jobs, told as traces by the replica that leads.
+//! Exports job events as traces from the leader.
 
 use stint_consensus::{Error, Replica};
 use stint_trace::Traces;
 
-/// Tells what is applied while this replica leads. Returns when it cannot go on.
+/// Exports applied events while this replica is the leader. Only returns on an error.
 pub(crate) async fn tell(replica: &Replica, traces: &Traces) -> Error {
     if !traces.is_on() {
         return std::future::pending().await;
@@ -11,8 +11,8 @@ pub(crate) async fn tell(replica: &Replica, traces: &Traces) -> Error {
     let mut events = replica.events(None);
     loop {
         match events.next().await {
-            // Two may believe so for a moment, and a span is told twice, or nobody does, and it is
-            // not told at all: traces are for people, the record is the job's.
+            // Around a leader change, a span may be exported twice or not at all. That is acceptable, because
+            // the job record is authoritative.
             Ok(batch) if replica.is_leader() => {
                 for event in batch.iter().flat_map(|happening| happening.events.iter()) {
                     traces.happened(event);

@@ -45,7 +45,7 @@ pub(crate) struct Upgrade {
     pid: Option<u32>,
 }
 
-/// One line of the answer, as JSON. The two ends are of different builds.
+/// One JSON line of the response. The two ends are different builds, so the format must stay compatible.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Answer {

@@ -1,24 +1,23 @@
-//! `stint action ...`.
+//! Arguments of `stint action`.
 
 use clap::{Args, Subcommand};
 
 use super::{Layered, pair};
 
-/// What can be asked about actions.
+/// `stint action ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// The actions that the workers of the cluster offer.
+    /// List the actions that the cluster's workers offer.
     List,
-    /// What an action needs, and what its jobs have that do not say.
+    /// Show an action's parameters and job defaults.
     Show {
-        /// The action.
+        /// Action name.
         name: String,
     },
-    /// Say what a job of this machine's configuration would be started with, without a cluster.
+    /// Check the actions of a local configuration file, without a cluster.
     ///
-    /// Without NAME all actions are checked. With it the command line, the environment, and whom
-    /// the process runs as are shown for a job with the parameters that are given, or why there
-    /// could be no such job.
+    /// Without NAME, checks all actions. With NAME, shows the command line, environment and user that a job
+    /// with the given parameters would have, or why such a job is invalid.
     Check(Check),
 }
 
@@ -27,9 +26,9 @@ pub(crate) enum Command {
 pub(crate) struct Check {
     #[command(flatten)]
     pub(crate) layered: Layered,
-    /// The action.
+    /// Action name.
     pub(crate) name: Option<String>,
-    /// A parameter of the job; can be given many times.
+    /// A job parameter. Can be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair, requires = "name")]
     pub(crate) params: Vec<(String, String)>,
 }

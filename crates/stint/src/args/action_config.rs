@@ -1,4 +1,4 @@
-//! The words of `stint action-config`.
+//! Arguments of `stint action-config`.
 
 use clap::{Args, Subcommand};
 
@@ -7,31 +7,31 @@ use super::pair;
 /// `stint action-config ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// All action configs.
+    /// List all action configs.
     List,
-    /// The config of an action.
+    /// Show an action's config.
     Get(One),
-    /// Set what every job of an action is told, in place of what was set before.
+    /// Set the default parameters of an action's jobs, replacing the previous ones.
     ///
-    /// A job's own parameters win. Jobs that are submitted already keep what they have.
+    /// A job's own parameters take precedence. Jobs that were already submitted are not affected.
     Put(Put),
-    /// Remove the config of an action.
+    /// Delete an action's config.
     Delete(One),
 }
 
-/// One action config.
+/// Selects one action config.
 #[derive(Debug, Args)]
 pub(crate) struct One {
-    /// Its action.
+    /// Action name.
     pub(crate) action: String,
 }
 
 /// `stint action-config put`.
 #[derive(Debug, Args)]
 pub(crate) struct Put {
-    /// The action.
+    /// Action name.
     pub(crate) action: String,
-    /// A parameter; can be given many times.
+    /// A default parameter. Can be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,
 }

@@ -1,4 +1,4 @@
-//! The words of `stint bench`.
+//! Arguments of `stint bench`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -16,18 +16,18 @@ pub(crate) struct Bench {
     pub(crate) record: Record,
 }
 
-/// What becomes of the figures, beside being printed.
+/// Options for saving and comparing results.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Options of all measurements")]
+#[command(next_help_heading = "Result options")]
 pub(crate) struct Record {
-    /// Save the figures in this file, as JSON; `-` prints them in place of the table.
+    /// Save the results to this file as JSON. `-` prints them instead of the table.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
-    /// Show beside each figure what it was in this saved run, and the ratio.
+    /// Compare each result with the one in this saved run.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) compare: Option<PathBuf>,
-    /// Fail if a figure is more than so many times worse than in the saved run: a rate that much
-    /// lower, a time that much longer, or more processor time or bytes. Longest times do not count.
+    /// Fail if a result is worse than in the saved run by more than this factor: lower throughput, higher
+    /// latency, or more CPU time or bytes. Maximum latencies are ignored.
     #[arg(long, global = true, value_name = "RATIO", requires = "compare", value_parser = ratio)]
     pub(crate) fail_above: Option<f64>,
 }
@@ -35,69 +35,69 @@ pub(crate) struct Record {
 fn ratio(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(ratio) if ratio >= 1.0 && ratio.is_finite() => Ok(ratio),
-        Ok(_) | Err(_) => Err("a ratio is a number from 1 on, like 1.2".to_owned()),
+        Ok(_) | Err(_) => Err("expected a ratio of at least 1, such as 1.2".to_owned()),
     }
 }
 
-/// What is measured.
+/// The available benchmarks.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// How many submissions a second the cluster accepts, and how long each takes.
+    /// Measure submission throughput and latency.
     ///
-    /// The jobs are scheduled for much later, so that nothing runs, and deleted in the end.
+    /// The jobs are scheduled far in the future so that none run, and are deleted afterwards.
     Submit(Load),
-    /// How many jobs a second the cluster accepts in batches.
+    /// Measure batch submission throughput.
     ///
-    /// The jobs are scheduled for much later, so that nothing runs, and deleted in the end.
+    /// The jobs are scheduled far in the future so that none run, and are deleted afterwards.
     Batch(Batch),
-    /// What idle workers cost, how soon and how many jobs they run, and how they outlast a replica.
+    /// Measure many workers: idle cost, dispatch latency, throughput and replica failover.
     ///
-    /// The workers run in this process, each on its own connection, and are revoked in the end. They
-    /// may also get others' jobs of the built-in actions: do not use it on a cluster in production.
+    /// The workers run in this process, each on its own connection, and are revoked afterwards. They can
+    /// claim other users' jobs of built-in actions, so do not run this against a production cluster.
     Workers(Workers),
-    /// How many jobs a second go their whole way, from submitted to done.
+    /// Measure end-to-end job throughput, from submission to completion.
     ///
-    /// The times are those of the jobs' own records, read when all of them are over: looking at
-    /// them while they run would cost what is measured.
+    /// Times come from the job records, which are read after all jobs finish so that polling does not affect
+    /// the result.
     Life {
         #[command(flatten)]
         load: Load,
         #[command(flatten)]
         what: What,
     },
-    /// How many jobs a second are read by their ids, each known to be current.
+    /// Measure the throughput of linearizable reads by job ID.
     ///
-    /// Jobs that are over are read, so that they come from the disk's history.
+    /// Reads finished jobs, so they come from the history on disk.
     Read {
         #[command(flatten)]
         load: Load,
-        /// How many different jobs.
+        /// Number of distinct jobs.
         #[arg(long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
         jobs: u32,
     },
-    /// How many pages of jobs a second are read, as `GET /jobs` gives them.
+    /// Measure how many pages of `GET /jobs` are served per second.
     List {
         #[command(flatten)]
         load: Load,
-        /// Jobs on a page.
+        /// Jobs per page.
         #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         limit: u32,
     },
-    /// How many lines of output a second get from processes into the log and to whoever follows.
+    /// Measure job output throughput, from the process through the log to a follower.
     ///
-    /// Each client submits a job of --action, follows its output to the end, and looks whether a
-    /// line is missing; and so on until the time is over.
+    /// Each client repeatedly submits a job of --action, follows its output to the end, and checks for
+    /// missing lines.
     Lines {
         #[command(flatten)]
         load: Load,
         #[command(flatten)]
         what: What,
     },
-    /// How late the ticks of crons are: from the instant of the schedule to the job.
+    /// Measure the delay between a cron tick and the creation of its job.
     ///
-    /// Each action gets a cron of every second, for as long as the measurement takes.
+    /// Each action gets a cron that fires every second during the benchmark.
     Crons {
-        /// The actions, which may not have a cron.
+        /// Actions to schedule. They must not have a cron already.
         #[arg(
             long,
             value_name = "NAME",
@@ -106,41 +106,40 @@ pub(crate) enum Command {
             num_args = 1..
         )]
         actions: Vec<String>,
-        /// How long.
+        /// Duration in seconds.
         #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
         seconds: u64,
     },
-    /// How long a job takes from submit to running on an idle cluster, one after the other.
+    /// Measure the time from submission to running on an idle cluster, one job at a time.
     ///
-    /// Seen from outside: the job is asked for again and again until it has been claimed, so each
-    /// figure includes the round trip of the question that saw it.
+    /// Times are measured at the client, so they include the delivery of the status change.
     Latency {
-        /// How many jobs.
+        /// Number of jobs.
         #[arg(long, value_name = "COUNT", default_value_t = 200)]
         count: u32,
-        /// Leave the jobs there.
+        /// Do not delete the jobs afterwards.
         #[arg(long)]
         keep: bool,
     },
-    /// How long no job is accepted after the leader was killed.
+    /// Measure how long submissions are unavailable after the leader is killed.
     ///
-    /// Submits one job after the other, kills a replica on this machine as `kill -9` does, and goes
-    /// on until the next job is accepted. A client that knows all replicas of --address asks.
+    /// Submits jobs one at a time, kills a local replica with SIGKILL, and waits until the next job is
+    /// accepted. The client uses all replicas in --address.
     Outage {
-        /// The process to kill: `stint cluster status` says who leads, `stint dev` printed its pid.
+        /// The process to kill. `stint cluster status` shows the leader, and `stint dev` prints its PID.
         #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(2..))]
         kill: i32,
     },
-    /// What replicas cost that have nothing to do.
+    /// Measure the resource use of idle replicas.
     Idle {
-        /// How long.
+        /// Duration in seconds.
         #[arg(long, value_name = "COUNT", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3_600))]
         seconds: u64,
     },
 }
 
 impl Command {
-    /// As the command line names it.
+    /// Returns the subcommand's name.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Submit(_) => "submit",
@@ -158,31 +157,31 @@ impl Command {
     }
 }
 
-/// How much load.
+/// Options that size the load.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Load {
-    /// Clients that ask for one thing after the other, at the same time.
+    /// Number of concurrent clients, each sending one request at a time.
     #[arg(long, value_name = "COUNT", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=4_096))]
     pub(crate) clients: u32,
-    /// Connections that they share, spread evenly over the replicas of --address that answer.
+    /// Number of connections shared by the clients, spread evenly over the reachable replicas in --address.
     #[arg(long, value_name = "COUNT", default_value_t = 6, value_parser = clap::value_parser!(u32).range(1..=1_024))]
     pub(crate) connections: u32,
-    /// How long.
+    /// Duration in seconds.
     #[arg(long, value_name = "COUNT", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub(crate) seconds: u64,
-    /// Leave the jobs there.
+    /// Do not delete the jobs afterwards.
     #[arg(long)]
     pub(crate) keep: bool,
 }
 
-/// Which jobs.
+/// Options that describe the jobs to submit.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct What {
-    /// The action of the jobs. `noop` is built in and runs no process; for real processes name one
-    /// of the replicas' configuration.
+    /// Action to run. The built-in `noop` starts no process; name a configured action to measure real
+    /// processes.
     #[arg(long, value_name = "NAME", default_value = "noop")]
     pub(crate) action: String,
-    /// A parameter of each job; may be repeated.
+    /// A parameter for each job. Can be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,
 }
@@ -190,16 +189,16 @@ pub(crate) struct What {
 /// `stint bench batch`.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Batch {
-    /// Jobs in all.
+    /// Total number of jobs.
     #[arg(long, value_name = "COUNT", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(1..=500_000))]
     pub(crate) jobs: u32,
-    /// Jobs in one batch.
+    /// Jobs per batch.
     #[arg(long, value_name = "COUNT", default_value_t = 10_000, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     pub(crate) size: u16,
-    /// Batches that are on their way at the same time.
+    /// Number of batches in flight at once.
     #[arg(long, value_name = "COUNT", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub(crate) clients: u16,
-    /// Leave the jobs there.
+    /// Do not delete the jobs afterwards.
     #[arg(long)]
     pub(crate) keep: bool,
 }
@@ -207,13 +206,13 @@ pub(crate) struct Batch {
 /// `stint bench workers`.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct Workers {
-    /// How many workers.
+    /// Number of workers.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..=4_000))]
     pub(crate) count: u16,
-    /// How long their leases last.
+    /// Worker lease duration.
     #[arg(long, value_name = "DURATION", value_parser = stint_declare::length, default_value = "10s")]
     pub(crate) lease_ttl: Duration,
-    /// At the end, while each worker runs a job, kill this replica on this machine as `kill -9` does.
+    /// At the end, while every worker runs a job, kill this local replica with SIGKILL.
     #[arg(long, value_name = "PID", value_parser = clap::value_parser!(i32).range(2..))]
     pub(crate) kill: Option<i32>,
     #[command(flatten)]

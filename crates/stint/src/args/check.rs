@@ -1,4 +1,4 @@
-//! The words of `stint check`.
+//! Arguments of `stint check`.
 
 use std::ffi::OsString;
 
@@ -8,23 +8,23 @@ use clap::{ArgGroup, Args};
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("what").requires("name")))]
 pub(crate) struct Check {
-    /// A check that `stint apply` has declared. By itself it reports a success.
+    /// A check declared with `stint apply`. Without other options, reports a success.
     pub(crate) name: Option<String>,
-    /// Report that its job has started.
+    /// Report that the job has started.
     #[arg(long, group = "what")]
     pub(crate) start: bool,
-    /// Report that its job has failed.
+    /// Report that the job has failed.
     #[arg(long, group = "what")]
     pub(crate) fail: bool,
-    /// Report how its job has ended, as in `--exit-code $?`: 0 is a success, any other a failure.
+    /// Report the job's exit code, as in `--exit-code $?`. Any code but 0 is a failure.
     #[arg(long, group = "what", value_name = "CODE")]
     pub(crate) exit_code: Option<u8>,
-    /// Print a new URL at which it reports without a token; the former one stops working. It takes an
-    /// administrator's token.
+    /// Print a new URL for reporting without a token. The previous URL stops working. Requires an admin
+    /// token.
     #[arg(long, group = "what")]
     pub(crate) url: bool,
-    /// Run this, and report its start and its end. It runs even if the cluster is away; its output and its
-    /// exit code are passed on.
+    /// Run this command and report its start and end. It runs even if the cluster is unreachable, and its
+    /// output and exit code are passed through.
     #[arg(last = true, group = "what")]
     pub(crate) command: Vec<OsString>,
 }

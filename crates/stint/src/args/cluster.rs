@@ -1,4 +1,4 @@
-//! `stint cluster ...`.
+//! Arguments of `stint cluster`.
 
 use std::path::PathBuf;
 
@@ -9,43 +9,44 @@ use stint_client::Timestamp;
 use super::{Layered, duration_text};
 use crate::local::ago;
 
-/// What can be asked of the cluster as a whole.
+/// `stint cluster ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// The members, who leads, and who is behind.
+    /// Show the replicas, the leader and replication lag.
     Status,
-    /// What happened lately, in steps of half a minute: jobs that were submitted and that ended, and what
-    /// waited. It is the memory of the replica that answers, and begins with its start.
+    /// Show recent counts of submitted, finished and waiting jobs, in 30-second intervals.
+    ///
+    /// The responding replica keeps them in memory, so they reset when it restarts.
     Statistics {
-        /// Since a time, such as 2026-03-04T05:06:07Z, or within a duration, such as 2h; 8h are kept.
+        /// Since a time, such as 2026-03-04T05:06:07Z, or within a duration, such as 2h. The last 8h are
+        /// kept.
         #[arg(long, value_name = "TIME", value_parser = ago, default_value = "10m")]
         since: Timestamp,
     },
-    /// Make an invitation, by which one new replica can join. It takes an administrator's token.
+    /// Create an invitation for one new replica. Requires an admin token.
     ///
-    /// The invitation is printed alone. Whoever has it can join once, so it is a secret.
+    /// Only the invitation goes to standard output. Keep it secret: anyone who has it can join once.
     Invite {
-        /// How long it is good for, at most 168h.
+        /// How long the invitation is valid, at most 168h.
         #[arg(long, value_name = "DURATION", value_parser = duration_text, default_value = "1h")]
         expires_in: String,
     },
-    /// Have this machine's NEW replica join a cluster that runs. Then start it with `stint serve`.
+    /// Join a NEW replica on this machine to a running cluster. Start it afterwards with `stint serve`.
     ///
-    /// It prepares the data directory. The replica follows first, and votes when it has caught up.
-    /// Asking again with the same invitation and the same directory is asking once.
+    /// Initializes the data directory. The replica starts as a learner and becomes a voter when it has caught
+    /// up. It is safe to repeat the command with the same invitation and directory.
     Join(Join),
-    /// Remove a replica, alive or dead. Its id is never reused. It takes an administrator's
-    /// token.
+    /// Remove a live or dead replica. Its ID is never reused. Requires an admin token.
     ///
-    /// What its worker runs is run again by others when its lease is over; drain it first, if it
-    /// lives. The replica itself stops, and says why.
+    /// Its running jobs restart elsewhere when its lease expires, so drain a live replica first. The removed
+    /// replica logs the reason and exits.
     Remove {
-        /// The replica's id: 12 hexadecimal digits.
+        /// Replica ID (12 hexadecimal digits).
         id: String,
     },
-    /// Have a replica lead. It takes an administrator's token.
+    /// Transfer leadership to a replica. Requires an admin token.
     TransferLeader {
-        /// The replica's id: 12 hexadecimal digits.
+        /// Replica ID (12 hexadecimal digits).
         id: String,
     },
 }
@@ -55,8 +56,8 @@ pub(crate) enum Command {
 pub(crate) struct Join {
     #[command(flatten)]
     pub(crate) layered: Layered,
-    /// The invitation. Other users of this machine can see it where it is given as an argument: set
-    /// the variable, or name a file.
+    /// The invitation. Arguments are visible to other users of this machine, so prefer the environment
+    /// variable or --invitation-file.
     #[arg(
         long,
         env = "STINT_INVITATION",
@@ -65,7 +66,7 @@ pub(crate) struct Join {
         required_unless_present = "invitation_file"
     )]
     pub(crate) invitation: Option<String>,
-    /// A file that has the invitation; `-` is standard input.
+    /// Read the invitation from this file, or from standard input with `-`.
     #[arg(long, value_name = "FILE")]
     pub(crate) invitation_file: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! The words of `stint cron`.
+//! Arguments of `stint cron`.
 
 use clap::{Args, Subcommand};
 
@@ -7,46 +7,48 @@ use super::{amount, duration_text, pair};
 /// `stint cron ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// All crons with their names, when each is due next, and how its runs have ended.
+    /// List all crons with their next run and last result.
     List,
-    /// One cron.
+    /// Show a cron.
     Get(One),
-    /// Run an action by a schedule. An action has any number of crons, each with a --name but one. One that
-    /// is there is changed: all that is not said is as if it were new, but for its pause and its history.
+    /// Create or replace a cron, which runs an action on a schedule.
     ///
-    /// A schedule is a crontab line with a seconds field first, "0 30 3 * * MON-FRI"; or one
-    /// without, "30 3 * * 1-5"; or @yearly, @monthly, @weekly, @daily, @hourly; or "@every 1h30m". L is the
-    /// last day of a month, LW its last workday, MON#1 its first Monday.
+    /// An action can have one unnamed cron and any number with a --name. Replacing a cron resets omitted
+    /// options to their defaults, but keeps its history and whether it is paused.
+    ///
+    /// A schedule is a crontab expression ("30 3 * * 1-5"), optionally with a leading seconds field
+    /// ("0 30 3 * * MON-FRI"); one of @yearly, @monthly, @weekly, @daily and @hourly; or an interval
+    /// ("@every 1h30m"). L is the last day of the month, LW its last weekday, and MON#1 its first Monday.
     #[command(visible_alias = "set")]
     Put(Box<Put>),
-    /// Remove a cron. The jobs that it has created stay.
+    /// Delete a cron. The jobs it created are kept.
     Delete(One),
-    /// Let the ticks of a cron wait until it is resumed.
+    /// Pause a cron.
     Pause(One),
-    /// Let them go on; those that it has missed become what its policy says.
+    /// Resume a paused cron. Missed ticks are handled according to its --missed policy.
     Resume(One),
-    /// Create one of its jobs at once.
+    /// Run a cron's job now.
     Run(Run),
-    /// What became of its latest ticks.
+    /// Show a cron's recent ticks and their outcomes.
     History(One),
-    /// The next ticks of a schedule, or of a cron.
+    /// Show the upcoming ticks of a schedule or a cron.
     Next(Next),
 }
 
 /// `stint cron next`.
 #[derive(Debug, Args)]
 pub(crate) struct Next {
-    /// A schedule in quotes, or the action of a cron: what has a space or begins with @ is a
-    /// schedule.
+    /// A quoted schedule, or the action of an existing cron. An argument that contains a space or starts with
+    /// @ is a schedule.
     #[arg(value_name = "SCHEDULE|ACTION")]
     pub(crate) what: String,
-    /// How many.
+    /// Number of ticks to show.
     #[arg(short = 'n', value_name = "COUNT", default_value_t = 10)]
     pub(crate) count: u64,
-    /// With a schedule: leave out the days of this calendar; can be given many times.
+    /// With a schedule: skip the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub(crate) except: Vec<String>,
-    /// With a schedule: only the days of this calendar; can be given many times.
+    /// With a schedule: only include the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
     #[command(flatten)]
@@ -55,10 +57,10 @@ pub(crate) struct Next {
     pub(crate) name: Name,
 }
 
-/// Which of the crons of an action.
+/// Selects one of an action's crons.
 #[derive(Debug, Args)]
 pub(crate) struct Name {
-    /// The name of the cron; an action has one without [default: that one].
+    /// Cron name [default: the action's unnamed cron].
     #[arg(long)]
     pub(crate) name: Option<String>,
 }
@@ -66,15 +68,15 @@ pub(crate) struct Name {
 /// The time zone of a schedule.
 #[derive(Debug, Args)]
 pub(crate) struct Zone {
-    /// The IANA name of the time zone that the schedule speaks of [default: UTC].
+    /// IANA time zone of the schedule [default: UTC].
     #[arg(long, visible_alias = "tz", value_name = "ZONE")]
     pub(crate) time_zone: Option<String>,
 }
 
-/// One cron.
+/// Selects one cron.
 #[derive(Debug, Args)]
 pub(crate) struct One {
-    /// Its action.
+    /// The cron's action.
     pub(crate) action: String,
     #[command(flatten)]
     pub(crate) name: Name,
@@ -85,7 +87,7 @@ pub(crate) struct One {
 pub(crate) struct Run {
     #[command(flatten)]
     pub(crate) one: One,
-    /// Print its output as it comes, and wait until it is over. The exit code says how it ended.
+    /// Stream the job's output until it finishes. The exit code reflects its outcome.
     #[arg(long)]
     pub(crate) follow: bool,
 }
@@ -93,57 +95,55 @@ pub(crate) struct Run {
 /// `stint cron put`.
 #[derive(Debug, Args)]
 pub(crate) struct Put {
-    /// What to run: an action that the operators have configured, or sleep, false, noop,
-    /// webhook. `stint action list` shows all.
+    /// Action to run: a configured one, or the built-in sleep, false, noop or webhook. See `stint action
+    /// list`.
     pub(crate) action: String,
-    /// When, in quotes.
+    /// The schedule, in quotes.
     pub(crate) schedule: String,
     #[command(flatten)]
     pub(crate) name: Name,
     #[command(flatten)]
     pub(crate) zone: Zone,
-    /// What becomes of ticks that were missed: skip, one or all [default: one].
+    /// How to handle missed ticks: skip, one or all [default: one].
     #[arg(long, value_name = "POLICY")]
     pub(crate) missed: Option<String>,
-    /// How late a tick may be before it is missed [default: 10s].
+    /// How late a tick can be before it counts as missed [default: 10s].
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) missed_window: Option<String>,
-    /// What becomes of a tick while a former job is not over: allow, skip or replace [default:
-    /// allow].
+    /// What to do while the previous job is unfinished: allow, skip or replace [default: allow].
     #[arg(long, value_name = "POLICY")]
     pub(crate) overlap: Option<String>,
-    /// Put ticks off by up to this long, each cron by its own share.
+    /// Delay ticks by up to this long. Each cron gets its own offset.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) jitter: Option<String>,
-    /// No jobs on the days of this calendar, which `stint apply` has declared; can be given many times.
+    /// Skip the days in this calendar, declared with `stint apply`. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub(crate) except: Vec<String>,
-    /// Jobs on the days of this calendar alone; can be given many times.
+    /// Only run on the days in this calendar. Can be repeated.
     #[arg(long, value_name = "CALENDAR", value_delimiter = ',')]
     pub(crate) only: Vec<String>,
-    /// A parameter of each job; can be given many times.
+    /// A parameter for each job. Can be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,
-    /// What each job takes of its worker's capacity while it runs; can be given many times.
+    /// Worker capacity that each job uses while it runs. Can be repeated.
     #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = amount)]
     pub(crate) capacity: Vec<(String, u64)>,
-    /// How often each job is run again after it has failed; 0 is not at all [default: as often as the
-    /// action says].
+    /// Number of retries after a job fails. 0 disables retries [default: the action's setting].
     #[arg(long, value_name = "COUNT")]
     pub(crate) retries: Option<u32>,
-    /// This long after its start the process of a job gets SIGTERM.
+    /// Send SIGTERM to a job that has run for this long.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) deadline: Option<String>,
-    /// This long after SIGTERM it gets SIGKILL.
+    /// Send SIGKILL this long after SIGTERM.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) stop_timeout: Option<String>,
-    /// At each tick, give a job to every worker that may run the action.
+    /// On each tick, create one job for every worker that can run the action.
     #[arg(long)]
     pub(crate) everywhere: bool,
-    /// Have its ticks wait until it is resumed.
+    /// Create the cron paused.
     #[arg(long)]
     pub(crate) paused: bool,
-    /// Change a cron that is there without asking. Only a terminal is asked.
+    /// Replace an existing cron without asking. Confirmation is only requested on a terminal.
     #[arg(short, long)]
     pub(crate) yes: bool,
 }

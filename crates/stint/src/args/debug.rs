@@ -1,4 +1,4 @@
-//! `stint debug`.
+//! Arguments of `stint debug`.
 
 use std::path::PathBuf;
 
@@ -7,13 +7,13 @@ use clap::Subcommand;
 /// `stint debug ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Gather what each replica knows of itself and of the cluster in one archive, for a report of a bug.
+    /// Collect diagnostics from every replica into one archive for a bug report.
     ///
-    /// Configurations, the latest lines of the logs, metrics, status, workers, queues, crons and what
-    /// the machines say; no tokens, keys, parameters or output. Most of it takes an administrator's
-    /// token. What could not be had is named in the archive, with why.
+    /// The archive contains configurations, recent log lines, metrics, status, workers, queues, crons and
+    /// host information. It contains no tokens, keys, job parameters or job output. Most parts require an
+    /// admin token. Parts that could not be collected are listed with the reason.
     Bundle {
-        /// The archive, which must not be there yet [default: stint-debug-TIME.tar.gz].
+        /// Archive to create. It must not exist [default: stint-debug-TIME.tar.gz].
         #[arg(short = 'o', long, value_name = "FILE")]
         file: Option<PathBuf>,
     },

@@ -1,4 +1,4 @@
-//! The words of `stint apply` and `stint export`.
+//! Arguments of `stint apply` and `stint export`.
 
 use std::path::PathBuf;
 
@@ -8,23 +8,23 @@ use clap::Args;
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent command line flag")]
 pub(crate) struct Apply {
-    /// A TOML file with actions and their schedules, a directory with several, or - for standard input.
+    /// A TOML file of actions and schedules, a directory of such files, or - for standard input.
     #[arg(value_name = "FILE|DIR|-")]
     pub(crate) file: PathBuf,
-    /// Only say what would change. The exit code is 2 if something would, 0 if nothing, 1 if the file is
-    /// wrong.
+    /// Only show the changes. Exits with 2 if there are any, 0 if there are none, and 1 if the file is
+    /// invalid.
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Do not ask.
+    /// Do not ask for confirmation.
     #[arg(long, short)]
     pub(crate) yes: bool,
-    /// Also remove what was applied before under the same set, and is no longer in the file.
+    /// Also remove declarations of this set that are no longer in the file.
     #[arg(long)]
     pub(crate) prune: bool,
     /// Move declarations from other sets to this one, even if one of the sets is exclusive.
     #[arg(long)]
     pub(crate) take_over: bool,
-    /// The name under which all this is known, in place of `set` in the file.
+    /// Name of the set that owns these declarations. Overrides `set` in the file.
     #[arg(long, value_name = "NAME")]
     pub(crate) set: Option<String>,
 }
@@ -32,7 +32,8 @@ pub(crate) struct Apply {
 /// `stint export`.
 #[derive(Debug, Args)]
 pub(crate) struct Export {
-    /// Only what was applied under this name; otherwise everything, crons that were set by hand too.
+    /// Only export this set. By default everything is exported, including crons created with `stint cron
+    /// put`.
     #[arg(long, value_name = "NAME")]
     pub(crate) set: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! `stint import`: whose files are read, and what they do not say themselves.
+//! Arguments of `stint import`.
 
 use std::path::PathBuf;
 
@@ -8,28 +8,28 @@ use stint_import::{Cron, Form, Options, Tool};
 /// `stint import ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Crontabs, of users as `crontab -l` prints them, or of systems as /etc/crontab.
+    /// Import user crontabs (from `crontab -l`) or system crontabs (such as /etc/crontab).
     Crontab(Crontab),
-    /// Timers with their services, as `systemctl cat NAME.timer NAME.service` prints them.
+    /// Import systemd timers and their services (from `systemctl cat NAME.timer NAME.service`).
     Systemd(Systemd),
-    /// Manifests of cron jobs, as `kubectl get cronjobs -o yaml` prints them.
+    /// Import Kubernetes cron jobs (from `kubectl get cronjobs -o yaml`).
     Kubernetes(Input),
-    /// Jobs as `curl DKRON:8080/v1/jobs` prints them.
+    /// Import Dkron jobs (from `curl DKRON:8080/v1/jobs`).
     Dkron(WithMail),
 }
 
-/// What is read.
+/// Options shared by all importers.
 #[derive(Debug, Args)]
 pub(crate) struct Input {
-    /// A file, or a directory with several; standard input if it is `-` or left out.
+    /// A file or a directory of files. Reads standard input if omitted or `-`.
     #[arg(value_name = "FILE", default_value = "-")]
     pub(crate) file: PathBuf,
-    /// The time zone of schedules that name none, such as Europe/Berlin [default: that of this machine for
-    /// crontabs and systemd, UTC for Kubernetes, and for Dkron the offset that the next runs show].
+    /// Time zone for schedules that have none, such as Europe/Berlin [default: this machine's for crontabs
+    /// and systemd, UTC for Kubernetes, and the offset of the next runs for Dkron].
     #[arg(long, value_name = "ZONE")]
     pub(crate) time_zone: Option<String>,
-    /// Run the jobs only on workers with this `host` label, and begin all names with it [default: this machine
-    /// for crontabs and systemd, none for the others].
+    /// Run the jobs only on workers with this `host` label, and prefix all names with it [default: this
+    /// machine for crontabs and systemd, otherwise none].
     #[arg(long, value_name = "NAME", value_parser = host_name)]
     pub(crate) host: Option<String>,
     /// Do not tie the jobs to a host.
@@ -37,12 +37,13 @@ pub(crate) struct Input {
     pub(crate) anywhere: bool,
 }
 
-/// What is read from a tool that sends mail.
+/// Options for schedulers that send mail.
 #[derive(Debug, Args)]
 pub(crate) struct WithMail {
     #[command(flatten)]
     pub(crate) input: Input,
-    /// The SMTP server by which those who got mail are told of failures; without it their notifiers are comments.
+    /// SMTP server for failure notifications to the original mail recipients. Without it, their notifiers are
+    /// commented out.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) mail_server: Option<String>,
 }
@@ -52,14 +53,14 @@ pub(crate) struct WithMail {
 pub(crate) struct Crontab {
     #[command(flatten)]
     pub(crate) input: WithMail,
-    /// It has a user before each command, as /etc/crontab has; found out by itself as a rule.
+    /// Treat the input as a system crontab, with a user before each command. Usually detected automatically.
     #[arg(long, conflicts_with = "user")]
     pub(crate) system: bool,
-    /// It is this user's crontab: its commands run as that user, and its lines name none.
+    /// Treat the input as this user's crontab, and run its commands as that user.
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// The cron that ran it [default: the one installed on this machine; for another host, debian unless the
-    /// crontab uses cronie's syntax].
+    /// The cron implementation that ran the crontab [default: the one installed on this machine; for another
+    /// host, debian unless the crontab uses cronie's syntax].
     #[arg(long, value_name = "NAME")]
     cron: Option<CronName>,
 }
@@ -78,13 +79,14 @@ enum CronName {
 pub(crate) struct Systemd {
     #[command(flatten)]
     input: Input,
-    /// They are this user's units, as `systemctl --user` runs them [default: by the paths of their files].
+    /// Treat the input as this user's units, as run by `systemctl --user` [default: detected from the file
+    /// paths].
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
 }
 
 impl Command {
-    /// Returns the tool, the arguments that all tools have, and the options from the other arguments.
+    /// Splits the arguments into the source scheduler, the shared input options and the importer's options.
     pub(crate) fn read(self) -> (Tool, Input, Options) {
         let none = Options::default();
         match self {

@@ -1,4 +1,4 @@
-//! The words of `stint job`.
+//! Arguments of `stint job`.
 
 use std::path::PathBuf;
 
@@ -13,60 +13,60 @@ use crate::local::{ago, ahead};
 /// `stint job ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Schedule a job, or with --from those of a file, and print the ids.
+    /// Submit a job, or a file of jobs with --from, and print the IDs.
     Submit(Box<Submit>),
-    /// Jobs, most recently scheduled first.
+    /// List jobs, most recently scheduled first.
     List(List),
-    /// One job, with its attempts and the reason why it waits.
+    /// Show a job, its attempts, and why it is waiting.
     Get(One),
-    /// Print the result of a job: what its process wrote to the file `STINT_RESULT`.
+    /// Print a job's result, which its process wrote to the file `STINT_RESULT`.
     ///
-    /// The exit code says how the job ended. What a job that failed has written goes to standard error.
+    /// The exit code reflects the job's outcome. The result of a failed job goes to standard error.
     Result {
-        /// The job's id.
+        /// Job ID.
         id: String,
-        /// Wait until it is over, for at most --timeout.
+        /// Wait for the job to finish, up to --timeout.
         #[arg(long)]
         wait: bool,
     },
-    /// The output of a job.
+    /// Print a job's output.
     ///
     /// With `--output json` each line is one JSON object with `data`, `lineNum` and `source`.
     Logs(Logs),
-    /// The runs of a job, oldest first.
+    /// List a job's attempts, oldest first.
     Attempts(One),
-    /// Who was told of a job: the jobs that are its notifications.
+    /// List the notifications sent about a job.
     Notifications(One),
-    /// Run jobs that are over once more, as new jobs: those that are named, whose new ids are
-    /// printed, or all that a filter is about, such as --failed.
+    /// Run finished jobs again as new jobs.
+    ///
+    /// Give job IDs, in which case the new IDs are printed, or a filter such as --failed.
     Retry(Many),
-    /// Cancel jobs: waiting ones at once, of running ones the worker is told.
+    /// Cancel jobs. Waiting jobs are canceled immediately, and running jobs are stopped by their worker.
     ///
-    /// Those that are named, or all that a filter is about.
+    /// Give job IDs or a filter.
     Cancel(Many),
-    /// Cancel jobs that are not over, and remove them with their output.
+    /// Delete jobs and their output, canceling any that are unfinished.
     ///
-    /// Those that are named, or all that a filter is about.
+    /// Give job IDs or a filter.
     Delete(Many),
-    /// Wait until a job is over, for at most --timeout. The exit code says how it ended.
+    /// Wait for a job to finish, up to --timeout. The exit code reflects its outcome.
     Wait(Wait),
 }
 
-/// One job.
+/// Selects one job.
 #[derive(Debug, Args)]
 pub(crate) struct One {
-    /// The job's id.
+    /// Job ID.
     pub(crate) id: String,
 }
 
 /// `stint job wait`.
 #[derive(Debug, Args)]
 pub(crate) struct Wait {
-    /// The job's id; within a job, that job.
+    /// Job ID. Inside a job, defaults to that job.
     #[arg(env = "STINT_JOB_ID")]
     pub(crate) id: String,
-    /// Wait only for the jobs that its process has submitted. Ends like a job that failed if one of
-    /// them did.
+    /// Wait only for the job's children. Exits with 1 if any of them failed.
     #[arg(long)]
     pub(crate) children: bool,
 }
@@ -74,116 +74,113 @@ pub(crate) struct Wait {
 /// `stint job submit`.
 #[derive(Debug, Args)]
 pub(crate) struct Submit {
-    /// What to run: an action that the operators have configured, or sleep, false, noop,
-    /// webhook. `stint action list` shows all.
+    /// Action to run: a configured one, or the built-in sleep, false, noop or webhook. See `stint action
+    /// list`.
     #[arg(required_unless_present = "from")]
     pub(crate) action: Option<String>,
-    /// Submit the jobs of a JSON Lines file; - is standard input.
+    /// Submit the jobs in a JSON Lines file, or standard input with -.
     ///
-    /// A line is a job as the API has it: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
-    /// other options fill in what a line leaves out. It is safe to repeat: jobs that were submitted from a
-    /// file of this name are not submitted twice, unless --idempotency-key is another one.
+    /// Each line is a job in API format: {"action":"scan","parameters":{"image":"alpine"}}. ACTION and the
+    /// other options supply defaults. The command is safe to repeat: jobs already submitted from a file with
+    /// the same name are skipped, unless --idempotency-key differs.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "expires", "unique", "wait", "follow"])]
     pub(crate) from: Option<PathBuf>,
-    /// Only on workers whose labels match, as in "gpu && zone != us", of those that its action allows.
+    /// Run only on workers whose labels match, such as "gpu && zone != us". The action's own condition still
+    /// applies.
     #[arg(long = "where", value_name = "CONDITION", value_parser = selector)]
     pub(crate) selector: Option<String>,
-    /// Which worker gets it: the least busy (spread), the busiest (pack), or the last to run the action (same).
+    /// Worker preference: least busy (spread), busiest (pack), or the last to run the action (same).
     #[arg(long, value_name = "HOW", value_parser = ["spread", "pack", "same"])]
     pub(crate) prefer: Option<String>,
-    /// A parameter; can be given many times.
+    /// A job parameter. Can be repeated.
     #[arg(short, long = "param", value_name = "NAME=VALUE", value_parser = pair)]
     pub(crate) params: Vec<(String, String)>,
-    /// What the job takes of its worker's capacity while it runs; can be given many times.
+    /// Worker capacity that the job uses while it runs. Can be repeated.
     #[arg(long, value_name = "NAME=AMOUNT", value_delimiter = ',', value_parser = amount)]
     pub(crate) capacity: Vec<(String, u64)>,
-    /// How often it is run again after it has failed; as often as its action says if left out.
+    /// Number of retries after a failure [default: the action's setting].
     #[arg(long, value_name = "COUNT")]
     pub(crate) retries: Option<u32>,
-    /// This long after its start the process gets SIGTERM.
+    /// Send SIGTERM when the job has run for this long.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) deadline: Option<String>,
-    /// This long after SIGTERM it gets SIGKILL.
+    /// Send SIGKILL this long after SIGTERM.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) stop_timeout: Option<String>,
-    /// Not before this time: 2030-01-31 12:00 by your own clock, 2030-01-31T12:00:00Z, 17:30, or a duration
-    /// from now, such as 10m.
+    /// Earliest start: a local time (2030-01-31 12:00 or 17:30), an RFC 3339 time (2030-01-31T12:00:00Z), or
+    /// a duration from now (10m).
     #[arg(long, value_name = "TIME", value_parser = ahead)]
     pub(crate) at: Option<Timestamp>,
-    /// The same key with the same submission is the same job, however often it is submitted: 1 to
-    /// 255 visible ASCII characters.
+    /// Repeating a submission with the same key returns the same job. 1 to 255 visible ASCII characters.
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) idempotency_key: Option<String>,
-    /// From 0 to 100. A higher one is claimed earlier, as if it had been due earlier: 36 s for each
-    /// level.
+    /// Priority from 0 to 100. Each level moves the job ahead in the queue as if it were due 36 s earlier.
     #[arg(long, value_name = "LEVEL", value_parser = clap::value_parser!(u32).range(0..=100))]
     pub(crate) priority: Option<u32>,
-    /// While a job of the action with this key is not over, it is the answer, and no other is
-    /// created.
+    /// If the action has an unfinished job with this key, return that job instead of creating one.
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) unique: Option<String>,
-    /// If it waits then, it ends as canceled: a time, or a duration from now, such as 24h.
+    /// Cancel the job if it is still waiting at this time, or after a duration such as 24h.
     #[arg(long, value_name = "TIME", value_parser = ahead)]
     pub(crate) expires: Option<Timestamp>,
-    /// Wait until it is over, for at most --timeout. The exit code says how it ended.
+    /// Wait for the job to finish, up to --timeout. The exit code reflects its outcome.
     #[arg(long)]
     pub(crate) wait: bool,
-    /// Print its output as it comes, and wait until it is over.
+    /// Stream the job's output until it finishes.
     #[arg(long)]
     pub(crate) follow: bool,
 }
 
-/// Which jobs are meant.
+/// Options that select jobs.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-#[command(next_help_heading = "Which jobs are meant")]
+#[command(next_help_heading = "Filters")]
 pub(crate) struct Filter {
     /// Only jobs of this action.
     #[arg(long, default_value = "")]
     pub(crate) action: String,
-    /// Only jobs that this worker runs or ran last.
+    /// Only jobs whose latest attempt is on this worker.
     #[arg(long, value_name = "ID", default_value = "")]
     pub(crate) worker: String,
-    /// Only jobs that run now (true), or only those that do not (false).
+    /// Only running jobs (true), or only jobs that are not running (false).
     #[arg(long, value_name = "BOOL", default_value = "")]
     pub(crate) running: String,
-    /// Only jobs of these statuses: with commas between them, or given many times.
+    /// Only jobs with one of these statuses, comma-separated or repeated.
     #[arg(long, value_delimiter = ',')]
     pub(crate) status: Vec<String>,
-    /// Only jobs scheduled then or later: a time, or a duration before now, such as 24h.
+    /// Only jobs scheduled at or after this time, or within a duration such as 24h.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) since: Option<Timestamp>,
-    /// Only jobs scheduled then or earlier.
+    /// Only jobs scheduled at or before this time.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) until: Option<Timestamp>,
-    /// Only jobs whose latest attempt began then or later.
+    /// Only jobs whose latest attempt started at or after this time.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) started_since: Option<Timestamp>,
-    /// Only jobs whose latest attempt began then or earlier.
+    /// Only jobs whose latest attempt started at or before this time.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) started_until: Option<Timestamp>,
-    /// Only jobs that ended then or later.
+    /// Only jobs that ended at or after this time.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) ended_since: Option<Timestamp>,
-    /// Only jobs that ended then or earlier.
+    /// Only jobs that ended at or before this time.
     #[arg(long, value_name = "TIME", value_parser = ago)]
     pub(crate) ended_until: Option<Timestamp>,
     /// Only children of this job.
     #[arg(long, value_name = "ID", default_value = "")]
     pub(crate) parent: String,
-    /// Only jobs of the cron of this id.
+    /// Only jobs created by the cron with this ID.
     #[arg(long, value_name = "ID", default_value = "")]
     pub(crate) cron: String,
-    /// Only jobs with this text in the name or the value of a parameter.
+    /// Only jobs with this text in a parameter name or value.
     #[arg(long, default_value = "")]
     pub(crate) text: String,
-    /// Only jobs of this priority.
+    /// Only jobs with this priority.
     #[arg(long, value_name = "LEVEL")]
     pub(crate) priority: Option<u32>,
     /// Only jobs with this unique key.
     #[arg(long, value_name = "KEY", default_value = "")]
     pub(crate) unique: String,
-    /// Only jobs that have failed for good: in error, or lost with their worker, and no other job
-    /// retries them.
+    /// Only jobs that failed or lost their worker, and were not retried.
     #[arg(long)]
     pub(crate) failed: bool,
 }
@@ -191,28 +188,28 @@ pub(crate) struct Filter {
 /// `stint job list`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Leave out so many of the first ones.
+    /// Skip this many jobs.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub(crate) start: u32,
-    /// Which come first, by the time that they are scheduled for: newest or oldest.
+    /// Sort order by scheduled time.
     #[arg(long, value_name = "WHICH", default_value = "newest", value_parser = ["newest", "oldest"])]
     pub(crate) order: String,
-    /// At most so many; 0 is as many as a replica gives at once.
+    /// Maximum number of jobs. 0 means the server's page size.
     #[arg(long, value_name = "COUNT", default_value_t = 10)]
     pub(crate) limit: u32,
     #[command(flatten)]
     pub(crate) filter: Box<Filter>,
 }
 
-/// Jobs, by their ids or by what they have.
+/// Selects jobs by ID or by filter.
 #[derive(Debug, Args)]
 pub(crate) struct Many {
-    /// The jobs' ids, if no filter says which are meant.
+    /// Job IDs. Omit them to use a filter.
     pub(crate) ids: Vec<String>,
-    /// All jobs: that no filter is meant.
+    /// Select all jobs, without a filter.
     #[arg(long)]
     pub(crate) all: bool,
-    /// Change nothing, only count the jobs that a filter is about, and print some of their ids.
+    /// Only count the jobs that match the filter and print some of their IDs.
     #[arg(long)]
     pub(crate) dry_run: bool,
     #[command(flatten)]
@@ -222,15 +219,15 @@ pub(crate) struct Many {
 /// `stint job logs`.
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
-    /// The job's id.
+    /// Job ID.
     pub(crate) id: String,
-    /// Go on with what it prints until it is over.
+    /// Keep streaming output until the job finishes.
     #[arg(short, long)]
     pub(crate) follow: bool,
-    /// From the line of this number on, counted from 0.
+    /// Start at this line, counting from 0.
     #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     pub(crate) offset: u64,
-    /// At most so many lines; 0 is all.
+    /// Maximum number of lines. 0 means all.
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     pub(crate) limit: u64,
 }

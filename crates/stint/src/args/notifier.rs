@@ -1,15 +1,15 @@
-//! The words of `stint notifier`.
+//! Arguments of `stint notifier`.
 
 use clap::Subcommand;
 
 /// `stint notifier ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// All notifiers: when each last sent something, and what is in its way.
+    /// List notifiers with their last delivery and any problems.
     List,
-    /// Send a test message, and wait for at most --timeout. The exit code says whether it was sent.
+    /// Send a test message and wait up to --timeout. Exits with 0 if it was sent.
     Test {
-        /// The notifier.
+        /// Notifier name.
         name: String,
     },
 }

@@ -1,23 +1,23 @@
-//! The words of `stint queue`.
+//! Arguments of `stint queue`.
 
 use clap::Subcommand;
 
 /// `stint queue ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// The queues of all actions: how many jobs wait and run, and who has paused them and why.
+    /// List each action's queue: waiting and running jobs, and who paused it and why.
     List,
-    /// Have no job of an action claimed for now. They are still submitted, and those that run go on.
+    /// Stop starting an action's jobs. Submissions are still accepted, and running jobs continue.
     Pause {
-        /// The action.
+        /// Action name.
         action: String,
-        /// Why, for those who wonder.
+        /// Reason to show to other users.
         #[arg(long, value_name = "TEXT", default_value = "")]
         reason: String,
     },
-    /// Have the jobs of an action claimed again.
+    /// Resume a paused queue.
     Resume {
-        /// The action.
+        /// Action name.
         action: String,
     },
 }

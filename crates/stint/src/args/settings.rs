@@ -1,4 +1,4 @@
-//! The words of `stint settings`.
+//! Arguments of `stint settings`.
 
 use clap::{Args, Subcommand};
 
@@ -7,9 +7,9 @@ use super::duration_text;
 /// `stint settings ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// The settings of the cluster.
+    /// Show the cluster settings.
     Get,
-    /// Change the settings that are named; the others stay.
+    /// Change the given settings and keep the others.
     Set(Set),
 }
 
@@ -17,16 +17,16 @@ pub(crate) enum Command {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct Set {
-    /// Whether the history of jobs is compacted at all.
+    /// Whether old jobs are removed from the history.
     #[arg(long = "job-history-compaction", value_name = "BOOL")]
     pub(crate) compaction: Option<bool>,
-    /// How many jobs history keeps at most; 0 is no bound.
+    /// Maximum number of finished jobs to keep. 0 means no limit.
     #[arg(long = "job-history-to-keep", value_name = "COUNT")]
     pub(crate) to_keep: Option<u64>,
-    /// How long history keeps a job; 0 is no bound.
+    /// How long to keep finished jobs. 0 means no limit.
     #[arg(long = "job-history-max-age", value_name = "DURATION", value_parser = duration_text)]
     pub(crate) max_age: Option<String>,
-    /// How long a worker without a vote may be gone before it is forgotten; 7d in a new cluster.
+    /// How long a remote worker can be offline before it is removed. New clusters use 7d.
     #[arg(long, value_name = "DURATION", value_parser = duration_text)]
     pub(crate) forget_workers_after: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! The command line, word by word.
+//! Tests of command line parsing.
 
 use super::*;
 
@@ -26,7 +26,7 @@ fn options_for_all_calls_stand_anywhere() {
 
 #[test]
 fn a_cluster_on_this_machine_is_found_without_options() {
-    // A developer may have set the variable; this is about those who have not.
+    // The defaults do not apply if the developer has set the variable.
     if std::env::var_os("STINT_ADDRESS").is_none() {
         assert_eq!(cli(&["job", "list"]).unwrap().global.address, ADDRESSES);
     }

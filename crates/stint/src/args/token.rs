@@ -1,4 +1,4 @@
-//! `stint token ...`.
+//! Arguments of `stint token`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,37 +7,37 @@ use clap::{Args, Subcommand, ValueEnum};
 
 use super::Layered;
 
-/// What can be asked about who may call.
+/// `stint token ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Give somebody a token, and print it: it is shown this once.
+    /// Create a token and print it. It is shown only once.
     Create {
-        /// Whose it is; any name. A user exists through the tokens that have the name.
+        /// User who owns the token. Any name works; users need not be created first.
         #[arg(long, value_name = "NAME")]
         user: String,
-        /// What it allows.
+        /// Role that the token grants.
         #[arg(long, value_enum, value_name = "ROLE")]
         role: Role,
-        /// How long it is good for, such as 720h [default: for ever].
+        /// How long the token is valid, such as 720h [default: no expiry].
         #[arg(long, value_name = "DURATION", value_parser = stint_declare::length)]
         expires_in: Option<Duration>,
-        /// What it is for.
+        /// A note on what the token is for.
         #[arg(long, value_name = "TEXT", default_value = "")]
         description: String,
     },
-    /// The authenticated caller: whose token is in use, and what it allows.
+    /// Show the user and role of the current token.
     Show,
-    /// All tokens, expired ones too, without what is secret of them.
+    /// List all tokens, including expired ones, without their secrets.
     List,
-    /// Take a token back: it is worthless at once, on every replica.
+    /// Revoke a token, with immediate effect on every replica.
     Revoke {
-        /// The token's id, as `stint token list` shows it.
+        /// Token ID, as shown by `stint token list`.
         id: String,
     },
-    /// Draw an administrator's token on the machine of a replica, because all others are lost.
+    /// Generate an admin token on a replica's host when all others are lost.
     ///
-    /// The replica need not run; it brings the token into the cluster at its next start. It takes the
-    /// right to write into the replica's data directory, and no token.
+    /// The replica need not be running; it adds the token to the cluster on its next start. Requires write
+    /// access to its data directory instead of a token.
     ResetAdmin(ResetAdmin),
 }
 
@@ -46,24 +46,24 @@ pub(crate) enum Command {
 pub(crate) struct ResetAdmin {
     #[command(flatten)]
     pub(crate) layered: Layered,
-    /// A new file for the token; `-` is standard output.
+    /// Write the token to this new file, or to standard output with `-`.
     #[arg(long, value_name = "FILE", default_value = "-")]
     pub(crate) admin_token_file: PathBuf,
 }
 
-/// What a token allows.
+/// The permissions of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Role {
-    /// To look at jobs, their output, workers and the cluster.
+    /// Read jobs, their output, workers and cluster status.
     Viewer,
-    /// The same, and to submit, cancel and delete jobs, and to set capacities.
+    /// Also submit, cancel and delete jobs, and set capacities.
     Operator,
-    /// All of it, tokens too.
+    /// Everything, including token management.
     Admin,
 }
 
 impl Role {
-    /// As the API names it.
+    /// Returns the role's name in the API.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Viewer => "viewer",

@@ -1,4 +1,4 @@
-//! Submissions in batches: jobs that nobody claims. A number of them, since a few seconds would fill the queue.
+//! Batch submission benchmark. It submits a fixed number of jobs, because a timed run would fill the queue.
 
 use std::future::ready;
 
@@ -13,7 +13,7 @@ use crate::print::{self, Row, Unit};
 
 pub(super) async fn run(target: &Target, args: Batch) -> anyhow::Result<Vec<Row>> {
     let at = in_a_year();
-    // Their millisecond tells them from all other jobs.
+    // The scheduled millisecond distinguishes these jobs from all others during cleanup.
     let at = Timestamp { nanos: at.nanos / 1_000_000 % 999 * 1_000_000, ..at };
     let rows = measure(target, args, at).await;
     if !args.keep {
@@ -47,16 +47,16 @@ async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<
     let mut rows = vec![
         Row::new("clients", "clients", Unit::Count(args.clients.into())),
         Row::new("batches", "batches", Unit::Count(times.count())),
-        Row::new("accepted", "jobs in them", Unit::Count(accepted)),
+        Row::new("accepted", "jobs in these batches", Unit::Count(accepted)),
         Row::new("submit", "jobs accepted", Unit::PerSecond(rate(accepted, window))),
     ];
     let names = ["batchP50", "batchP90", "batchP99", "batchLongest"];
-    rows.extend(distribution(names, "a batch, submit to accepted", &times));
+    rows.extend(distribution(names, "batch submit to accepted", &times));
     rows.extend(before.rows_until(&after, times.count(), "batch"));
     Ok(rows)
 }
 
-/// By a filter: one by one would take a hundred times as long as the measurement.
+/// Deletes the jobs by filter. Deleting them one by one would take a hundred times as long as the benchmark.
 async fn remove(client: &Client, at: Timestamp) -> anyhow::Result<()> {
     print::note("deleting the jobs; keep them with --keep");
     let filter = Some(v0::JobFilter {

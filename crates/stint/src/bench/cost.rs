@@ -1,5 +1,5 @@
-//! What a load costs: processor time of each replica and of this process, and bytes that the
-//! replicas gave to their disks. Each replica says it of itself, so that it may be anywhere.
+//! Resource metering: CPU time of each replica and of this process, and bytes written by the replicas.
+//! Replicas report their own usage, so they can be on any host.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,35 +9,36 @@ use tokio::time::Instant;
 
 use crate::print::{self, Row, Unit};
 
-/// Asks for it.
+/// Reads resource usage from the replicas.
 pub(super) struct Meter {
     replicas: Vec<Client>,
 }
 
-/// What everything had cost at one instant.
+/// Cumulative resource usage at one instant.
 pub(super) struct Reading {
     at: Instant,
     replicas: BTreeMap<String, Spent>,
     own: Duration,
 }
 
-/// What one replica had cost, since it was started.
+/// One replica's resource usage since it started.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Spent {
     processor: Duration,
-    /// Absent where its kernel does not say it.
+    /// `None` if the kernel does not report it.
     written: Option<u64>,
-    /// What it held then.
+    /// Resident memory at the time of the reading.
     memory_bytes: Option<u64>,
 }
 
 impl Meter {
-    /// By one client to each replica.
+    /// Takes one client per replica.
     pub(super) fn new(replicas: Vec<Client>) -> Self {
         Self { replicas }
     }
 
-    /// Reads all meters. Who may not read them, or has replicas that do not say it, measures without.
+    /// Reads the usage of all replicas, omitting it if the caller lacks permission or a replica does not
+    /// report it.
     pub(super) async fn read(&self) -> anyhow::Result<Reading> {
         let mut replicas = BTreeMap::new();
         for client in &self.replicas {
@@ -48,7 +49,7 @@ impl Meter {
                     }
                 }
                 Err(error) if matches!(error.code(), Some(Code::NotAuthorized)) => {
-                    print::note(&format!("what it costs the replicas is not measured: {error}"));
+                    print::note(&format!("cannot measure the replicas' resource use: {error}"));
                     break;
                 }
                 Err(error) => return Err(error.into()),
@@ -58,14 +59,14 @@ impl Meter {
     }
 }
 
-/// The processor time of this process.
+/// Returns the CPU time of this process.
 fn own() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::try_from(time).unwrap_or_default()
 }
 
 impl Spent {
-    /// As the replica says it; nothing if it does not.
+    /// Extracts the usage from a replica's diagnostics, if present.
     fn of(found: &v0::DiagnosticsResponse) -> Option<Self> {
         let line = |text: &str, name: &str| {
             let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
@@ -81,7 +82,7 @@ impl Spent {
         })
     }
 
-    /// What came in between; nothing if the replica was started anew.
+    /// Returns the usage between two readings, or `None` if the replica restarted.
     fn until(&self, after: &Self) -> Option<Self> {
         let processor = after.processor.checked_sub(self.processor)?;
         let written = self.written.zip(after.written);
@@ -91,17 +92,17 @@ impl Spent {
 }
 
 impl Reading {
-    /// What all replicas held together, if they say it.
+    /// Returns the total resident memory of the replicas that report it.
     pub(super) fn memory_bytes(&self) -> Option<u64> {
         self.replicas.values().filter_map(|spent| spent.memory_bytes).reduce(u64::saturating_add)
     }
 
-    /// How long it is from this reading to a later one.
+    /// Returns the time between this reading and a later one.
     pub(super) fn took_until(&self, after: &Self) -> Duration {
         after.at.saturating_duration_since(self.at)
     }
 
-    /// What one of `count` things cost that were done between this reading and a later one.
+    /// Returns the cost per operation, given `count` operations between this reading and a later one.
     pub(super) fn rows_until(&self, after: &Self, count: u64, thing: &str) -> Vec<Row> {
         let mut rows = Vec::new();
         let (mut all, mut written, mut known) = (Duration::ZERO, Some(0_u64), 0);
@@ -112,7 +113,7 @@ impl Reading {
             known += 1;
             all += spent.processor;
             written = written.zip(spent.written).map(|(sum, one)| sum + one);
-            let what = format!("processor time of replica {id} per {thing}");
+            let what = format!("CPU time of replica {id} per {thing}");
             rows.push(Row::new(
                 format!("cpuOf{id}"),
                 what,
@@ -120,14 +121,14 @@ impl Reading {
             ));
         }
         if known > 0 {
-            let what = format!("processor time of {known} replicas together per {thing}");
+            let what = format!("total CPU time of {known} replicas per {thing}");
             rows.push(Row::new("cpuOfReplicas", what, Unit::Processor(each(all, count))));
         }
-        let what = format!("processor time of the load itself per {thing}");
+        let what = format!("CPU time of the load generator per {thing}");
         let own = after.own.saturating_sub(self.own);
         rows.push(Row::new("cpuOfLoad", what, Unit::Processor(each(own, count))));
         if let Some(written) = written.filter(|_| known > 0) {
-            let what = format!("bytes that {known} replicas wrote per {thing}");
+            let what = format!("bytes written by {known} replicas per {thing}");
             rows.push(Row::new("written", what, Unit::Bytes(share(written, count))));
         }
         rows
@@ -157,7 +158,7 @@ mod tests {
     }
 
     fn reading(seconds: &str, written: &str, own_ms: u64) -> Reading {
-        let spent = Spent::of(&diagnosed(seconds, written)).expect("it says all");
+        let spent = Spent::of(&diagnosed(seconds, written)).expect("complete diagnostics");
         let replicas = [("1".to_owned(), spent), ("2".to_owned(), spent)].into();
         Reading { at: Instant::now(), replicas, own: Duration::from_millis(own_ms) }
     }

@@ -1,4 +1,4 @@
-//! How late ticks of crons become jobs.
+//! Cron benchmark: the delay between a tick and its job.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use super::{ACTION, Target, distribution};
 use crate::exit::Usage;
 use crate::print::{self, Row, Unit};
 
-/// A tick a second.
+/// Fires every second.
 const SCHEDULE: &str = "* * * * * *";
 
-/// How often it is looked whether a signal ends the measurement early.
+/// How often to check whether a signal has stopped the benchmark.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What became of the ticks.
+/// The outcomes of all ticks.
 #[derive(Default)]
 struct Ticks {
     lateness: Times,
@@ -33,7 +33,9 @@ pub(super) async fn run(
     for cron in client.list_crons().await? {
         if actions.contains(&cron.action) {
             let action = cron.action;
-            bail!(Usage(format!("{action} has a cron, which this would replace: name another")));
+            bail!(Usage(format!(
+                "{action} has a cron that the benchmark would replace; choose another action"
+            )));
         }
     }
     let before = target.meter.read().await?;
@@ -45,7 +47,10 @@ pub(super) async fn run(
                 schedule: SCHEDULE.to_owned(),
                 ..Default::default()
             };
-            client.put_cron(cron).await.with_context(|| format!("the cron of {action}"))?;
+            client
+                .put_cron(cron)
+                .await
+                .with_context(|| format!("cannot create a cron for {action}"))?;
             put.push(action.as_str());
         }
         for _ in 0..seconds * 10 {
@@ -65,7 +70,7 @@ pub(super) async fn run(
     let ticks = measured.await;
     for action in put {
         if let Err(error) = client.delete_cron(action).await {
-            print::note(&format!("the cron of {action} is still there: {error}"));
+            print::note(&format!("failed to delete the cron of {action}: {error}"));
         }
     }
     let ticks = ticks?;
@@ -73,15 +78,15 @@ pub(super) async fn run(
     let count = ticks.lateness.count();
     let crons = u64::try_from(actions.len()).unwrap_or(u64::MAX);
     let mut rows = vec![
-        Row::new("crons", "crons of every second", Unit::Count(crons)),
-        Row::new("ticks", "ticks that became jobs", Unit::Count(count)),
-        Row::new("skipped", "ticks that became none", Unit::Count(ticks.skipped)),
+        Row::new("crons", "crons firing every second", Unit::Count(crons)),
+        Row::new("ticks", "ticks that created a job", Unit::Count(count)),
+        Row::new("skipped", "ticks skipped", Unit::Count(ticks.skipped)),
     ];
     let names = ["latenessP50", "latenessP90", "latenessP99", "latenessLongest"];
     rows.extend(distribution(names, "tick to job, in log time", &ticks.lateness));
     rows.extend(before.rows_until(&after, count, "tick"));
     if count == 0 {
-        bail!("no tick has become a job: `stint cron get {}` may say why", {
+        bail!("no tick created a job; `stint cron get {}` may show why", {
             actions.first().map_or(ACTION, String::as_str)
         });
     }

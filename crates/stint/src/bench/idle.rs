@@ -1,4 +1,4 @@
-//! What replicas cost that have nothing to do.
+//! Idle benchmark: the resource use of replicas without load.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use tokio::time::sleep;
 use super::Target;
 use crate::print::{Row, Unit};
 
-/// How often it is looked whether a signal ends the measurement early.
+/// How often to check whether a signal has stopped the benchmark.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(target: &Target, seconds: u64) -> anyhow::Result<Vec<Row>> {
-    // What the first questions cost, connections and all, is not what is asked.
+    // Warm up, so that connection setup is not measured.
     target.meter.read().await?;
     let before = target.meter.read().await?;
     for _ in 0..seconds * 10 {

@@ -1,4 +1,4 @@
-//! One job after the other on an idle cluster, watched from outside.
+//! Latency benchmark: one job at a time on an idle cluster, timed at the client.
 
 use stint_client::{Watch, WatchRange, is_over, v0};
 use tokio::time::Instant;
@@ -9,7 +9,7 @@ use crate::print::{Row, Unit};
 
 pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Result<Vec<Row>> {
     let client = target.client()?;
-    // To ask for the job again and again would hold it up: each read takes a round of heartbeats.
+    // Watch instead of polling, which would delay the job: each read costs a round of heartbeats.
     let mut watch = client.watch(WatchRange::default());
     watch.next().await?;
     let mut ids = Vec::new();
@@ -33,20 +33,20 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         }
         over.add(began.elapsed());
     }
-    let mut rows = vec![Row::new("jobs", "jobs, one after the other", Unit::Count(over.count()))];
+    let mut rows = vec![Row::new("jobs", "jobs, one at a time", Unit::Count(over.count()))];
     let names = ["submitP50", "submitP90", "submitP99", "submitLongest"];
     rows.extend(distribution(names, "submit to accepted", &accepted));
     let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
-    rows.extend(distribution(names, "submit to seen running", &claimed));
+    rows.extend(distribution(names, "submit to running", &claimed));
     let names = ["doneP50", "doneP90", "doneP99", "doneLongest"];
-    rows.extend(distribution(names, "submit to seen done", &over));
+    rows.extend(distribution(names, "submit to done", &over));
     if !keep {
         remove(&target.connections, ids).await?;
     }
     Ok(rows)
 }
 
-/// The job after its next change.
+/// Waits for the job's next event and returns its new state.
 async fn next_of(watch: &mut Watch, id: &str) -> anyhow::Result<v0::Job> {
     loop {
         if let Some(job) = watch.next().await?.job.filter(|job| job.id == id) {

@@ -1,4 +1,4 @@
-//! Whole lives of jobs, as their records tell them.
+//! End-to-end benchmark: submission to completion, timed from the job records.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::args::bench::{Load, What};
 use crate::command::parameters;
 use crate::print::{self, Row, Unit};
 
-/// Jobs that are read at once: as many as a replica gives.
+/// The largest page of jobs that a replica returns.
 const PAGE: u32 = 1_000;
 
-/// The times of the jobs that are over, in log time.
+/// Timings of finished jobs, in log time.
 struct Lives {
     times: Times,
     ends: Vec<Timestamp>,
@@ -32,7 +32,7 @@ pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Resu
     of(target, args, &job).await
 }
 
-/// The same of jobs like this one.
+/// Runs the benchmark with copies of `job`.
 pub(super) async fn of(
     target: &Target,
     args: Load,
@@ -42,23 +42,23 @@ pub(super) async fn of(
     let before = target.meter.read().await?;
     let load = load::submit(target, args, job).await?;
     let ids = load.all();
-    print::note(&format!("{} jobs accepted, waiting for all to be over", ids.len()));
+    print::note(&format!("{} jobs accepted, waiting for them to finish", ids.len()));
     for id in load.last() {
         client.wait_job(id, None).await?;
     }
-    // Those that are read are what costs from here on.
+    // Take the reading now, so that fetching the job records is not counted.
     let after = target.meter.read().await?;
     let lives = read(client, &job.action, &ids).await?;
     let mut rows = load.rows(args, &load::SUBMISSIONS);
     rows.extend(lives.rows(load.window));
-    rows.extend(before.rows_until(&after, load.count(), "life"));
+    rows.extend(before.rows_until(&after, load.count(), "job"));
     if !args.keep {
         remove(&target.connections, ids).await?;
     }
     Ok(rows)
 }
 
-/// Reads the records of all jobs: page by page, and then one by one what no page had.
+/// Fetches all job records, first by page and then individually for any that were missed.
 async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<Lives> {
     let mut left: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
     let mut lives: Option<Lives> = None;
@@ -77,7 +77,7 @@ async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<L
                 add(&mut lives, job);
             }
         }
-        // Ours are the latest: a page without any is past them.
+        // The benchmark's jobs are the newest, so a page without any is past the end.
         if !has_ours || left.is_empty() {
             break;
         }
@@ -88,7 +88,7 @@ async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<L
     }
     match lives {
         Some(lives) => Ok(lives),
-        None => bail!("no job was found again"),
+        None => bail!("none of the submitted jobs was found"),
     }
 }
 
@@ -119,15 +119,15 @@ impl Lives {
         let whole = ends.max().unwrap_or_default();
         let mut rows = vec![
             Row::new("done", "jobs done", Unit::Count(self.times.count())),
-            Row::new("otherwise", "jobs that ended otherwise", Unit::Count(self.not_done)),
+            Row::new("otherwise", "jobs with another outcome", Unit::Count(self.not_done)),
             Row::new(
                 "doneUnderLoad",
-                "jobs done while others were submitted",
+                "jobs done during submission",
                 Unit::PerSecond(rate(in_window, window)),
             ),
             Row::new(
                 "doneInAll",
-                "jobs done, until the last one was",
+                "jobs done overall",
                 Unit::PerSecond(rate(self.times.count(), whole)),
             ),
         ];

@@ -1,4 +1,4 @@
-//! Lines of output, from processes to whoever follows them.
+//! Output benchmark: lines from job processes to the clients that follow them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,18 +16,18 @@ use crate::print::{Row, Unit};
 const WORDS: Words = Words {
     rate: "outputs",
     times: ["outputP50", "outputP90", "outputP99", "outputLongest"],
-    accepted: "jobs whose output was followed to its end in that time",
+    accepted: "jobs followed to the end",
     failed: "jobs failed",
-    a_second: "such jobs",
-    took: "submitted to its output's end",
+    a_second: "jobs followed",
+    took: "submit to end of output",
 };
 
-/// What has been seen, by all clients.
+/// Totals across all clients.
 #[derive(Default)]
 struct Seen {
     lines: AtomicU64,
     bytes: AtomicU64,
-    /// Lines whose number was not the next one.
+    /// Lines that arrived with an unexpected line number.
     gaps: AtomicU64,
 }
 
@@ -51,16 +51,12 @@ pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Resu
     let lines = seen.lines.load(Ordering::Relaxed);
     let mut rows = load.rows(args, &WORDS);
     rows.extend([
-        Row::new("lines", "lines seen", Unit::Count(lines)),
-        Row::new("gaps", "lines out of turn", Unit::Count(seen.gaps.load(Ordering::Relaxed))),
-        Row::new(
-            "lines",
-            "lines seen, until the last job's end",
-            Unit::PerSecond(rate(lines, took)),
-        ),
+        Row::new("lines", "lines received", Unit::Count(lines)),
+        Row::new("gaps", "lines out of sequence", Unit::Count(seen.gaps.load(Ordering::Relaxed))),
+        Row::new("lines", "lines received overall", Unit::PerSecond(rate(lines, took))),
         Row::new(
             "lineBytes",
-            "bytes of them",
+            "bytes received overall",
             Unit::PerSecond(rate(seen.bytes.load(Ordering::Relaxed), took)),
         ),
     ]);
@@ -71,7 +67,7 @@ pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Resu
     Ok(rows)
 }
 
-/// One job, and its output to the end.
+/// Submits one job and follows its output to the end.
 async fn follow(client: &Client, job: v0::SubmitJobRequest, seen: &Seen) -> Result<String, Error> {
     let id = client.submit_job(job).await?.id;
     let range = LogRange { follow: true, ..Default::default() };

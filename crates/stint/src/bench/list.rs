@@ -1,4 +1,4 @@
-//! Pages of jobs.
+//! List benchmark: reading pages of jobs.
 
 use stint_client::v0;
 
@@ -10,14 +10,14 @@ use crate::print::Row;
 const WORDS: Words = Words {
     rate: "list",
     times: ["listP50", "listP90", "listP99", "listLongest"],
-    accepted: "pages read in that time",
+    accepted: "pages read in total",
     failed: "pages failed",
     a_second: "pages read",
-    took: "asked to read",
+    took: "read latency",
 };
 
 pub(super) async fn run(target: &Target, args: Load, limit: u32) -> anyhow::Result<Vec<Row>> {
-    // So that a page is full also on a cluster that is new.
+    // Create enough jobs to fill a page, even on a new cluster.
     let ids = finished(target, limit).await?;
     let before = target.meter.read().await?;
     let load = load::run(target, args, move |client| async move {

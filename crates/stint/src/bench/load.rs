@@ -1,4 +1,4 @@
-//! Many clients that ask for one thing after the other.
+//! Closed-loop load generator: many clients, each sending one request at a time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use super::{Stopped, Target, distribution};
 use crate::args::bench::Load;
 use crate::print::{Row, Unit};
 
-/// How a load's figures are named.
+/// The names of a benchmark's results.
 pub(super) struct Words {
-    /// As JSON has the rate, and the times.
+    /// JSON names of the rate and the latencies.
     pub(super) rate: &'static str,
     pub(super) times: [&'static str; 4],
-    /// As people read them.
+    /// Table labels.
     pub(super) accepted: &'static str,
     pub(super) failed: &'static str,
     pub(super) a_second: &'static str,
@@ -28,34 +28,34 @@ pub(super) struct Words {
 pub(super) const SUBMISSIONS: Words = Words {
     rate: "submit",
     times: ["submitP50", "submitP90", "submitP99", "submitLongest"],
-    accepted: "jobs accepted in that time",
+    accepted: "jobs accepted in total",
     failed: "submissions failed",
     a_second: "jobs accepted",
     took: "submit to accepted",
 };
 
-/// What came of it.
+/// The combined results of all clients.
 #[derive(Debug)]
 pub(super) struct Loaded<T> {
-    /// The answers of each client, in their order; those after the end too.
+    /// Each client's responses in order, including those that arrived after the deadline.
     answers: Vec<Vec<T>>,
-    /// How long each took that came in time.
+    /// Latencies of the responses that arrived before the deadline.
     times: Times,
     failed: u64,
-    /// How long it went on.
+    /// How long the load ran.
     pub(super) window: Duration,
 }
 
-/// What came of one client's questions.
+/// The results of one client.
 struct Share<T> {
     answers: Vec<T>,
     times: Times,
-    /// Failures by what they say.
+    /// Failure counts by error message.
     failures: BTreeMap<String, u64>,
 }
 
-/// Submits jobs like `job` for as long as `args` says. What is answered after the end does not
-/// count, but exists; a client's first answer counts whenever it comes.
+/// Submits copies of `job` for the configured duration. Responses after the deadline are kept for cleanup but
+/// not timed, except for a client's first response.
 pub(super) async fn submit(
     target: &Target,
     args: Load,
@@ -69,7 +69,7 @@ pub(super) async fn submit(
     run(target, args, submit).await
 }
 
-/// Asks for as long as `args` says.
+/// Sends requests for the configured duration.
 pub(super) async fn run<T, F, A>(target: &Target, args: Load, ask: F) -> anyhow::Result<Loaded<T>>
 where
     F: Fn(Client) -> A + Clone + Send + 'static,
@@ -99,7 +99,7 @@ where
     }
     all.window = began.elapsed().min(Duration::from_secs(args.seconds).max(all.times.longest()));
     if all.times.count() == 0 {
-        bail!("nothing was answered");
+        bail!("no request succeeded");
     }
     Ok(all)
 }
@@ -126,12 +126,12 @@ where
     share
 }
 
-/// What an error is about, without what is different each time.
+/// Describes an error without per-request details, so that equal failures are grouped.
 fn kind(error: &Error) -> String {
     match error {
         Error::Refused { code, message, .. } => format!("{code}: {message}"),
         Error::OutcomeUnknown { reason, .. } => format!("outcome unknown: {reason}"),
-        Error::Unreachable { .. } => "no replica answered in time".to_owned(),
+        Error::Unreachable { .. } => "no replica responded in time".to_owned(),
         Error::StillWaiting { .. }
         | Error::Interrupted { .. }
         | Error::BadEndpoint { .. }
@@ -141,22 +141,22 @@ fn kind(error: &Error) -> String {
 }
 
 impl<T: Clone> Loaded<T> {
-    /// All answers, in no order.
+    /// Returns all responses in no particular order.
     pub(super) fn all(&self) -> Vec<T> {
         self.answers.iter().flatten().cloned().collect()
     }
 
-    /// The last answer of each client.
+    /// Returns each client's last response.
     pub(super) fn last(&self) -> impl Iterator<Item = &T> {
         self.answers.iter().filter_map(|answers| answers.last())
     }
 
-    /// How many answers there were, those after the end too.
+    /// Counts all responses, including those after the deadline.
     pub(super) fn count(&self) -> u64 {
         u64::try_from(self.answers.iter().map(Vec::len).sum::<usize>()).unwrap_or(u64::MAX)
     }
 
-    /// The figures of the questions and answers themselves.
+    /// Returns the request counts, rate and latencies.
     pub(super) fn rows(&self, args: Load, words: &Words) -> Vec<Row> {
         let accepted = self.times.count();
         let a_second = Unit::PerSecond(rate(accepted, self.window));

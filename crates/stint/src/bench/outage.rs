@@ -1,4 +1,4 @@
-//! The time between the death of a replica and the next accepted job.
+//! Outage benchmark: the time from killing a replica to the next accepted job.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ use super::times::in_a_year;
 use super::{ACTION, Target, remove};
 use crate::print::{Row, Unit};
 
-/// Jobs accepted before the replica is killed: the connections are warm, the cluster is at work.
+/// Jobs submitted before the kill, to warm up the connections and the cluster.
 const JOBS_BEFORE: usize = 100;
 
 pub(super) async fn run(target: &Target, kill: i32) -> anyhow::Result<Vec<Row>> {
@@ -25,19 +25,19 @@ pub(super) async fn run(target: &Target, kill: i32) -> anyhow::Result<Vec<Row>> 
     for _ in 0..JOBS_BEFORE {
         ids.push(client.submit_job(job.clone()).await?.id);
     }
-    let pid = Pid::from_raw(kill).with_context(|| format!("{kill} is no process id"))?;
-    // A submission that the dead replica took with it is sent again, and its key makes the two one job.
+    let pid = Pid::from_raw(kill).with_context(|| format!("invalid process ID {kill}"))?;
+    // The idempotency key lets the client resend a submission that was lost with the killed replica.
     let idempotency_key = format!("outage-of-{kill}-{}", killed_at()?);
     let job = v0::SubmitJobRequest { idempotency_key, ..job };
     let killed = Instant::now();
-    kill_process(pid, Signal::KILL).with_context(|| format!("process {kill} cannot be killed"))?;
+    kill_process(pid, Signal::KILL).with_context(|| format!("cannot kill process {kill}"))?;
     ids.push(client.submit_job(job).await?.id);
     let outage = killed.elapsed();
     remove(&target.connections, ids).await?;
     Ok(vec![Row::new("outage", "kill -9 to the next accepted job", Unit::Took(outage))])
 }
 
-/// Milliseconds since the epoch: process ids come again.
+/// Returns Unix time in milliseconds, which keeps the key unique when process IDs are reused.
 fn killed_at() -> anyhow::Result<u128> {
     Ok(SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,4 +1,4 @@
-//! Jobs that are read by their ids.
+//! Read benchmark: getting jobs by ID.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +11,10 @@ use crate::print::Row;
 const WORDS: Words = Words {
     rate: "read",
     times: ["readP50", "readP90", "readP99", "readLongest"],
-    accepted: "jobs read in that time",
+    accepted: "jobs read in total",
     failed: "reads failed",
     a_second: "jobs read by id",
-    took: "asked to read",
+    took: "read latency",
 };
 
 pub(super) async fn run(target: &Target, args: Load, jobs: u32) -> anyhow::Result<Vec<Row>> {

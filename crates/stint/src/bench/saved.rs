@@ -1,4 +1,4 @@
-//! The figures of one run in a file, and those of another one beside them.
+//! Saves benchmark results and compares them with an earlier run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use crate::exit::Usage;
 use crate::print::{Better, Compared, Row};
 
-/// A run, as it is saved.
+/// The file format of a saved run.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Saved {
-    /// Which measurement: `submit`, `life` and so on.
+    /// The benchmark's name, such as `submit` or `life`.
     load: String,
     version: String,
-    /// When it ended, in seconds since 1970.
+    /// When the run ended, in Unix seconds.
     at: u64,
-    /// By their names, with the unit at the end of each.
+    /// Results by name. Each name ends with its unit.
     figures: BTreeMap<String, f64>,
 }
 
@@ -37,7 +37,7 @@ impl Saved {
     pub(super) fn read(path: &Path) -> anyhow::Result<Self> {
         let bad = |error: String| {
             Usage(format!(
-                "{}: {error}; `stint bench ... --json FILE` writes such files",
+                "{}: {error}; expected a file written by `stint bench ... --json FILE`",
                 path.display()
             ))
         };
@@ -48,13 +48,13 @@ impl Saved {
     pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
         let mut text = serde_json::to_string_pretty(self)?;
         text.push('\n');
-        std::fs::write(path, text).with_context(|| format!("{} cannot be written", path.display()))
+        std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// What is in this run and in `rows`, in their order.
+    /// Compares each of `rows` with the same result in this run, if it has one.
     pub(super) fn compare(&self, load: &str, rows: &[Row]) -> anyhow::Result<Vec<Compared>> {
         if self.load != load {
-            bail!(Usage(format!("the saved run is one of `{}`, this one of `{load}`", self.load)));
+            bail!(Usage(format!("cannot compare a saved `{}` run with a `{load}` run", self.load)));
         }
         let compared = rows.iter().filter_map(|row| {
             let (name, now) = row.figure();
@@ -67,7 +67,7 @@ impl Saved {
 
 fn compared(name: String, better: Option<Better>, before: f64, now: f64) -> Compared {
     let ratio = |over: f64, under: f64| if under > 0.0 { over / under } else { 1.0 };
-    // The longest of many times is one time: it says little about the next run.
+    // A maximum is a single sample, too noisy to compare between runs.
     let worse = match better.filter(|_| !name.contains("Longest")) {
         Some(Better::More) => ratio(before, now),
         Some(Better::Less) => ratio(now, before),
@@ -113,12 +113,12 @@ mod tests {
     fn a_saved_run_is_read_back_and_another_load_is_refused() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("run.json");
-        Saved::of("submit", &rows(1_000.0, 10)).write(&path).expect("it can be written");
-        let read = Saved::read(&path).expect("it can be read");
+        Saved::of("submit", &rows(1_000.0, 10)).write(&path).expect("write the run");
+        let read = Saved::read(&path).expect("read the run");
         assert_eq!(read.figures["submitPerSecond"].to_string(), "1000");
         let error = read.compare("life", &rows(1.0, 1)).expect_err("another load");
         assert!(error.to_string().contains("`submit`"), "{error}");
-        std::fs::write(&path, "{}").expect("it can be written");
+        std::fs::write(&path, "{}").expect("write the file");
         let error = Saved::read(&path).expect_err("no run");
         assert!(error.to_string().contains("--json FILE"), "{error}");
     }

@@ -1,4 +1,4 @@
-//! Submissions alone: jobs that nobody claims.
+//! Submission benchmark. The jobs are scheduled in the future, so none of them runs.
 
 use stint_client::v0;
 

@@ -1,27 +1,27 @@
-//! Times that were measured, and their distribution.
+//! Latency histograms and time arithmetic.
 
 use std::time::{Duration, SystemTime};
 
 use hdrhistogram::Histogram;
 use stint_client::Timestamp;
 
-/// The longest time that is told apart from longer ones: nobody waits for so long.
+/// Upper bound of the histogram (one hour). Longer samples are clamped.
 const LONGEST_US: u64 = 3_600_000_000;
 
-/// Significant digits of what is kept.
+/// Significant digits of the histogram.
 const DIGITS: u8 = 3;
 
-/// Far enough ahead that nothing runs while something else is measured.
+/// Far enough in the future that a job never runs during a benchmark.
 const YEAR: Duration = Duration::from_hours(365 * 24);
 
-/// Many times, kept in microseconds.
+/// A latency histogram in microseconds.
 #[derive(Debug, Clone)]
 pub(super) struct Times(Histogram<u64>);
 
 impl Default for Times {
     fn default() -> Self {
         let times = Histogram::new_with_bounds(1, LONGEST_US, DIGITS);
-        Self(times.expect("these bounds are constants, and in order"))
+        Self(times.expect("the constant bounds are valid"))
     }
 }
 
@@ -32,14 +32,14 @@ impl Times {
     }
 
     pub(super) fn add_all(&mut self, other: &Self) {
-        self.0.add(&other.0).expect("all have the same bounds");
+        self.0.add(&other.0).expect("all histograms have the same bounds");
     }
 
     pub(super) fn count(&self) -> u64 {
         self.0.len()
     }
 
-    /// This share of the times is not longer; zero if there are none.
+    /// Returns the given quantile, or zero if there are no samples.
     pub(super) fn at(&self, share: f64) -> Duration {
         Duration::from_micros(self.0.value_at_quantile(share))
     }
@@ -49,19 +49,19 @@ impl Times {
     }
 }
 
-/// A time at which no measurement runs any more.
+/// Returns the time one year from now.
 pub(super) fn in_a_year() -> Timestamp {
     Timestamp::from(SystemTime::now() + YEAR)
 }
 
-/// From one instant to a later one; zero if it is not later.
+/// Returns the time from `from` to `to`, or zero if that is negative.
 pub(super) fn between(from: &Timestamp, to: &Timestamp) -> Duration {
     let ns = |at: &Timestamp| i128::from(at.seconds) * 1_000_000_000 + i128::from(at.nanos);
     let ns = u64::try_from(ns(to) - ns(from)).unwrap_or(0);
     Duration::from_nanos(ns)
 }
 
-/// How many a second.
+/// Returns `count` per second.
 #[expect(
     clippy::as_conversions,
     clippy::cast_precision_loss,

@@ -1,4 +1,4 @@
-//! What many machines cost a cluster, how soon they get jobs, and how they outlast a replica.
+//! Remote worker benchmark: idle cost, dispatch latency, throughput and replica failover.
 
 mod fleet;
 
@@ -18,13 +18,13 @@ use crate::args::bench::Workers;
 use crate::print::{self, Row, Unit};
 use fleet::Fleet;
 
-/// Jobs whose way to a worker is timed, one after the other: fewer if they take longer than `--seconds`.
+/// Maximum number of jobs in the latency phase, which also ends after `--seconds`.
 const TIMED_JOBS: usize = 200;
 
-/// How long anything is waited for that should come at once.
+/// Timeout for steps that normally complete immediately.
 const WAIT_MAX: Duration = Duration::from_mins(2);
 
-/// How often it is looked where the workers are connected: the precision of that figure.
+/// How often to check where the workers are connected. This is the resolution of the failover time.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) async fn run(target: &Target, args: Workers) -> anyhow::Result<Vec<Row>> {
@@ -46,7 +46,7 @@ async fn measure(
 ) -> anyhow::Result<Vec<Row>> {
     fleet.join(target, args.count).await?;
     let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
-    // By then their renewals have fallen into step, as they stay.
+    // Wait one lease for the renewals to reach their steady state.
     pause(target, args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
     rows.extend(idle(target, args.load.seconds, alone).await?);
     rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
@@ -59,13 +59,13 @@ async fn measure(
             jobs.extend(target.client()?.submit_all(held).await?.into_iter().map(|job| job.id));
             rows.extend(failover(target, args, fleet, pid).await?);
         }
-        None => print::note("no replica was killed; --kill PID measures how its workers move"),
+        None => print::note("skipping failover; use --kill PID to measure it"),
     }
     Ok(rows)
 }
 
 async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<Vec<Row>> {
-    print::note(&format!("they are idle for {seconds} s"));
+    print::note(&format!("measuring idle workers for {seconds} s"));
     let before = target.meter.read().await?;
     pause(target, Duration::from_secs(seconds)).await;
     let after = target.meter.read().await?;
@@ -74,14 +74,14 @@ async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<
         row.name = format!("{}Idle", row.name).into();
     }
     if let Some((without, with)) = alone.memory_bytes().zip(after.memory_bytes()) {
-        rows.push(Row::new("memory", "memory of the replicas together", Unit::Bytes(with)));
+        rows.push(Row::new("memory", "total memory of the replicas", Unit::Bytes(with)));
         let more = Unit::Bytes(with.saturating_sub(without));
-        rows.push(Row::new("memoryForWorkers", "of that, since the workers came", more));
+        rows.push(Row::new("memoryForWorkers", "memory added by the workers", more));
     }
     Ok(rows)
 }
 
-/// Client and workers are one process, with one clock.
+/// Measures dispatch latency. The client and the workers share a process, and therefore a clock.
 async fn latency(
     target: &Target,
     seconds: u64,
@@ -113,30 +113,30 @@ async fn failover(
         fleet.next_start().await?;
     }
     let before = fleet.replicas();
-    let pid = Pid::from_raw(kill).with_context(|| format!("{kill} is no process id"))?;
+    let pid = Pid::from_raw(kill).with_context(|| format!("invalid process ID {kill}"))?;
     let killed = Instant::now();
-    kill_process(pid, Signal::KILL).with_context(|| format!("process {kill} cannot be killed"))?;
+    kill_process(pid, Signal::KILL).with_context(|| format!("cannot kill process {kill}"))?;
     let mut dead = BTreeSet::new();
     while dead.is_empty() || fleet.replicas().iter().any(|address| dead.contains(address)) {
         let is_patient = killed.elapsed() < WAIT_MAX && !target.is_stopped();
-        ensure!(is_patient, "process {kill} was no replica, or its workers have not moved");
+        ensure!(is_patient, "process {kill} was not a replica, or its workers did not reconnect");
         sleep(LOOK_INTERVAL).await;
         if dead.is_empty() {
             dead = closed(before.iter().chain(&target.route.addresses).collect()).await;
         }
     }
     let took = killed.elapsed();
-    print::note("all have moved; waiting until the leases of that time are over");
+    print::note("all workers reconnected; waiting for one lease duration");
     pause(target, args.lease_ttl).await;
     let moved = u64::try_from(before.iter().filter(|address| dead.contains(address)).count())?;
     Ok(vec![
         Row::new("moved", "workers of the killed replica", Unit::Count(moved)),
-        Row::new("move", "kill -9 until the last had another", Unit::Took(took)),
-        Row::new("runsEnded", "running jobs that ended by it", Unit::Count(fleet.broken_runs())),
+        Row::new("move", "kill -9 to last reconnect", Unit::Took(took)),
+        Row::new("runsEnded", "running jobs interrupted", Unit::Count(fleet.broken_runs())),
     ])
 }
 
-/// Those at which nobody listens.
+/// Returns the addresses that refuse connections.
 async fn closed(addresses: BTreeSet<&String>) -> BTreeSet<&String> {
     let mut closed = BTreeSet::new();
     for address in addresses {
@@ -147,7 +147,7 @@ async fn closed(addresses: BTreeSet<&String>) -> BTreeSet<&String> {
     closed
 }
 
-/// A signal cuts it short.
+/// Sleeps until `length` has passed or a signal stops the benchmark.
 async fn pause(target: &Target, length: Duration) {
     timeout(length, target.stopped.clone().wait_for(|is_stopped| *is_stopped)).await.ok();
 }

@@ -1,7 +1,7 @@
-//! The program that a worker starts for each of its runs, and nothing else.
+//! The standalone guardian, which a worker starts for each run.
 //!
-//! `stint` can do the same, and does where this is missing: this one is small, since there is one
-//! for every job that runs. It names nothing of `stint` itself, not even its allocator.
+//! `stint` itself acts as the guardian if this program is missing. This one is kept small because every
+//! running job has one, so it uses nothing from the `stint` crate, not even its allocator.
 
 fn main() -> std::process::ExitCode {
     stint_worker::guardian()

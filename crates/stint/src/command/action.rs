@@ -8,7 +8,7 @@ use crate::exit::Exit;
 
 pub(crate) use check::run as check;
 
-/// The verbs that ask a cluster; `check` asks none.
+/// Runs a subcommand. All but `check` call the cluster.
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
         Command::List => {

@@ -1,4 +1,4 @@
-//! The same for many jobs: `stint job cancel`, `delete` and `retry`.
+//! Operations on many jobs: `stint job cancel`, `delete` and `retry`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,7 +9,7 @@ use crate::args::job::{Filter, Many};
 use crate::exit::Usage;
 use crate::print;
 
-/// What is done to each.
+/// The operation to apply to each job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
     Cancel,
@@ -27,7 +27,7 @@ impl Operation {
     }
 }
 
-/// Does it to the jobs that are named, one after the other, or to all that the filter is about.
+/// Applies the operation to the listed jobs one by one, or to all jobs that match the filter.
 pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> anyhow::Result<()> {
     let Some(request) = request(operation, &many)? else {
         for id in &many.ids {
@@ -43,7 +43,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
         }
         return Ok(());
     };
-    // A replica may die before it has said where to go on.
+    // The key makes it safe to repeat a request if a replica dies before returning the cursor.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
     let key = format!("stint-{}-{}-{now}", operation.name(), std::process::id());
     let mut request = v0::BulkJobsRequest { idempotency_key: key, ..request };
@@ -56,7 +56,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
             Ok(done) => done,
             Err(error) => {
                 if total.matched > 0 {
-                    print::note(&format!("{}; then:", print::bulk_in_words(&total)));
+                    print::note(&format!("{} before this error:", print::bulk_in_words(&total)));
                 }
                 return Err(error.into());
             }
@@ -76,19 +76,20 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
     }
 }
 
-/// What is asked; `None` if the jobs are named.
+/// Builds the bulk request, or returns `None` if the jobs are given by ID.
 fn request(operation: Operation, many: &Many) -> Result<Option<v0::BulkJobsRequest>, Usage> {
     let name = operation.name();
     let filter = filter((*many.filter).clone());
     let has_filter = filter != v0::JobFilter::default() || many.all;
     match (many.ids.is_empty(), has_filter) {
         (false, false) if many.dry_run => {
-            Err(Usage(format!("--dry-run is for filters, and not for jobs to {name} by their ids")))
+            Err(Usage(format!("--dry-run is for filters; you cannot use it to {name} jobs by ID")))
         }
         (false, false) => Ok(None),
-        (false, true) => Err(Usage("give either ids or a filter, not both".to_owned())),
+        (false, true) => Err(Usage("give either job IDs or a filter, not both".to_owned())),
         (true, false) => Err(Usage(format!(
-            "which jobs to {name}? Give their ids, or a filter such as --action or --failed"
+            "specify which jobs to {name}: give their IDs, or a filter such as --action or \
+             --failed"
         ))),
         (true, true) => Ok(Some(v0::BulkJobsRequest {
             operation: name.to_owned(),
@@ -151,16 +152,18 @@ mod tests {
     #[test]
     fn jobs_are_named_or_filtered() {
         assert_eq!(request_of(&["retry", "a", "b"]), Ok(None));
-        let all = request_of(&["delete", "--all"]).expect("it can be read").expect("a bulk");
+        let all =
+            request_of(&["delete", "--all"]).expect("valid arguments").expect("a bulk request");
         assert!(all.all && all.operation == "delete");
         let args = ["retry", "--failed", "--action", "scan", "--dry-run", "--since", "24h"];
-        let bulk = request_of(&args).expect("it can be read").expect("a bulk");
+        let bulk = request_of(&args).expect("valid arguments").expect("a bulk request");
         let filter = bulk.filter.expect("a filter");
         assert!(filter.failed && filter.action == "scan" && filter.since.is_some());
         assert!(bulk.dry_run && !bulk.all && bulk.operation == "retry");
         let bulk =
             request_of(&["cancel", "--status", "waiting,running", "--status", "worker_dead"]);
-        let filter = bulk.expect("it can be read").expect("a bulk").filter.expect("a filter");
+        let filter =
+            bulk.expect("valid arguments").expect("a bulk request").filter.expect("a filter");
         assert_eq!(filter.status, "waiting,running,worker_dead");
     }
 

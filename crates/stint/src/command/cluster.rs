@@ -11,17 +11,17 @@ use crate::args::cluster::Command;
 use crate::exit::Exit;
 use crate::print;
 
-/// How long others have to answer, when one replica has answered already.
+/// Timeout for the other replicas once one has responded.
 const OTHERS_MAX: Duration = Duration::from_secs(2);
 
-/// What replicas say of their cluster, as far as they can be asked.
+/// The cluster status, as reported by every reachable replica.
 #[derive(Debug)]
 pub(crate) struct Seen {
-    /// What the leader says, or else whoever answers.
+    /// The status from the leader, or else from the first replica that responded.
     pub(crate) status: GetClusterStatusResponse,
-    /// What each replica says, by its id: of itself it knows best.
+    /// Each replica's own status by ID, which is the best source for its health.
     pub(crate) own: BTreeMap<String, GetClusterStatusResponse>,
-    /// What the log says of their workers; nothing while there is no leader.
+    /// The workers in the replicated state. Empty while there is no leader.
     pub(crate) workers: Vec<Worker>,
 }
 
@@ -37,20 +37,20 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Remove { id } => {
             let id = ids::worker(&id);
             caller.client.remove_replica(&id).await?;
-            caller.printer.done(&format!("replica {id} is removed"));
+            caller.printer.done(&format!("removed replica {id}"));
             note_even(caller).await;
         }
         Command::TransferLeader { id } => {
             let id = ids::worker(&id);
             caller.client.transfer_leader(&id).await?;
-            caller.printer.done(&format!("replica {id} leads"));
+            caller.printer.done(&format!("replica {id} is now the leader"));
         }
-        Command::Join(_) => unreachable!("it is no call to a cluster"),
+        Command::Join(_) => unreachable!("handled without a cluster client"),
     }
     Ok(Exit::Done)
 }
 
-/// Says what is to be said of the number of those that vote now, if it can be known.
+/// Warns if the cluster now has an even number of voters.
 async fn note_even(caller: &Caller) {
     if let Ok(status) = caller.client.cluster_status().await {
         let voters = status.members.iter().filter(|member| member.is_voter).count();
@@ -60,7 +60,7 @@ async fn note_even(caller: &Caller) {
     }
 }
 
-/// Asks one replica, and then all that it names.
+/// Gets the status from one replica, then from every member that it lists.
 pub(super) async fn look(caller: &Caller) -> Result<Seen, stint_client::Error> {
     let status = caller.client.cluster_status().await?;
     let others = status.members.iter().filter(|member| member.id != status.replica);
@@ -70,13 +70,13 @@ pub(super) async fn look(caller: &Caller) -> Result<Seen, stint_client::Error> {
     let mut own: BTreeMap<_, _> =
         answers.into_iter().flatten().map(|answer| (answer.replica.clone(), answer)).collect();
     own.insert(status.replica.clone(), status.clone());
-    // The leader knows more than the others: who can be reached, and who is behind.
+    // Only the leader knows which replicas are reachable and how far they lag.
     let by_leader = own.get(&status.leader).cloned();
     let workers = workers.ok().and_then(Result::ok).unwrap_or_default();
     Ok(Seen { status: by_leader.unwrap_or(status), own, workers })
 }
 
-/// What the replica at this address says, if it is one that can be reached from here.
+/// Returns the status of the replica at `address`, if it is reachable.
 async fn ask(caller: &Caller, address: &String) -> Option<GetClusterStatusResponse> {
     let (ca, token) = (caller.ca.as_deref(), caller.token.as_deref());
     let client = client(std::slice::from_ref(address), ca, token, Some(OTHERS_MAX)).ok()?;

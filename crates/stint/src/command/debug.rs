@@ -1,6 +1,7 @@
-//! `stint debug bundle`: what a cluster knows of itself, as one archive to be sent to somebody.
+//! `stint debug bundle`: collects a cluster's diagnostics into one archive that can be shared.
 //!
-//! It is for a bad night: each question has a time, and what cannot be had is named with why.
+//! It must work on a broken cluster, so every request has a timeout and missing parts are listed with the
+//! reason.
 
 mod archive;
 
@@ -19,7 +20,7 @@ use crate::exit::Exit;
 use crate::print::{self, documents};
 use archive::{Archive, Part};
 
-/// How long each question may take: on a bad night most of them are answered at once or never.
+/// Timeout for each request. On a broken cluster, most are answered either immediately or never.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
@@ -32,7 +33,7 @@ async fn bundle(caller: &Caller, file: Option<PathBuf>) -> anyhow::Result<Exit> 
     let now = Timestamp::from(std::time::SystemTime::now());
     let name = format!("stint-debug-{}", stamp(&now));
     let file = file.unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));
-    // It may be that nothing can be written where the answers would go.
+    // Create the file first, to fail early if it is not writable.
     let mut archive = Archive::create(&file, &name, caller.token.as_deref())?;
     let gathered = Box::pin(gather(caller, &now.to_string())).await;
     let written = match gathered {
@@ -42,24 +43,24 @@ async fn bundle(caller: &Caller, file: Option<PathBuf>) -> anyhow::Result<Exit> 
     let parts = match written.and_then(|parts| archive.finish().map(|()| parts)) {
         Ok(parts) => parts,
         Err(error) => {
-            // What is there is no archive; that it cannot be removed changes nothing about that.
+            // The partial file is useless, and failing to remove it must not hide the real error.
             drop(std::fs::remove_file(&file));
-            return Err(error.context(format!("{}: not written", file.display())));
+            return Err(error.context(format!("{}: archive not written", file.display())));
         }
     };
     let missing = missing(&parts);
     for (what, why) in &missing {
-        print::note(&format!("not in it: {what}: {why}"));
+        print::note(&format!("not collected: {what}: {why}"));
     }
     caller.printer.done(&format!("{}: {} files", file.display(), parts.len() - missing.len()));
     Ok(Exit::Done)
 }
 
-/// All of it: what each replica says, what the cluster says, and first of all what is there.
+/// Collects all parts: the summary, the cluster-wide state and each replica's diagnostics.
 async fn gather(caller: &Caller, at: &str) -> anyhow::Result<Vec<Part>> {
     let seen = cluster::look(caller).await.context(
-        "no replica says who the others are; what a replica has logged is where its log goes \
-         (journalctl -u stint), and `stint config show` says how it is configured",
+        "cannot get the member list from any replica; check the replicas' logs (journalctl -u \
+         stint) and their configuration (`stint config show`)",
     )?;
     let replicas =
         join_all(seen.status.members.iter().map(|member| replica(caller, &seen, member)));
@@ -70,7 +71,7 @@ async fn gather(caller: &Caller, at: &str) -> anyhow::Result<Vec<Part>> {
     Ok(parts)
 }
 
-/// What any replica can say.
+/// Collects the cluster-wide state, which any replica can provide.
 async fn of_cluster(caller: &Caller, seen: &Seen) -> Vec<Part> {
     let address = seen.own.get(&seen.status.replica).map(|own| own.replica.as_str());
     let member = seen.status.members.iter().find(|member| Some(member.id.as_str()) == address);
@@ -101,7 +102,7 @@ async fn of_cluster(caller: &Caller, seen: &Seen) -> Vec<Part> {
     parts
 }
 
-/// What one replica says of itself.
+/// Collects one replica's status and diagnostics.
 async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
     let dir = format!("replicas/{}", file_name(&member.id));
     let status = Part::of(
@@ -118,7 +119,7 @@ async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
     let mut parts = vec![status];
     match diagnosed {
         Ok(found) if found.replica != member.id => {
-            let other = format!("{} answers as replica {}", member.client_address, found.replica);
+            let other = format!("{} responded as replica {}", member.client_address, found.replica);
             parts.push(Part::missing(dir, other));
         }
         Ok(found) => parts.extend(of_diagnostics(&dir, found)),
@@ -130,14 +131,12 @@ async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
 fn of_diagnostics(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
     let log = match found.log_lines_before {
         0 => String::new(),
-        before => format!("({before} lines before these are forgotten)\n"),
+        before => format!("({before} earlier lines were dropped)\n"),
     };
     let log = log + &found.log.join("\n") + "\n";
     let at = found.at.as_ref().map_or_else(String::new, ToString::to_string);
-    let health = format!(
-        "version {}\nat {at}, by the cluster's clock\n/readyz: {}\n",
-        found.version, found.readiness
-    );
+    let health =
+        format!("version {}\ncluster time {at}\n/readyz: {}\n", found.version, found.readiness);
     let mut parts = vec![
         Part::had(format!("{dir}/health.txt"), health),
         Part::had(format!("{dir}/log.txt"), log),
@@ -153,13 +152,13 @@ fn of_diagnostics(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
     parts
 }
 
-/// A client of this replica and no other.
+/// Builds a client that only talks to this replica.
 fn direct(caller: &Caller, member: &Member) -> Result<stint_client::Client, stint_client::Error> {
     let (ca, token) = (caller.ca.as_deref(), caller.token.as_deref());
     client(std::slice::from_ref(&member.client_address), ca, token, Some(ANSWER_MAX))
 }
 
-/// The answer, or why there is none.
+/// Awaits a request with a timeout, and turns a failure into a message.
 async fn within<T>(
     asked: impl Future<Output = Result<T, stint_client::Error>>,
 ) -> Result<T, String> {
@@ -170,21 +169,21 @@ async fn within<T>(
     }
 }
 
-/// What there is and what is missing, for whoever opens the archive.
+/// Returns the text of `SUMMARY.txt`, which lists the collected and the missing parts.
 fn summary(at: &str, seen: &Seen, parts: &[Part]) -> String {
     let GetClusterStatusResponse { replica, leader, .. } = &seen.status;
     let leader = if leader.is_empty() { "none" } else { leader };
     let mut text = format!(
-        "Gathered by stint {} at {at}.\nReplica {replica} said who the members are; leader: {leader}.\n",
+        "Collected by stint {} at {at}.\nMember list from replica {replica}; leader: {leader}.\n",
         env!("CARGO_PKG_VERSION"),
     );
-    text += "No tokens, keys, parameters or output are in it.\n\nWhat could not be had:\n";
+    text += "Contains no tokens, keys, job parameters or job output.\n\nNot collected:\n";
     let missing = missing(parts);
     if missing.is_empty() {
         text += "  nothing\n";
     }
     text.extend(missing.into_iter().map(|(what, why)| format!("  {what}: {why}\n")));
-    text += "\nWhat is there:\n";
+    text += "\nContents:\n";
     let had = parts.iter().filter(|part| part.content.is_ok());
     text.extend(had.map(|part| format!("  {}\n", part.name)));
     text
@@ -195,7 +194,7 @@ fn missing(parts: &[Part]) -> Vec<(&str, &str)> {
     why.collect()
 }
 
-/// An instant as a part of a name.
+/// Formats a timestamp for use in a file name.
 fn stamp(at: &Timestamp) -> String {
     at.to_string()
         .chars()
@@ -204,7 +203,7 @@ fn stamp(at: &Timestamp) -> String {
         .collect()
 }
 
-/// What a replica has said, as the name of a file: it goes nowhere else.
+/// Sanitizes a name received from a replica, so that it cannot escape its directory.
 fn file_name(said: &str) -> String {
     let may = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     said.chars().take(64).map(|c| if may(c) { c } else { '_' }).collect()

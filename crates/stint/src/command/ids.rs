@@ -1,17 +1,16 @@
-//! Ids as people have them: copied from a trace, in capitals, or the few digits that a list shows.
+//! Normalizes IDs as users type them: without hyphens, in upper case, or abbreviated.
 
 use stint_client::Error;
 
 use super::Caller;
 
-/// The digits of a whole id of a job or a cron.
+/// Hexadecimal digits in a full job or cron ID.
 const DIGITS: usize = 32;
 
-/// The places of the hyphens, counted in digits.
+/// The positions of the hyphens, counted in digits.
 const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 
-/// The id of the job that is meant. The beginning of one is enough where no other begins so, which the
-/// cluster knows.
+/// Resolves a job ID. The cluster expands an unambiguous prefix.
 pub(super) async fn job(caller: &Caller, text: &str) -> Result<String, Error> {
     match whole(text) {
         Some(id) => Ok(id),
@@ -19,12 +18,12 @@ pub(super) async fn job(caller: &Caller, text: &str) -> Result<String, Error> {
     }
 }
 
-/// The same of a filter, where nothing is no job.
+/// Like [`job`], but leaves an empty filter value empty.
 pub(super) async fn job_or_none(caller: &Caller, text: &str) -> Result<String, Error> {
     if text.is_empty() { Ok(String::new()) } else { job(caller, text).await }
 }
 
-/// An id in the one spelling that the cluster has for it, if all of it is there.
+/// Returns the canonical form of a full ID, or `None` if `text` is not one.
 pub(super) fn whole(text: &str) -> Option<String> {
     let digits: Vec<char> = text.trim().chars().filter(|c| *c != '-').collect();
     if digits.len() != DIGITS || !digits.iter().all(char::is_ascii_hexdigit) {
@@ -38,7 +37,7 @@ pub(super) fn whole(text: &str) -> Option<String> {
     Some(id)
 }
 
-/// The id of a worker or a replica in the one spelling that the cluster has for it.
+/// Returns the canonical form of a worker or replica ID.
 pub(crate) fn worker(text: &str) -> String {
     text.trim().to_ascii_lowercase()
 }

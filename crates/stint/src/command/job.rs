@@ -73,10 +73,10 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     let at = args.at;
     let job = caller.client.submit_job(submission(args)?).await?;
     if job.existing {
-        print::note(&format!("job {}: it has this unique key, and is not over yet", job.id));
+        print::note(&format!("job {} has this unique key and is still unfinished", job.id));
     }
     if let Some(at) = at {
-        print::note(&format!("not before {}", local::in_full(&at)));
+        print::note(&format!("scheduled for {}", local::in_full(&at)));
     }
     if is_followed {
         return follow(caller, &job.id).await;
@@ -93,7 +93,7 @@ async fn submit(caller: &Caller, mut args: Submit) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-/// Prints the output of a new job as it comes, and waits until it is over.
+/// Streams a new job's output and waits for it to finish.
 pub(super) async fn follow(caller: &Caller, id: &str) -> anyhow::Result<Exit> {
     print::note(&format!("job {id}"));
     logs(caller, id, LogRange { follow: true, ..LogRange::default() }).await?;
@@ -149,7 +149,7 @@ fn which(args: List) -> v0::ListJobsRequest {
     }
 }
 
-/// How many jobs there are beside those that a list shows, if it was cut short.
+/// Returns a note about the remaining jobs if the list was truncated.
 async fn rest(caller: &Caller, which: &v0::ListJobsRequest, shown: usize) -> Option<String> {
     let shown = u32::try_from(shown).unwrap_or(u32::MAX);
     let is_whole = shown == 0 || which.limit.is_some_and(|limit| limit > shown);
@@ -161,8 +161,8 @@ async fn rest(caller: &Caller, which: &v0::ListJobsRequest, shown: usize) -> Opt
     let plain =
         v0::ListJobsRequest { status: status.clone(), start, limit, order, ..Default::default() };
     if *which != plain {
-        // Only jobs of each status are counted by the cluster.
-        return Some(format!("{shown} jobs; if more match, --limit has more of them"));
+        // The cluster only counts jobs by status, so the total for other filters is unknown.
+        return Some(format!("{shown} jobs; raise --limit to see any further matches"));
     }
     let now = Timestamp::from(SystemTime::now());
     let counted = caller.client.statistics(Some(now)).await.ok()?.jobs;
@@ -170,10 +170,10 @@ async fn rest(caller: &Caller, which: &v0::ListJobsRequest, shown: usize) -> Opt
     let all: u64 =
         counted.iter().filter(|(status, _)| is_meant(status)).map(|(_, count)| count).sum();
     (all > u64::from(start) + u64::from(shown))
-        .then(|| format!("{shown} of {all} jobs; --limit has more"))
+        .then(|| format!("{shown} of {all} jobs; raise --limit to see more"))
 }
 
-/// Prints the lines of a job as they come.
+/// Prints a job's output lines as they arrive.
 pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
     let began = Instant::now();
     let patience = caller.patience.filter(|_| range.follow);
@@ -196,7 +196,7 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
     }
 }
 
-/// Waits until a job is over, and says on standard error what becomes of it.
+/// Waits for a job to finish, printing its progress to standard error.
 pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
     let mut said = String::new();
     let progress = |job: &v0::Job| {
@@ -209,7 +209,7 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
     let job = caller.client.wait_job_with(id, caller.patience, progress).await?;
     if job.status == "error" && job.retries_left > 0 {
         print::note(&format!(
-            "job {id}: it is run again as another job; `stint job list --action {}` shows it",
+            "job {id} will be retried as a new job; see `stint job list --action {}`",
             print::shell_word(&job.action)
         ));
     }

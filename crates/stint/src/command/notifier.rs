@@ -37,7 +37,7 @@ async fn test(caller: &Caller, name: &str) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-/// Fails if nobody would send it: a test message that waited would surprise somebody days later.
+/// Fails if no worker can send the message. A queued test message could surprise its recipients days later.
 async fn can_send(caller: &Caller, name: &str) -> anyhow::Result<()> {
     let began = Instant::now();
     loop {

@@ -7,7 +7,7 @@ use crate::print;
 pub(crate) async fn run(caller: &Caller) -> anyhow::Result<Exit> {
     let found = caller.client.attention().await?;
     match caller.printer.attention(&found) {
-        // That `head` has seen enough does not make all well.
+        // A closed pipe, as with `head`, must not turn the exit code into a success.
         Ok(()) | Err(print::Error::Closed) => {}
         Err(error) => return Err(error.into()),
     }

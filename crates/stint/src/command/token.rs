@@ -21,7 +21,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
         Command::Show => caller.printer.caller(&caller.client.caller().await?)?,
         Command::List => caller.printer.tokens(&caller.client.list_tokens().await?)?,
-        Command::ResetAdmin(_) => unreachable!("it is no call to a cluster"),
+        Command::ResetAdmin(_) => unreachable!("handled without a cluster client"),
         Command::Revoke { id } => caller.client.revoke_token(&id).await?,
     }
     Ok(Exit::Done)

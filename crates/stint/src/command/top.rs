@@ -10,14 +10,14 @@ use crate::args::{Global, Output, Top};
 use crate::exit::{Exit, Usage};
 use crate::print;
 
-/// Columns of a picture that no terminal is asked for, unless the environment says how many.
+/// Width of `--once` output, unless `COLUMNS` is set.
 const COLUMNS: u16 = 120;
 
 pub(crate) async fn run(global: &Global, args: &Top) -> anyhow::Result<Exit> {
     if matches!(global.output, Output::Json) {
-        let what = "it draws a picture: for JSON ask `stint job list`, `worker list`, `queue list`, `cron \
-                    list`, `cluster status` or `cluster statistics`";
-        return Err(Usage(format!("stint top has no --output json: {what}")).into());
+        let what = "use `stint job list`, `worker list`, `queue list`, `cron list`, `cluster \
+             status` or `cluster statistics` instead";
+        return Err(Usage(format!("stint top does not support --output json; {what}")).into());
     }
     let options = options(global)?;
     if args.once {
@@ -40,12 +40,12 @@ fn options(global: &Global) -> Result<Options, Usage> {
         addresses: global.address.clone(),
         connect: Arc::new(connect),
         patience: global.timeout.unwrap_or(DEADLINE),
-        // As https://no-color.org has it: any value but none.
+        // Per https://no-color.org, any non-empty value disables colours.
         has_colours: std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
     })
 }
 
-/// What is known under its own name by those who choose the exit code and the advice.
+/// Unwraps the error, so that the exit code and hint can be chosen by its concrete type.
 fn named(error: stint_top::Error) -> anyhow::Error {
     match error {
         stint_top::Error::Cluster(error) => error.into(),

@@ -1,5 +1,5 @@
-//! Actions in a file of their own, which is read where it lies: what it names is looked for beside it,
-//! and mistakes are told with its lines.
+//! The separate file named by `worker.actions_file`. Paths in it are relative to it, and errors refer to its
+//! lines.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use toml::Spanned;
 use super::check::beside;
 use super::place::{Error, Source};
 
-/// Such a file, as it was read.
+/// The path and contents of an actions file.
 pub(super) struct Apart {
     file: PathBuf,
     text: String,
 }
 
 impl Apart {
-    /// Reads the file that a configuration names by `worker.actions_file`, if it names one.
+    /// Reads `worker.actions_file`, if it is set.
     pub(super) fn of(
         source: Source<'_>,
         named: Option<&Spanned<PathBuf>>,

@@ -1,4 +1,4 @@
-//! From what is written to what it means, with all that has to hold between the parts.
+//! Converts the parsed file into a [`Config`] and validates constraints between keys.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -18,11 +18,10 @@ use super::text::{Address, AllowedOrigin};
 use super::{Config, Log, actions, levels, tls, traces};
 use crate::limits;
 
-/// The level of the log if nobody says: what an operator has to know, and no more.
-/// Openraft repeats what the parts of ours say, many times a second while a peer is away.
+/// The default log filter. Openraft repeats what stint logs itself, many times a second while a peer is down.
 pub(super) const LEVEL: &str = "info,openraft=error";
 
-/// Reads and checks a whole configuration.
+/// Parses and validates a replica's configuration.
 pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let File { replica, cluster, tls, limits, raft, worker, log, traces, webhook, actions } =
         source.parse()?;
@@ -59,8 +58,8 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     })
 }
 
-/// A relative path starts where the configuration is. What comes of it is absolute, because the
-/// processes of jobs start elsewhere.
+/// Resolves a path relative to the configuration file. The result is absolute, because jobs run in other
+/// directories.
 pub(super) fn beside(file: &Path, path: &Path) -> PathBuf {
     let path = file.parent().map_or_else(|| path.to_owned(), |dir| dir.join(path));
     std::path::absolute(&path).unwrap_or(path)
@@ -71,7 +70,8 @@ fn members(
     members: &Spanned<Vec<file::Member>>,
 ) -> Result<BTreeMap<WorkerId, Member>, Error> {
     if members.get_ref().len() > limits::MEMBERS_MAX {
-        let message = format!("cluster.members: at most {} are possible", limits::MEMBERS_MAX);
+        let message =
+            format!("cluster.members: at most {} members are allowed", limits::MEMBERS_MAX);
         return Err(source.wrong(&members.span(), &message));
     }
     let mut founders = BTreeMap::new();
@@ -83,13 +83,13 @@ fn members(
             [(&mut peers, &member.peer_address), (&mut clients, &member.client_address)]
         {
             if let Some(other) = seen.insert(address.get_ref().0.clone(), id) {
-                let message = format!("the address of member {id} is that of member {other}");
+                let message = format!("member {id} has the same address as member {other}");
                 return Err(source.wrong(&address.span(), &message));
             }
         }
         match founders.entry(id) {
             Entry::Occupied(_) => {
-                let message = format!("member {id} is there twice; each replica has its own id");
+                let message = format!("member {id} is listed twice; each replica needs its own ID");
                 return Err(source.wrong(&member.id.span(), &message));
             }
             Entry::Vacant(entry) => entry.insert(Member {
@@ -101,8 +101,8 @@ fn members(
     Ok(founders)
 }
 
-/// Where the replica is reached. A founder is one of the members, and says of itself what the others
-/// are told; one that joins has no list of members, and says it itself.
+/// Returns the replica's advertised addresses. An initial member takes them from `cluster.members`; a joining
+/// replica has no member list and must set them itself.
 fn member(
     source: Source<'_>,
     replica: &file::Replica,
@@ -114,17 +114,17 @@ fn member(
     }
     let Some(member) = founders.get(&id) else {
         let message = format!(
-            "replica {id} is not among cluster.members; the list has to name every founder of the \
-             cluster, this one too, and be the same on all of them. A replica that joins a cluster \
-             later (`stint cluster join`) leaves the list out"
+            "replica {id} is not among cluster.members; the list must name all initial members, \
+             including this one, and be identical on all of them. Omit the list for a replica \
+             that joins later (`stint cluster join`)"
         );
         return Err(source.wrong(&replica.id.span(), &message));
     };
     let same = |key: &str, advertised: Option<&Spanned<Address>>, listed: &str| match advertised {
         Some(address) if address.get_ref().0 != listed => {
             let message = format!(
-                "{key} is not what cluster.members says of this replica, which is \"{listed}\"; \
-                 change one of them"
+                "{key} differs from this replica's entry in cluster.members, which is \
+                 \"{listed}\"; change one of them"
             );
             Err(source.wrong(&address.span(), &message))
         }
@@ -135,13 +135,13 @@ fn member(
     Ok(member.clone())
 }
 
-/// What a replica that joins a cluster says of itself.
+/// Returns the advertised addresses of a joining replica.
 fn joining(source: Source<'_>, replica: &file::Replica) -> Result<Member, Error> {
     let advertised = |key: &str, address: Option<&Spanned<Address>>| {
         let message = format!(
-            "{key} is missing, and so is cluster.members. A founder of a cluster has the list of \
-             all founders; a replica that joins a cluster (`stint cluster join`) says where it is \
-             reached by advertise_client and advertise_peer"
+            "{key} is missing, and so is cluster.members. An initial member needs the list of \
+             all initial members; a replica that joins later (`stint cluster join`) needs \
+             advertise_client and advertise_peer"
         );
         let address = address.map(|address| address.get_ref().0.clone());
         address.ok_or_else(|| source.wrong(&replica.id.span(), &message))
@@ -152,21 +152,20 @@ fn joining(source: Source<'_>, replica: &file::Replica) -> Result<Member, Error>
     })
 }
 
-/// How much memory a replica may take.
+/// Validates the replica's memory limit.
 fn memory(source: Source<'_>, replica: &file::Replica) -> Result<Option<u64>, Error> {
     let Some(given) = &replica.memory else { return Ok(None) };
     let bytes = given.get_ref().0;
     if bytes < limits::MEMORY_MIN {
         let least = limits::MEMORY_MIN >> 20;
         let message =
-            format!("replica.memory: less than {least}MiB, in which there is no room for jobs");
+            format!("replica.memory: must be at least {least}MiB to leave space for jobs");
         return Err(source.wrong(&given.span(), &message));
     }
     Ok(Some(bytes))
 }
 
-/// Whether callers need no token. That the cluster is open, and who may manage its tokens, cannot
-/// both be so.
+/// Returns whether callers need no token. An open cluster cannot also have an admin token.
 fn is_open(
     source: Source<'_>,
     replica: &file::Replica,
@@ -178,32 +177,33 @@ fn is_open(
     if cluster.admin_token_hash.is_none() {
         return Ok(true);
     }
-    let message = "insecure_open = true lets in anybody without a token, and admin_token_hash closes \
-                   the cluster; leave out one of them";
+    let message = "insecure_open = true disables authentication, but admin_token_hash enables \
+         it; remove one of them";
     Err(source.wrong(&open.span(), message))
 }
 
-/// The origins whose pages may read answers.
+/// Validates the origins that are allowed to make cross-origin requests.
 fn allowed_origins(
     source: Source<'_>,
     origins: Option<&Spanned<Vec<AllowedOrigin>>>,
 ) -> Result<Arc<[Origin]>, Error> {
     let Some(origins) = origins else { return Ok(Arc::default()) };
     if origins.get_ref().len() > limits::ORIGINS_MAX {
-        let message = format!("allowed_origins: at most {} are possible", limits::ORIGINS_MAX);
+        let message =
+            format!("allowed_origins: at most {} origins are allowed", limits::ORIGINS_MAX);
         return Err(source.wrong(&origins.span(), &message));
     }
     Ok(origins.get_ref().iter().map(|AllowedOrigin(origin)| origin.clone()).collect())
 }
 
-/// How clients are served, with the bounds of each one.
+/// Validates the per-client limits.
 fn gateway(source: Source<'_>, limits: &file::Limits) -> Result<stint_gateway::Config, Error> {
     let default = stint_gateway::Config::default();
     let or = |key: &str, given: Option<&Spanned<u32>>, default: NonZeroU32| {
         let Some(given) = given else { return Ok(default) };
         NonZeroU32::new(*given.get_ref()).ok_or_else(|| {
             let message = format!(
-                "limits.{key}: at least 1, or no client is ever served; leave it out for {default}"
+                "limits.{key}: must be at least 1; omit it to use the default of {default}"
             );
             source.wrong(&given.span(), &message)
         })
@@ -248,33 +248,33 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
         Err(source.wrong(&place, &message))
     };
     if heartbeat < limits::HEARTBEAT_MIN {
-        let message = format!("raft.heartbeat: at least {:?}", limits::HEARTBEAT_MIN);
+        let message = format!("raft.heartbeat: must be at least {:?}", limits::HEARTBEAT_MIN);
         return wrong(&[&raft.heartbeat], message);
     }
     if election_min < heartbeat * limits::HEARTBEATS_PER_ELECTION_MIN {
         let times = limits::HEARTBEATS_PER_ELECTION_MIN;
         let message = format!(
-            "raft.election_min is {election_min:?}: it has to be at least {times} heartbeats of \
+            "raft.election_min is {election_min:?}, but must be at least {times} heartbeats of \
              {heartbeat:?}"
         );
         return wrong(&[&raft.election_min, &raft.heartbeat], message);
     }
     if election_max <= election_min {
         let message = format!(
-            "raft.election_max is {election_max:?}: it has to be more than election_min, which is \
-             {election_min:?}, or replicas stand for election all at once"
+            "raft.election_max is {election_max:?}, but must be more than election_min \
+             ({election_min:?}) so that replicas do not all start an election at once"
         );
         return wrong(&[&raft.election_max, &raft.election_min], message);
     }
     if request < election_max {
         let message = format!(
-            "raft.request_timeout is {request:?}: it has to be at least election_max, which is \
-             {election_max:?}, or no request outlasts an election"
+            "raft.request_timeout is {request:?}, but must be at least election_max \
+             ({election_max:?}) so that requests can outlast an election"
         );
         return wrong(&[&raft.request_timeout, &raft.election_max], message);
     }
     if election_max.max(request) > limits::RAFT_TIME_MAX {
-        let message = format!("raft: no time may be longer than {:?}", limits::RAFT_TIME_MAX);
+        let message = format!("raft: timeouts must not exceed {:?}", limits::RAFT_TIME_MAX);
         return wrong(&[&raft.request_timeout, &raft.election_max], message);
     }
     Ok(timing)
@@ -284,8 +284,8 @@ fn snapshot_pace(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<
     let Some(given) = &raft.snapshot_bytes_per_second else { return Ok(default) };
     let bytes = given.get_ref().0;
     if bytes < limits::SNAPSHOT_PACE_MIN {
-        let message = "raft.snapshot_bytes_per_second: at least 1MiB, or a replica that needs a \
-                       snapshot may fall behind faster than it comes";
+        let message = "raft.snapshot_bytes_per_second: must be at least 1MiB, or a replica that \
+             needs a snapshot may never catch up";
         return Err(source.wrong(&given.span(), message));
     }
     Ok(bytes)

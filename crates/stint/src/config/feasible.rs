@@ -1,5 +1,5 @@
-//! Actions of which no job could ever start on this machine: a program, a user or a directory is missing.
-//! Whoever checks a configuration is told; a replica starts nevertheless, since what is missing may come.
+//! Finds actions that cannot run on this host because a program, user or directory is missing. `stint config
+//! check` reports them as errors, but a replica still starts, since the missing piece may be installed later.
 
 use stint_declare::WrittenAction;
 use toml::Spanned;
@@ -10,17 +10,17 @@ use super::file::{self, File};
 use super::layers::Layers;
 use super::place::{Error, Source};
 
-/// What was found, each with its place in the configuration.
+/// The problems found, each with its location in the configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
-    /// What keeps jobs from starting.
+    /// Problems that prevent jobs from starting.
     pub(crate) missing: Vec<Error>,
-    /// What may be meant, and seldom is.
+    /// Things that are valid but probably mistakes.
     pub(crate) doubts: Vec<Error>,
 }
 
-/// Looks at the actions of a configuration, or of a file that has nothing else. A replica that runs no
-/// jobs misses nothing.
+/// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
+/// disabled.
 pub(crate) fn look(layers: &Layers) -> Result<Found, Error> {
     let text = layers.read()?;
     let source = text.source();
@@ -65,15 +65,15 @@ impl Found {
             for (of, text, place) in arguments.chain(script) {
                 let Some(line) = stint_text::odd_blank(text) else { continue };
                 let message = format!(
-                    "actions.{}: line {line} {of} has a no-break space or the like, which a shell takes for \
-                     a letter",
+                    "actions.{}: line {line} {of} contains a no-break space or similar \
+                     character, which a shell does not treat as whitespace",
                     name.get_ref()
                 );
                 self.doubts.push(source.wrong(&place, &message));
             }
             if let Some(script) = shell.as_ref().filter(|text| text.get_ref().contains("{param:")) {
                 let message = format!(
-                    "actions.{}.shell: {{param:NAME}} stands for itself in a script, which reads \
+                    "actions.{}.shell: {{param:NAME}} is not expanded in a script; use \
                      \"$STINT_PARAM_NAME\"",
                     name.get_ref()
                 );

@@ -1,4 +1,4 @@
-//! Configuration files, whatever they are: read, or refused with the file and the place.
+//! Fuzz test: any configuration file is either accepted or rejected with its location.
 
 use std::path::Path;
 
@@ -12,7 +12,8 @@ fn a_configuration_is_read_or_refused_by_its_place() {
         let source = Source { file, text: &text, parts: &[] };
         match check::config(source) {
             Ok(_config) => drop(
-                show::text(source, show::Reader::Operator).expect("what was read can be shown"),
+                show::text(source, show::Reader::Operator)
+                    .expect("a valid configuration can be shown"),
             ),
             Err(error) => assert!(error.to_string().contains("stint.toml"), "{error}"),
         }

@@ -1,8 +1,7 @@
-//! What stands over the file: variables of the environment, and over these the command line.
+//! Configuration overrides: environment variables override the file, and `--set` overrides both.
 //!
-//! A variable names its key with two underscores in the place of the dot: `STINT_RAFT__HEARTBEAT`
-//! is `heartbeat` in `[raft]`. On the command line the key stands as it is in the file:
-//! `--set raft.heartbeat=50ms`.
+//! A variable name uses two underscores for the dot: `STINT_RAFT__HEARTBEAT` is `heartbeat` in `[raft]`. The
+//! command line uses the dotted key: `--set raft.heartbeat=50ms`.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -12,27 +11,27 @@ use std::path::{Path, PathBuf};
 use super::keys::{self, Kind};
 use super::place::{Error, Source};
 
-/// All names of variables that set a key begin so.
+/// The prefix of all variables that set a key.
 const PREFIX: &str = "STINT_";
 
-/// What stands for the dot of a key.
+/// Replaces the dot in a variable name.
 const DOT: &str = "__";
 
-/// The parameters of a job, which its process may hand on: they never set a key.
+/// The prefix of job parameters, which a job may pass on to a child process. They never set a key.
 const PARAMETERS: &str = "STINT_PARAM_";
 
-/// The filter of the log had a variable of its own before all keys had one.
+/// A shorter variable for the log filter, kept for compatibility.
 const LOG_FILTER: (&str, &str) = ("STINT_LOG", "log.level");
 
-/// Where the configuration of a replica comes from. It can be read again.
+/// The sources of a configuration, kept so that it can be reloaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Layers {
     file: Option<PathBuf>,
-    /// The later ones win.
+    /// Later overrides take precedence.
     over: Vec<Over>,
 }
 
-/// One key with its value, which is not from the file.
+/// One overridden key and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Over {
     origin: Origin,
@@ -40,14 +39,14 @@ struct Over {
     value: String,
 }
 
-/// Where a value comes from, if not from the file.
+/// The source of a value that is not from the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Origin {
-    /// A variable of the environment, by name.
+    /// An environment variable, by name.
     Variable(String),
-    /// The command line, by key.
+    /// A `--set` flag, by key.
     Flag(String),
-    /// Nobody has said anything.
+    /// The built-in default.
     Default,
 }
 
@@ -61,46 +60,45 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A value that is not from the file.
+/// An override, prepared for the TOML parser.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(super) origin: Origin,
     pub(super) path: Vec<String>,
-    /// Where it would be if the parts stood behind the file, one after the other.
+    /// The value's span if all overrides were appended to the file in order.
     pub(super) place: Range<usize>,
-    /// The value as that of a key, behind as many blanks as put it into its place: what the parser
-    /// says of places is then right.
+    /// A `key=value` document, padded with spaces so that the parser's spans match that position.
     pub(super) text: String,
 }
 
-/// The file, and all that stands over it.
+/// The file's contents together with its overrides.
 #[derive(Debug, Default)]
 pub(crate) struct Text {
     file: PathBuf,
-    /// What the file says.
+    /// The file's contents.
     said: String,
     parts: Vec<Part>,
 }
 
 impl Part {
-    /// The key of the value in its text.
+    /// The placeholder key in `text`.
     pub(super) const KEY: &str = "v";
 
     fn new(origin: Origin, path: Vec<String>, value: &str, after: usize) -> Self {
         let key = format!("{}=", Self::KEY);
-        // One more, so that no two parts touch.
+        // Leave a gap, so that the spans of two parts never touch.
         let start = after + 1 + key.len();
-        // Not by a width: that of a format has 16 bits, and a file with very many actions is longer.
+        // Format widths are limited to 16 bits, which a file with many actions exceeds.
         let text = " ".repeat(after + 1) + &key + value;
         Self { origin, path, place: start..text.len(), text }
     }
 
-    /// The value as it is written.
+    /// Returns the value's source text.
     pub(super) fn value(&self) -> &str {
         self.text.get(self.place.clone()).unwrap_or_default()
     }
 
-    /// Whether the value is a text that needs no quotes.
+    /// Returns whether the key takes an unquoted string.
     pub(super) fn is_text(&self) -> bool {
         let path = self.path.join(".");
         path.starts_with("worker.labels.")
@@ -109,17 +107,17 @@ impl Part {
 }
 
 impl Layers {
-    /// The file alone.
+    /// Uses only the file.
     pub(crate) fn file(file: &Path) -> Self {
         Self { file: Some(file.to_owned()), over: Vec::new() }
     }
 
-    /// The file, the environment of this process, and what the command line sets.
+    /// Uses the file, this process's environment and the `--set` flags.
     pub(crate) fn new(file: &Path, set: &[(String, String)]) -> Result<Self, Error> {
         Self::of(file, std::env::vars_os(), set)
     }
 
-    /// The environment and the command line alone.
+    /// Uses only the environment and the `--set` flags.
     pub(crate) fn without_file(set: &[(String, String)]) -> Result<Self, Error> {
         Ok(Self { file: None, ..Self::new(Path::new(""), set)? })
     }
@@ -128,7 +126,7 @@ impl Layers {
         self.file.is_some()
     }
 
-    /// Whether they say something that a machine has, and nothing of what a replica needs.
+    /// Returns whether this configures a remote worker: it has worker tables and no replica tables.
     pub(crate) fn is_of_a_machine(&self) -> Result<bool, Error> {
         let text = self.read()?;
         let tree = text.source().tree()?;
@@ -147,17 +145,19 @@ impl Layers {
             let name = name.to_string_lossy().into_owned();
             let origin = Origin::Variable(name);
             let wrong = |message: String| Error::Over { origin: origin.clone(), message };
-            let value = value.into_string().map_err(|_| wrong("it is not UTF-8".to_owned()))?;
-            // Whoever starts a container passes on variables that nobody has set.
+            let value = value
+                .into_string()
+                .map_err(|_| wrong("the value is not valid UTF-8".to_owned()))?;
+            // Container tools pass unset variables as empty strings.
             if value.is_empty() {
                 continue;
             }
             let path = key.map_err(wrong)?;
-            // A file of variables that was saved on Windows puts its line ends into them.
+            // An environment file saved on Windows leaves a carriage return in each value.
             over.push(Over { origin, path, value: stint_text::line(&value).to_owned() });
         }
-        // The order of the environment is nobody's intention; the old name of the filter has always
-        // had precedence.
+        // The order of the environment is arbitrary, so sort it. `STINT_LOG` goes last to keep its
+        // precedence.
         over.sort_by_key(|over| match &over.origin {
             Origin::Variable(name) => (name == LOG_FILTER.0, name.clone()),
             Origin::Flag(_) | Origin::Default => (false, String::new()),
@@ -170,7 +170,7 @@ impl Layers {
         Ok(Self { file: Some(file.to_owned()), over })
     }
 
-    /// Reads the file, and puts over it what stands over it.
+    /// Reads the file and attaches the overrides.
     pub(crate) fn read(&self) -> Result<Text, Error> {
         let mut text = self.file.as_deref().map(Text::of_file).transpose()?.unwrap_or_default();
         for Over { origin, path, value } in &self.over {
@@ -185,7 +185,7 @@ impl Text {
         Ok(Self { file: file.to_owned(), said: super::read(file)?, parts: Vec::new() })
     }
 
-    /// Adds what holds where nobody says anything.
+    /// Adds the default values.
     pub(super) fn add_defaults(&mut self) -> Result<(), Error> {
         let is_replica = self.source().is_of_a_replica()?;
         for (key, value) in if is_replica { keys::defaults() } else { keys::defaults_of_machine() }
@@ -206,7 +206,8 @@ impl Text {
     }
 }
 
-/// The key that a variable sets, if it is one that does: its path, or why it names none.
+/// Returns the key path that a variable sets, an error if it is malformed, or `None` for an unrelated
+/// variable.
 fn key_of(variable: &str) -> Option<Result<Vec<String>, String>> {
     if variable == LOG_FILTER.0 {
         return Some(Ok(LOG_FILTER.1.split('.').map(str::to_owned).collect()));
@@ -220,13 +221,13 @@ fn key_of(variable: &str) -> Option<Result<Vec<String>, String>> {
         return Some(Ok(path));
     }
     Some(Err(format!(
-        "a variable sets one key of one table, as {PREFIX}RAFT{DOT}HEARTBEAT does; what is deeper is \
-         set with its table as a whole, in TOML, as in {PREFIX}WORKER{DOT}CAPACITY='{{ scan = 1 }}', \
-         or with --set"
+        "a variable can only set one key of a top-level table, as in \
+         {PREFIX}RAFT{DOT}HEARTBEAT; for nested keys, use --set or set the whole table as TOML, \
+         as in {PREFIX}WORKER{DOT}CAPACITY='{{ scan = 1 }}'"
     )))
 }
 
-/// The variables of this environment that name a key, and set none: one underscore is missing.
+/// Returns a warning for each variable that would set a key if it had a second underscore.
 pub(crate) fn nearly_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
     let mut found: Vec<_> = names.filter_map(|name| nearly_key(&name)).collect();
@@ -238,11 +239,10 @@ fn nearly_key(variable: &str) -> Option<String> {
     let (table, key) = variable.strip_prefix(PREFIX)?.split_once('_')?;
     let path = format!("{table}.{key}").to_ascii_lowercase();
     let is_key = keys::KEYS.iter().any(|key| key.path == path);
-    is_key.then(|| format!("{variable} sets nothing: {path} is set by {PREFIX}{table}{DOT}{key}"))
+    is_key.then(|| format!("{variable} is ignored; to set {path}, use {PREFIX}{table}{DOT}{key}"))
 }
 
-/// The variables of this environment that set a key: processes with a configuration of their own
-/// must not inherit them.
+/// Returns the variables that set a key. Child processes with their own configuration must not inherit them.
 pub(crate) fn variables() -> impl Iterator<Item = OsString> {
     let names = std::env::vars_os().map(|(name, _)| name);
     names.filter(|name| name.to_str().is_some_and(|name| key_of(name).is_some()))

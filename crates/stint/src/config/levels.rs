@@ -1,8 +1,9 @@
-//! What is logged: a level, or levels of parts. A word that is neither would log nothing, and silently.
+//! Validates the log filter. An unchecked typo would be treated as a target name and silently disable
+//! logging.
 
 use tracing_subscriber::EnvFilter;
 
-/// The parts of stint, as lines of the log call them.
+/// The log targets of stint's crates.
 const PARTS: [&str; 20] = [
     "stint",
     "stint_client",
@@ -26,11 +27,11 @@ const PARTS: [&str; 20] = [
     "stint_worker",
 ];
 
-/// The filter that an operator means by this text, or what is wrong with it.
+/// Validates and normalizes a log filter.
 pub(super) fn filter(written: &str) -> Result<String, String> {
-    let advice = "write error, warn, info, debug, trace or off, or a filter like \
-                  info,stint_consensus=debug";
-    // Spans and their fields have commas of their own.
+    let advice = "expected error, warn, info, debug, trace, off, or a filter like \
+         info,stint_consensus=debug";
+    // Span and field filters contain their own commas.
     let filter = if written.contains(['[', '{']) {
         written.to_owned()
     } else {
@@ -39,7 +40,7 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
         parts.map_err(|wrong| format!("{wrong}; {advice}"))?.join(",")
     };
     if filter.is_empty() {
-        return Err(format!("it is empty, and nothing would be logged; {advice}"));
+        return Err(format!("the filter is empty, so nothing would be logged; {advice}"));
     }
     match EnvFilter::builder().parse(&filter) {
         Ok(_) => Ok(filter),
@@ -47,24 +48,24 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
     }
 }
 
-/// A level for all, or one for a part.
+/// Validates one directive: a level, a target, or `target=level`.
 fn directive(text: &str) -> Result<String, String> {
     let Some((part, written)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level),
             None if PARTS.contains(&first(text)) => Ok(text.to_owned()),
-            None => Err(format!("\"{text}\" is no level, and no part of stint")),
+            None => Err(format!("\"{text}\" is not a log level or a stint target")),
         };
     };
-    // What is not ours may be any of hundreds, and is named by its author.
+    // Only stint's own targets are checked, because the dependencies have hundreds.
     if first(part).starts_with("stint") && !PARTS.contains(&first(part)) {
         return Err(format!(
-            "there is no part \"{}\": there are {}",
+            "unknown target \"{}\"; the targets are {}",
             first(part),
             PARTS.join(", ")
         ));
     }
-    let level = level(written).ok_or_else(|| format!("\"{written}\" is no level"))?;
+    let level = level(written).ok_or_else(|| format!("\"{written}\" is not a log level"))?;
     Ok(format!("{part}={level}"))
 }
 
@@ -103,13 +104,13 @@ mod tests {
     #[test]
     fn what_would_log_nothing_is_refused() {
         for (written, complaint) in [
-            ("wran", "\"wran\" is no level, and no part of stint"),
-            ("info,verbose", "\"verbose\" is no level"),
-            ("info,stint_consensu=debug", "no part \"stint_consensu\""),
-            ("stint=loud", "\"loud\" is no level"),
-            ("a=b=c", "is no level"),
-            (" , ", "it is empty"),
-            ("info,a[b=", "write error, warn"),
+            ("wran", "\"wran\" is not a log level or a stint target"),
+            ("info,verbose", "\"verbose\" is not a log level"),
+            ("info,stint_consensu=debug", "unknown target \"stint_consensu\""),
+            ("stint=loud", "\"loud\" is not a log level"),
+            ("a=b=c", "is not a log level"),
+            (" , ", "the filter is empty"),
+            ("info,a[b=", "expected error, warn"),
         ] {
             let error = filter(written).unwrap_err();
             assert!(error.contains(complaint), "{written}: {error}");
@@ -122,7 +123,7 @@ mod tests {
         for dir in std::fs::read_dir(crates).unwrap() {
             let name = dir.unwrap().file_name().into_string().unwrap();
             let part = if name == "stint" { name } else { format!("stint_{name}") };
-            // It logs nothing.
+            // This crate never logs.
             let is_silent = part == "stint_histogram";
             assert!(is_silent || PARTS.contains(&part.as_str()), "{part} is missing in PARTS");
         }

@@ -1,4 +1,4 @@
-//! The configuration of a machine: a replica's tables for its worker, and the way to the cluster.
+//! Configuration of a remote worker: the same worker tables as a replica, plus how to reach the cluster.
 
 use std::env;
 use std::path::PathBuf;
@@ -13,38 +13,38 @@ use super::check::{self, beside};
 use super::place::{Error, Source};
 use super::{Layers, Log, actions, file};
 
-/// All that a machine is told, ready for use.
+/// The validated configuration of a remote worker.
 #[derive(Debug)]
 pub(crate) struct Machine {
-    /// `None` if it draws one.
+    /// `None` if the worker generates its own ID.
     pub(crate) id: Option<WorkerId>,
     pub(crate) addresses: Vec<String>,
     pub(crate) invitation_file: Option<PathBuf>,
-    /// `None` if no file is named.
+    /// `None` if no TLS file is configured.
     pub(crate) tls: Option<Tls>,
-    /// Whether it speaks plain text to other hosts, too.
+    /// Whether plain text is also allowed to other hosts.
     pub(crate) is_plain_allowed: bool,
     pub(crate) worker: stint_worker::Config,
     pub(crate) log: Log,
 }
 
 impl Machine {
-    /// Reads and checks all layers.
+    /// Reads and validates all layers.
     pub(crate) fn load(layers: &Layers) -> Result<Self, Error> {
         let text = layers.read()?;
         let source = text.source();
         if let Some(replica) = source.tree()?.get_ref().get("replica") {
             let message =
-                "[replica] is for `stint serve`; the file of a worker alone has [machine]";
+                "[replica] is for `stint serve`; a remote worker's configuration uses [machine]";
             return Err(source.wrong(&replica.span(), message));
         }
         let file::OfMachine { machine, tls, worker, log, webhook, actions } = source.parse()?;
         let data_dir = machine.data_dir.map_or_else(usual_dir, |dir| beside(source.file, &dir));
-        // Without a file there is nothing else that it could run.
+        // Without a file, declared actions are the only ones it could run.
         let accepts_all = !layers.has_file() && worker.declared_actions.is_none();
         let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
         let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {
-            let message = "worker.enabled = false leaves a machine nothing to do; leave it out";
+            let message = "worker.enabled = false leaves a remote worker nothing to do; remove it";
             return Err(source.wrong(&enabled, message));
         };
         if accepts_all {
@@ -64,7 +64,7 @@ impl Machine {
     }
 }
 
-/// The data directory if nobody names one: the one that systemd has made, or where this user keeps state.
+/// Returns the default data directory: systemd's state directory, or else the user's.
 pub(super) fn usual_dir() -> PathBuf {
     let named = |name: &str| env::split_paths(&env::var_os(name)?).find(|dir| dir.is_absolute());
     named("STATE_DIRECTORY").unwrap_or_else(|| {
@@ -75,8 +75,8 @@ pub(super) fn usual_dir() -> PathBuf {
 }
 
 fn id(source: Source<'_>, id: &Spanned<String>) -> Result<WorkerId, Error> {
-    let message = "machine.id: write 12 lower-case hexadecimal digits like 00000000002a, or leave it \
-                   out; a name belongs into worker.labels";
+    let message = "machine.id: expected 12 lower-case hexadecimal digits like 00000000002a; \
+         omit it to generate an ID, and use worker.labels for names";
     id.get_ref().parse().map_err(|_| source.wrong(&id.span(), message))
 }
 
@@ -85,7 +85,7 @@ fn tls(source: Source<'_>, tls: Spanned<file::MachineTls>) -> Result<Option<Tls>
     let file::MachineTls { ca, certificate, key } = tls.into_inner();
     let beside = |path: PathBuf| beside(source.file, &path);
     if certificate.is_some() != key.is_some() {
-        let message = "tls: certificate and key have to be there together, or none of them";
+        let message = "tls: certificate and key must be set together";
         return Err(source.wrong(&place, message));
     }
     let both = certificate.map(beside).zip(key.map(beside));

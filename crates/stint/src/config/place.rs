@@ -1,4 +1,4 @@
-//! Where in a file something is wrong, and how that is said.
+//! Parses a configuration with its overrides, and maps errors to their source location.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -11,40 +11,38 @@ use toml::de::{DeTable, DeValue};
 
 use super::layers::{Origin, Part};
 
-/// A configuration that cannot be used, with the place where that shows.
+/// A configuration error with its location.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum Error {
     /// The file cannot be read.
     #[error("{}: cannot be read: {reason}", file.display())]
     Unreadable {
-        /// The file.
         file: PathBuf,
-        /// What the operating system says.
+        /// The operating system's error.
         reason: String,
     },
-    /// Something in it is wrong.
+    /// The file contains an invalid value.
     #[error("{}:{line}:{column}: {message}", file.display())]
     Wrong {
-        /// The file.
         file: PathBuf,
         /// Counted from 1.
         line: usize,
         /// Counted from 1, in characters.
         column: usize,
-        /// What is wrong, and what would be right.
+        /// The problem and how to fix it.
         message: String,
     },
-    /// A variable or a flag that stands over the file is wrong.
+    /// An environment variable or `--set` flag is invalid.
     #[error("{origin}: {message}")]
     Over {
-        /// Which one.
+        /// The variable or flag.
         origin: Origin,
-        /// What is wrong, and what would be right.
+        /// The problem and how to fix it.
         message: String,
     },
 }
 
-/// A text, the file that it came from, and what stands over it.
+/// A configuration's text, its path and its overrides.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) file: &'a Path,
@@ -53,18 +51,18 @@ pub(crate) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    /// A file over which nothing stands.
+    /// Creates a source without overrides.
     #[cfg(test)]
     pub(crate) fn of_file(file: &'a Path, text: &'a str) -> Self {
         Self { file, text, parts: &[] }
     }
 
-    /// Whether this is the configuration of a replica, and not a machine's or a file of actions alone.
+    /// Returns whether this configures a replica, as opposed to a remote worker or only actions.
     pub(crate) fn is_of_a_replica(self) -> Result<bool, Error> {
         Ok(self.tree()?.get_ref().contains_key("replica"))
     }
 
-    /// Reads the text as a `T`.
+    /// Deserializes the text with its overrides.
     pub(crate) fn parse<T: serde::de::DeserializeOwned>(self) -> Result<T, Error> {
         let tree = self.tree()?;
         if let Some(wrong) = stint_declare::misplaced(tree.get_ref()) {
@@ -73,7 +71,7 @@ impl<'a> Source<'a> {
         T::deserialize(toml::Deserializer::from(tree)).map_err(|error| self.said(error))
     }
 
-    /// The file with all that stands over it.
+    /// Parses the file and applies the overrides.
     pub(crate) fn tree(self) -> Result<Spanned<DeTable<'a>>, Error> {
         let mut root = DeTable::parse(self.text).map_err(|error| self.said(error))?;
         for part in self.parts {
@@ -83,7 +81,7 @@ impl<'a> Source<'a> {
         Ok(root)
     }
 
-    /// The value of a part: TOML, or else a text as it stands.
+    /// Parses an override's value as TOML, falling back to a plain string.
     fn value(self, part: &'a Part) -> Result<Spanned<DeValue<'a>>, Error> {
         let written = part.value();
         let as_text = || Spanned::new(part.place.clone(), DeValue::String(Cow::Borrowed(written)));
@@ -94,14 +92,14 @@ impl<'a> Source<'a> {
             }
             Err(_) => return Ok(as_text()),
         };
-        // A second line would be a second key.
+        // A value with a newline could define a second key.
         let is_one = table.len() == 1;
         let value = table.remove(Part::KEY).filter(|_| is_one);
         let is_other = |value: &Spanned<DeValue<'_>>| part.is_text() && !value.get_ref().is_str();
         Ok(value.filter(|value| !is_other(value)).unwrap_or_else(as_text))
     }
 
-    /// Puts a value where its path says. What nobody has said does not take the place of anything.
+    /// Inserts a value at its path. Defaults never replace an existing value.
     fn put(
         self,
         root: &mut DeTable<'a>,
@@ -117,7 +115,7 @@ impl<'a> Source<'a> {
                 .entry(key(name))
                 .or_insert_with(|| Spanned::new(place, DeValue::Table(DeTable::new())));
             let DeValue::Table(inner) = inner.get_mut() else {
-                let message = format!("{}: {name} is no table", part.path.join("."));
+                let message = format!("{}: {name} is not a table", part.path.join("."));
                 return Err(self.wrong(&part.place, &message));
             };
             table = inner;
@@ -131,17 +129,17 @@ impl<'a> Source<'a> {
         Ok(())
     }
 
-    /// What the parser says, in our words.
+    /// Converts a TOML parser error.
     fn said(self, error: toml::de::Error) -> Error {
         self.at(&Wrong::from(error))
     }
 
-    /// The error that this is wrong in it.
+    /// Converts a validation error from `stint_declare`.
     pub(crate) fn at(self, wrong: &Wrong) -> Error {
         self.wrong(&wrong.place, &wrong.message)
     }
 
-    /// The error that something at `place` is wrong.
+    /// Creates an error at the given span.
     pub(crate) fn wrong(self, place: &Range<usize>, message: &str) -> Error {
         let message = message.to_owned();
         if let Some(part) = self.part_at(place) {
@@ -151,7 +149,7 @@ impl<'a> Source<'a> {
         Error::Wrong { file: self.file.to_owned(), line, column, message }
     }
 
-    /// Where the value at `place` comes from.
+    /// Describes where the value at the given span comes from.
     pub(crate) fn origin(self, place: &Range<usize>) -> String {
         match self.part_at(place) {
             Some(part) => part.origin.to_string(),
@@ -160,7 +158,7 @@ impl<'a> Source<'a> {
     }
 
     fn part_at(self, place: &Range<usize>) -> Option<&'a Part> {
-        // The end of a value may be where something is missing.
+        // The end is inclusive, because errors about missing input point just past the value.
         let is_in = |part: &&Part| part.place.start <= place.start && place.start <= part.place.end;
         self.parts.iter().find(is_in)
     }

@@ -1,4 +1,4 @@
-//! A configuration as it holds, with where each value comes from.
+//! Renders the effective configuration with the source of each value.
 
 use std::fmt::Write as _;
 
@@ -9,25 +9,24 @@ use toml::de::{DeTable, DeValue, ValueDeserializer};
 use super::keys;
 use super::place::{Error, Source};
 
-/// Where the origin stands, if the value leaves room for it.
+/// The column of the source comment, if the value is short enough.
 const ORIGIN_COLUMN: usize = 56;
 
-/// What is shown of a secret.
+/// The replacement for a hidden value.
 const HIDDEN: &str = "(hidden)";
 
-/// Who reads a configuration.
+/// The audience, which determines what is hidden.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reader {
-    /// A program: nothing is hidden.
+    /// Nothing is hidden.
     Program,
-    /// Its operator: secrets are hidden.
+    /// Secrets are hidden.
     Operator,
-    /// Whoever is told of a cluster that is not well: what it runs is nobody's business but the
-    /// operator's, and is hidden, too.
+    /// Recipients of a debug bundle. Commands and credentials are hidden as well as secrets.
     Helper,
 }
 
-/// All of it as TOML. If something is hidden it is for reading only.
+/// Renders the configuration as TOML. With hidden values, the result cannot be loaded again.
 pub(super) fn text(source: Source<'_>, reader: Reader) -> Result<String, Error> {
     let tree = source.tree()?;
     let mut shown = Shown { source, reader, out: String::new() };
@@ -44,7 +43,7 @@ struct Shown<'a> {
 type Entry<'t, 'a> = (&'t str, &'t Spanned<DeValue<'a>>);
 
 impl<'a> Shown<'a> {
-    /// Its own keys first, then the tables in it: that is the order TOML asks for.
+    /// Writes a table's own keys and then its subtables, as TOML requires.
     fn table<'t>(&mut self, path: &mut Vec<&'t str>, table: &'t DeTable<'a>) {
         let mut entries: Vec<Entry<'t, 'a>> =
             table.iter().map(|(key, value)| (key.get_ref().as_ref(), value)).collect();
@@ -93,18 +92,18 @@ impl<'a> Shown<'a> {
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
         let line = format!("{} = {value}", name_of(&[key]));
-        // Of a text of more lines the last one counts.
+        // For a multi-line value, the comment follows the last line.
         let width = line.rsplit('\n').next().unwrap_or_default().chars().count();
         let gap = ORIGIN_COLUMN.saturating_sub(width).max(2);
         self.add(format_args!("{line}{:gap$}# {origin}\n", ""));
     }
 
     fn add(&mut self, part: std::fmt::Arguments<'_>) {
-        self.out.write_fmt(part).expect("a String takes whatever is written");
+        self.out.write_fmt(part).expect("writing to a String cannot fail");
     }
 }
 
-/// What gets a header of its own.
+/// Returns whether the value is rendered with its own header.
 fn is_table(value: &DeValue<'_>) -> bool {
     let is_list = |array: &toml::de::DeArray<'_>| {
         !array.is_empty() && array.iter().all(|element| is_flat(element.get_ref()))
@@ -112,13 +111,13 @@ fn is_table(value: &DeValue<'_>) -> bool {
     value.is_table() || value.as_array().is_some_and(is_list)
 }
 
-/// A table without tables in it.
+/// Returns whether the value is a table without subtables.
 fn is_flat(value: &DeValue<'_>) -> bool {
     let mut values = value.as_table().into_iter().flatten().map(|(_, value)| value.get_ref());
     value.is_table() && !values.any(|value| is_table(value))
 }
 
-/// The place of a key among its neighbours: that of the table of keys, and behind it by name.
+/// Returns a key's sort order: its position in the key table, then its name.
 fn rank<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
     let name = path.iter().copied().chain([key]).collect::<Vec<_>>().join(".");
     let begins = |known: &keys::Key| {
@@ -128,33 +127,33 @@ fn rank<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
     (keys::KEYS.iter().position(begins).unwrap_or(keys::KEYS.len()), key)
 }
 
-/// What an operator may have written into a configuration that others should not read in passing.
+/// Returns whether a key is likely to hold a secret.
 fn is_secret(path: &[&str], key: &str) -> bool {
     let is_environment = matches!(path, ["actions", _, "environment"]);
     let sounds_secret = |name: &&str| name.contains("secret") || name.contains("password");
     is_environment || path.iter().copied().chain([key]).any(|name| sounds_secret(&name))
 }
 
-/// What the operator knows and nobody else has to: what is run, by what an administrator is known, and
-/// who speaks to a place where that is a part of its name.
+/// Returns whether a value is private to the operator: a command, the admin token hash, or a URL with
+/// credentials.
 fn is_inner(path: &[&str], key: &str, value: &str) -> bool {
     let is_command = matches!(path, ["actions", _]) && key == "command";
     let has_user = value.contains("://") && value.contains('@');
     is_command || key == "admin_token_hash" || has_user
 }
 
-/// A key with its tables, each quoted where it has to be.
+/// Formats a dotted key, quoting segments where needed.
 fn name_of(path: &[&str]) -> String {
     let is_bare = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     let quoted = |name: &&str| match name {
         name if !name.is_empty() && name.chars().all(is_bare) => (*name).to_owned(),
-        // A text in JSON is a text in TOML on one line.
+        // A JSON string is also a valid single-line TOML string.
         name => serde_json::Value::from(*name).to_string(),
     };
     path.iter().map(quoted).collect::<Vec<_>>().join(".")
 }
 
-/// A value as TOML.
+/// Formats a value as TOML.
 fn written(value: &Spanned<DeValue<'_>>) -> String {
     let value = toml::Value::deserialize(ValueDeserializer::from(value.clone()));
     value.map_or_else(|error| format!("# {error}"), |value| value.to_string())

@@ -1,4 +1,4 @@
-//! Configurations, right and wrong, as an operator writes them.
+//! Tests of valid and invalid configuration files.
 
 mod saved;
 
@@ -49,7 +49,7 @@ fn parse(text: &str) -> Result<Config, Error> {
     check::config(Source::of_file(Path::new("/etc/stint/stint.toml"), text))
 }
 
-/// The error of GOOD with one text replaced, and the line of the replacement.
+/// Returns the error for `GOOD` with one replacement, and the line of that replacement.
 fn wrong(from: &str, to: &str) -> (String, usize) {
     assert!(GOOD.contains(from), "{from}");
     let (before, _) = GOOD.split_once(from).unwrap();
@@ -63,7 +63,7 @@ fn a_good_configuration_means_what_it_says() {
     assert_eq!(config.id.to_string(), "000000000001");
     assert_eq!(config.data_dir, Path::new("/etc/stint/data"), "relative to the file");
     assert_eq!(config.founders.len(), 2);
-    assert!(!config.gateway.is_open, "callers need a token unless somebody says otherwise");
+    assert!(!config.gateway.is_open, "callers need a token by default");
     assert_eq!(config.admin_token_hash, None);
     assert_eq!(config.timing.heartbeat, Duration::from_millis(50));
     assert_eq!(config.timing.election_min, Timing::default().election_min);
@@ -97,7 +97,7 @@ fn a_cluster_is_open_or_has_a_first_token_and_never_both() {
     assert!(!config.gateway.is_open);
     let both = open.replacen("[[cluster", &hash, 1);
     let error = parse(&both).unwrap_err().to_string();
-    assert!(error.contains("leave out one of them"), "{error}");
+    assert!(error.contains("remove one of them"), "{error}");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn the_bounds_of_a_client_are_what_is_written_or_the_defaults() {
     }
 }
 
-/// What is replaced in GOOD, by what, and what the error has to say.
+/// The text to replace in `GOOD`, its replacement, and the fragments expected in the error.
 const MISTAKES: &[(&str, &str, &[&str])] = &[
     ("data_dir", "data_dri", &["unknown key \"data_dri\"", "expected one of", "\"data_dir\""]),
     ("[worker]", "[wroker]", &["unknown key \"wroker\"", "\"worker\""]),
@@ -165,7 +165,7 @@ const MISTAKES: &[(&str, &str, &[&str])] = &[
     ("\"127.0.0.1:7400\"", "\"0.0.0.0:7400\"", &["client_address", "insecure_plain_text = true"]),
     ("\"127.0.0.1:7500\"", "\"[::]:7500\"", &["peer_address", "insecure_plain_text = true"]),
     ("\"127.0.0.1:7501\"", "\"127.0.0.1\"", &["peer_address", "host and a port"]),
-    ("\"127.0.0.1:7501\"", "\"127.0.0.1:7500\"", &["000000000002", "is that of member"]),
+    ("\"127.0.0.1:7501\"", "\"127.0.0.1:7500\"", &["000000000002", "same address as member"]),
     ("id = \"000000000002\"", "id = \"000000000001\"", &["000000000001", "twice"]),
     (
         "id = \"000000000001\"",
@@ -328,7 +328,7 @@ fn half_a_side_of_certificates_is_refused() {
             let some = all.lines().enumerate().filter(|(i, _)| *i != without);
             let some: Vec<_> = some.map(|(_, line)| line).collect();
             let error = parse(&format!("{GOOD}\n[tls]\n{}\n", some.join("\n"))).unwrap_err();
-            assert!(error.to_string().contains("together, or none"), "{error}");
+            assert!(error.to_string().contains("must be set together"), "{error}");
         }
     }
 }
@@ -373,7 +373,7 @@ fn a_file_that_is_not_there_is_named() {
     assert!(error.starts_with("/nonexistent/stint.toml: cannot be read"), "{error}");
 }
 
-/// The example, as it stands in the repository.
+/// Returns the path and contents of the example configuration.
 fn example() -> (PathBuf, String) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/stint.example.toml");
     let text = std::fs::read_to_string(&path).unwrap();

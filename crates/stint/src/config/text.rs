@@ -1,4 +1,4 @@
-//! The kinds of text that a configuration has, each read once and handed on as what it means.
+//! Typed configuration values that are parsed from strings.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use serde::Deserialize;
 use stint_core::{TokenHash, WorkerId};
 use stint_gateway::Origin;
 
-/// A replica's id.
+/// A replica ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct ReplicaId(pub(crate) WorkerId);
@@ -17,14 +17,14 @@ impl TryFrom<String> for ReplicaId {
     fn try_from(text: String) -> Result<Self, String> {
         text.parse().map(Self).map_err(|_| {
             format!(
-                "\"{text}\" is no replica id: \
-                 it is 12 lower-case hexadecimal digits like 00000000002a"
+                "invalid replica ID \"{text}\": expected 12 lower-case hexadecimal digits like \
+                 00000000002a"
             )
         })
     }
 }
 
-/// An origin whose pages may read answers.
+/// An origin that may make cross-origin requests.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct AllowedOrigin(pub(crate) Origin);
@@ -37,7 +37,7 @@ impl TryFrom<String> for AllowedOrigin {
     }
 }
 
-/// A cluster's id.
+/// A cluster ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct ClusterId(pub(crate) [u8; 16]);
@@ -54,15 +54,15 @@ impl TryFrom<String> for ClusterId {
         };
         number.map(|number| Self(number.to_be_bytes())).ok_or_else(|| {
             format!(
-                "\"{text}\" is no cluster id: it is 32 lower-case hexadecimal digits, the same on \
-                 all replicas of a cluster and on none of another; draw one with \
+                "invalid cluster ID \"{text}\": expected 32 lower-case hexadecimal digits, \
+                 identical on all replicas and unique to this cluster; generate one with \
                  `openssl rand -hex 16`"
             )
         })
     }
 }
 
-/// The hash of the first administrator's token.
+/// The hash of the first admin token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct AdminTokenHash(pub(crate) TokenHash);
@@ -71,7 +71,7 @@ impl TryFrom<String> for AdminTokenHash {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        // As `sha256sum FILE` prints it, the name of the file stands behind it.
+        // Accept the output of `sha256sum FILE`, which appends the file name.
         let text = text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
         let mut hash = [0; 32];
         let pairs = text.as_bytes().chunks(2);
@@ -84,14 +84,14 @@ impl TryFrom<String> for AdminTokenHash {
         if is_hash {
             return Ok(Self(TokenHash(hash)));
         }
-        // What is not shown cannot be the token itself, put here by mistake.
-        Err("this is no hash of a token: it is 64 lower-case hexadecimal digits, as \
-             `printf %s TOKEN | sha256sum` shows them"
+        // Do not echo the value, in case it is the token itself.
+        Err("invalid token hash: expected 64 lower-case hexadecimal digits, as printed by \
+             `printf %s TOKEN | sha256sum`"
             .to_owned())
     }
 }
 
-/// Where to listen: an IP address and a port.
+/// A listen address: an IP address and a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Listen(pub(crate) SocketAddr);
@@ -101,12 +101,15 @@ impl TryFrom<String> for Listen {
 
     fn try_from(text: String) -> Result<Self, String> {
         text.parse().map(Self).map_err(|_| {
-            format!("\"{text}\" is no address to listen on: write an IP address and a port, like 127.0.0.1:7400")
+            format!(
+                "invalid listen address \"{text}\": expected an IP address and a port, like \
+                 127.0.0.1:7400"
+            )
         })
     }
 }
 
-/// Where a replica is reached: a host, by name or number, and a port.
+/// A replica's advertised address: a host name or IP address, and a port.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Address(pub(crate) String);
@@ -127,7 +130,7 @@ impl TryFrom<String> for Address {
         if is_address {
             return Ok(Self(text));
         }
-        Err(format!("\"{text}\" is no address: write a host and a port, like 10.0.0.1:7500"))
+        Err(format!("invalid address \"{text}\": expected a host and a port, like 10.0.0.1:7500"))
     }
 }
 

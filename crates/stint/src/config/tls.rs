@@ -1,4 +1,4 @@
-//! Which connections are encrypted, and which may not be.
+//! Validates the TLS settings, and where plain text is allowed.
 
 use std::path::PathBuf;
 
@@ -10,21 +10,21 @@ use super::file;
 use super::place::{Error, Source};
 use super::text::Listen;
 
-/// The files of a replica; they are read when it starts.
+/// The paths of a replica's TLS files, which are loaded at startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tls {
-    /// For its clients; `None` if they are spoken to in plain text.
+    /// `None` if clients connect in plain text.
     pub(crate) clients: Option<Files>,
-    /// For its peers; likewise.
+    /// `None` if peers connect in plain text.
     pub(crate) peers: Option<PeerFiles>,
-    /// The authority by which clients know the replicas, for the processes of jobs.
+    /// The CA that signed the client-facing certificates. It is passed to job processes.
     pub(crate) client_ca: Option<PathBuf>,
-    /// The authority whose certificate a machine has to show, beside its token.
+    /// If set, remote workers must present a certificate from this CA as well as their token.
     pub(crate) workers_ca: Option<PathBuf>,
 }
 
-/// Checks that each side has all of its files or none, and that nothing but loopback is in plain
-/// text unless an operator has said so.
+/// Checks that each listener has all of its files or none, and that only loopback listeners use plain text
+/// unless `insecure_plain_text` is set.
 pub(super) fn tls(
     source: Source<'_>,
     replica: &file::Replica,
@@ -42,7 +42,7 @@ pub(super) fn tls(
     } = tls.into_inner();
     let beside = |path: PathBuf| beside(source.file, &path);
     let incomplete = |side: &str| {
-        let message = format!("tls: {side} have to be there together, or none of them");
+        let message = format!("tls: {side} must be set together");
         Err(source.wrong(&place, &message))
     };
     let clients = match (client_certificate, client_key) {
@@ -61,13 +61,13 @@ pub(super) fn tls(
         _ => return incomplete("peer_certificate, peer_key and peer_ca"),
     };
     if client_ca.is_some() && clients.is_none() {
-        let message = "tls: client_ca without client_certificate and client_key: processes of jobs \
-                       would look for encrypted connections";
+        let message = "tls: client_ca without client_certificate and client_key would make jobs \
+             use TLS against a plain-text listener";
         return Err(source.wrong(&place, message));
     }
     if workers_ca.is_some() && clients.is_none() {
-        let message = "tls: workers_ca without client_certificate and client_key: workers show \
-                       certificates on encrypted connections only";
+        let message = "tls: workers_ca without client_certificate and client_key has no effect, \
+             because workers only present certificates over TLS";
         return Err(source.wrong(&place, message));
     }
     let is_plain_allowed = replica.insecure_plain_text;
@@ -77,10 +77,9 @@ pub(super) fn tls(
             return Ok(());
         }
         let message = format!(
-            "{key}: {ip} can be reached from other machines, and everything would be sent and \
-             accepted in plain text; give {keys} under [tls] (docs/security.md says how), or \
-             listen on 127.0.0.1, or, where the network itself is private, write \
-             insecure_plain_text = true under [replica]"
+            "{key}: {ip} is reachable from other machines, and traffic would be in plain text; \
+             set {keys} under [tls] (see docs/security.md), listen on 127.0.0.1, or, on a \
+             private network, set insecure_plain_text = true under [replica]"
         );
         Err(source.wrong(&address.span(), &message))
     };

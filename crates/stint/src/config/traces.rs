@@ -1,4 +1,4 @@
-//! Where traces are sent.
+//! Validates the `[traces]` table.
 
 use stint_core::WorkerId;
 
@@ -6,10 +6,10 @@ use super::check::beside;
 use super::file;
 use super::place::{Error, Source};
 
-/// The share that is told if nobody says: all.
+/// The default sampling ratio.
 pub(super) const SHARE: f64 = 1.0;
 
-/// What is written of traces, with the file that it names.
+/// Validates the table and loads its CA file. Returns `None` if there is no endpoint.
 pub(super) fn traces(
     source: Source<'_>,
     replica: WorkerId,
@@ -19,11 +19,11 @@ pub(super) fn traces(
     if let Some(share) = &share
         && !(0.0..=1.0).contains(share.get_ref())
     {
-        let message = format!("traces.share: {} is no share: from 0.0 to 1.0", share.get_ref());
+        let message = format!("traces.share: must be from 0.0 to 1.0, got {}", share.get_ref());
         return Err(source.wrong(&share.span(), &message));
     }
     let Some(endpoint) = endpoint else {
-        // A share or an authority alone would be ignored.
+        // Without an endpoint, `share` and `ca` would be silently ignored.
         let place = share.map(|share| share.span()).or(ca.map(|ca| ca.span()));
         return place.map_or(Ok(None), |place| {
             let message = "traces: nothing is sent without an endpoint, such as \
@@ -35,8 +35,8 @@ pub(super) fn traces(
     let endpoint = endpoint.into_inner();
     let host = endpoint.strip_prefix("http://").or_else(|| endpoint.strip_prefix("https://"));
     if host.is_none_or(|host| host.is_empty() || host.contains(['/', '@', ' '])) {
-        let message = "traces.endpoint: a collector is http://HOST:PORT or https://HOST:PORT, and \
-                       speaks OTLP over gRPC";
+        let message = "traces.endpoint: expected the http://HOST:PORT or https://HOST:PORT of \
+             an OTLP/gRPC collector";
         return Err(source.wrong(&place, message));
     }
     let authorities = match &ca {

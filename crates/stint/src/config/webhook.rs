@@ -1,4 +1,4 @@
-//! What webhooks may reach, and what signs them.
+//! Validates the `[webhook]` table: allowed destinations and signing secrets.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -13,7 +13,7 @@ use super::file;
 use super::place::{Error, Source};
 use crate::limits::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 
-/// What is written of webhooks, with the files that it names.
+/// Validates the table and loads the files that it names.
 pub(super) fn webhooks(source: Source<'_>, written: file::Webhook) -> Result<Webhooks, Error> {
     let mut allow = Vec::new();
     for place in written.allow {
@@ -38,7 +38,7 @@ pub(super) fn webhooks(source: Source<'_>, written: file::Webhook) -> Result<Web
     Ok(Webhooks::new(allow, secrets, ca))
 }
 
-/// The secret that a file has, whatever editor has saved it.
+/// Reads a secret file, ignoring what editors add around the value.
 fn secret(file: &Path) -> Result<Secret, String> {
     let opened = std::fs::File::open(file).map_err(|error| format!("cannot be read: {error}"))?;
     let mut bytes = Vec::new();
@@ -50,7 +50,7 @@ fn secret(file: &Path) -> Result<Secret, String> {
         return Ok(Secret::new(bytes));
     }
     Err(format!(
-        "it has {count} bytes: a secret has {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX}, as from \
-         `openssl rand -hex 32`"
+        "a secret must have {SECRET_BYTES_MIN} to {SECRET_BYTES_MAX} bytes, but this one has \
+         {count} bytes; generate one with `openssl rand -hex 32`"
     ))
 }

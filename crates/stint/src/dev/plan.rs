@@ -1,4 +1,4 @@
-//! What `stint dev` is going to run: where, on which ports, with which actions.
+//! The directories, ports and actions of a `stint dev` cluster.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,15 +16,15 @@ use crate::args::Dev;
 use crate::config;
 use crate::init::hex;
 
-/// How many replicas: the fewest that survive the loss of one.
+/// The number of replicas: the fewest that survive the loss of one.
 const COUNT: u16 = 3;
 
-/// The actions if nobody gives others. They show output, capacity and failure.
-const DEMO_ACTIONS: &str = r#"# Counts to N, a line a second. The parameter N comes as STINT_PARAM_N; {{ and }} are braces.
+/// The default actions, which demonstrate output, capacity and failure.
+const DEMO_ACTIONS: &str = r#"# Counts to N, one line per second. N is passed as STINT_PARAM_N; {{ and }} are literal braces.
 [actions.count]
 command = ["sh", "-c", 'for i in $(seq "${{STINT_PARAM_N:-10}}"); do echo "$i"; sleep 1; done']
 
-# Two that take capacity, as in: stint job submit scan --capacity scan=1
+# Two actions for trying out capacity: stint job submit scan --capacity scan=1
 [actions.scan]
 command = ["sh", "-c", 'echo "scanning"; sleep 5; echo "nothing found"']
 stop_timeout = "2s"
@@ -32,28 +32,28 @@ stop_timeout = "2s"
 [actions.scanCheck]
 command = ["sh", "-c", 'echo "checking"; sleep 2; echo "checked"']
 
-# Fails two times out of three, for: stint job submit flaky --retries 5
+# Fails two times out of three. Try: stint job submit flaky --retries 5
 [actions.flaky]
 command = ["sh", "-c", 'echo "attempt under lease $STINT_LEASE"; [ $(($$ % 3)) -eq 0 ]']
 backoff = "1s"
 "#;
 
-/// All that is known before anything runs.
+/// Everything that is decided before the replicas start.
 pub(super) struct Plan {
     dir: PathBuf,
     temporary: Option<TempDir>,
     pub(super) places: Vec<Layout>,
-    /// The file of actions that was given.
+    /// The value of `--actions`.
     pub(super) actions_file: Option<PathBuf>,
     secrets_dir: Option<PathBuf>,
     pub(super) capacity: BTreeMap<String, u64>,
     lease_ttl: Duration,
     pub(super) has_default_ports: bool,
-    /// Whether clients are listened to on all addresses.
+    /// Whether the client ports listen on all addresses.
     pub(super) is_exposed: bool,
 }
 
-/// Where one replica is.
+/// The ports and paths of one replica.
 #[derive(Debug, Clone)]
 pub(super) struct Layout {
     pub(super) id: String,
@@ -73,7 +73,8 @@ impl Plan {
         let (client_ports, peer_ports) = (ports(args.client_port)?, ports(args.peer_port)?);
         if client_ports.iter().any(|port| peer_ports.contains(port)) {
             bail!(
-                "--client-port and --peer-port: each is the first of {COUNT} ports, and they overlap"
+                "--client-port and --peer-port overlap: each is the first of {COUNT} \
+                 consecutive ports"
             );
         }
         let (dir, temporary) = if let Some(dir) = &args.data_dir {
@@ -119,34 +120,34 @@ impl Plan {
         self.temporary.is_none()
     }
 
-    /// Where clients reach the replicas.
+    /// Returns the replicas' client addresses.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.places.iter().map(Layout::client_address).collect()
     }
 
-    /// Where a replica listens to clients.
+    /// Returns the address on which a replica listens for clients.
     pub(super) fn listen_address(&self, place: &Layout) -> String {
         let host = if self.is_exposed { "0.0.0.0" } else { "127.0.0.1" };
         format!("{host}:{}", place.client_port)
     }
 
-    /// Starts all replicas. If one cannot be started, the others stop, for nobody holds them.
+    /// Starts all replicas. If one fails to start, the others are dropped and stop.
     pub(super) fn spawn_all(&self) -> anyhow::Result<Vec<Replica>> {
         self.places.iter().map(Replica::spawn).collect()
     }
 
-    /// The actions of the file that was given, as they are there now; `None` if those for demonstration
-    /// are offered.
+    /// Reads the actions file again. Returns `None` if the demo actions are in use.
     pub(super) fn actions(&self) -> Result<Option<BTreeMap<String, Action>>, config::Error> {
         self.actions_file.as_deref().map(config::read_actions).transpose()
     }
 
-    /// What a replica that is started by hand has as its standard input: it ends when this process does.
+    /// Returns the FIFO that a manually restarted replica uses as standard input, so that it exits with this
+    /// process.
     pub(super) fn line(&self) -> PathBuf {
         self.dir.join("line")
     }
 
-    /// Opens that, and holds it open for as long as the cluster is to run.
+    /// Creates and opens the FIFO. Keep it open for as long as the cluster should run.
     pub(super) fn hold_line(&self) -> anyhow::Result<File> {
         let line = self.line();
         let open = || {
@@ -155,16 +156,16 @@ impl Plan {
                 Ok(()) | Err(_) => {}
             }
             mknodat(CWD, &line, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
-            // Also for reading, or it would wait for somebody who does.
+            // Open for reading too, or the call would block until there is a reader.
             File::options().read(true).write(true).open(&line)
         };
-        open().with_context(|| format!("{}: cannot be made", line.display()))
+        open().with_context(|| format!("cannot create {}", line.display()))
     }
 
-    /// The configuration of one of the replicas.
+    /// Generates one replica's configuration.
     pub(super) fn config(&self, place: &Layout, cluster: [u8; 16]) -> String {
         let mut text = format!(
-            "# Written by `stint dev`, anew at each start.\n\n\
+            "# Generated by `stint dev` and overwritten on each start.\n\n\
              [replica]\nid = \"{}\"\ndata_dir = {}\nclient_address = \"{}\"\n\
              peer_address = \"{}\"\ninsecure_open = true\ninsecure_plain_text = {}\n\n\
              [cluster]\nid = \"{}\"\n\n",
@@ -176,7 +177,7 @@ impl Plan {
             hex(cluster),
         );
         let mut add = |part: std::fmt::Arguments<'_>| {
-            text.write_fmt(part).expect("a String takes whatever is written");
+            text.write_fmt(part).expect("writing to a String cannot fail");
         };
         for member in &self.places {
             add(format_args!(
@@ -209,7 +210,7 @@ impl Plan {
 }
 
 impl Layout {
-    /// Whether a replica runs there, whoever has started it.
+    /// Returns whether any process is using this replica's data directory.
     pub(super) fn is_in_use(&self) -> bool {
         stint_storage::is_in_use(&self.data_dir)
     }
@@ -227,7 +228,7 @@ fn ports(first: u16) -> anyhow::Result<Vec<u16>> {
     let ports: Option<Vec<_>> = (0..COUNT).map(|i| first.checked_add(i)).collect();
     match ports {
         Some(ports) if first > 0 => Ok(ports),
-        _ => bail!("port {first}: {COUNT} ports from there on are needed"),
+        _ => bail!("invalid port {first}: it must be the first of {COUNT} consecutive ports"),
     }
 }
 
@@ -235,15 +236,15 @@ fn temporary_dir() -> anyhow::Result<TempDir> {
     tempfile::Builder::new()
         .prefix("stint-dev-")
         .tempdir()
-        .context("a temporary directory cannot be made")
+        .context("cannot create a temporary directory")
 }
 
-/// The replicas read the path in their configuration, from wherever they are started again.
+/// Makes a path absolute, because a replica can be restarted from any directory.
 fn absolute(dir: &Path) -> anyhow::Result<PathBuf> {
-    std::path::absolute(dir).with_context(|| format!("{}: no such place", dir.display()))
+    std::path::absolute(dir).with_context(|| format!("invalid path {}", dir.display()))
 }
 
-/// A text as TOML writes it.
+/// Formats a TOML string.
 fn quoted(text: &str) -> String {
     toml::Value::String(text.to_owned()).to_string()
 }

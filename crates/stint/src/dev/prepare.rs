@@ -1,4 +1,4 @@
-//! Makes the directory of `stint dev` ready: new, or as a former run has left it.
+//! Prepares the directory of `stint dev`, which is either new or left by an earlier run.
 
 use std::fs;
 use std::io::Read as _;
@@ -10,11 +10,11 @@ use super::plan::Plan;
 use crate::config::Config;
 use crate::init;
 
-/// Checks the ports, writes the configurations, and prepares the data directories of a new cluster.
+/// Checks the ports, writes the configurations, and initializes the data directories of a new cluster.
 pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
     ports_are_free(plan)?;
     let dir = plan.dir();
-    fs::create_dir_all(dir).with_context(|| format!("{}: cannot be made", dir.display()))?;
+    fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let known = known_cluster(plan)?;
     if known.is_some() {
         ports_are_the_same(plan)?;
@@ -25,7 +25,7 @@ pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
     };
     for place in &plan.places {
         fs::write(&place.config, plan.config(place, cluster))
-            .with_context(|| format!("{}: cannot be written", place.config.display()))?;
+            .with_context(|| format!("cannot write {}", place.config.display()))?;
         let config = Config::of_file(&place.config)?;
         if known.is_none() {
             init::prepare(&config)?;
@@ -34,7 +34,7 @@ pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The cluster that the directory holds; `None` if it is new.
+/// Returns the ID of the cluster in the directory, or `None` if it is new.
 fn known_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     let mut owners = Vec::new();
     for place in &plan.places {
@@ -47,8 +47,8 @@ fn known_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     for (place, owner) in owners {
         let Some(owner) = owner else {
             bail!(
-                "{}: the data of replica {} is gone, and the others are there; a replica without \
-                 its log cannot come back under its old id. Remove {} to begin anew",
+                "{}: the data of replica {} is missing, and a replica without its log cannot \
+                 rejoin under its old ID. Remove {} to start over",
                 place.data_dir.display(),
                 place.id,
                 plan.dir().display()
@@ -59,15 +59,15 @@ fn known_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     Ok(cluster)
 }
 
-/// The members of a cluster are in its log, with their addresses.
+/// Checks that the ports have not changed, because the members' addresses are stored in the log.
 fn ports_are_the_same(plan: &Plan) -> anyhow::Result<()> {
     for place in &plan.places {
-        // A configuration that is not there or is broken is written anew.
+        // A missing or broken configuration is simply regenerated.
         let Ok(former) = Config::of_file(&place.config) else { continue };
         let ports = (former.client_address.port(), former.peer_address.port());
         if ports != (place.client_port, place.peer_port) {
             bail!(
-                "{}: this cluster was made with the ports {} and {} for replica {}; give the same \
+                "{}: this cluster was created with ports {} and {} for replica {}; use the same \
                  --client-port and --peer-port, or another --data-dir",
                 plan.dir().display(),
                 ports.0,
@@ -83,7 +83,7 @@ fn ports_are_free(plan: &Plan) -> anyhow::Result<()> {
     for address in plan.places.iter().flat_map(|it| [plan.listen_address(it), it.peer_address()]) {
         TcpListener::bind(&address).with_context(|| {
             format!(
-                "{address} cannot be used; is another `stint dev` running? Choose other ports \
+                "cannot listen on {address}; is another `stint dev` running? Choose other ports \
                  with --client-port and --peer-port"
             )
         })?;
@@ -91,12 +91,12 @@ fn ports_are_free(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A new cluster's id.
+/// Generates a random cluster ID.
 fn drawn() -> anyhow::Result<[u8; 16]> {
     let mut id = [0; 16];
     fs::File::open("/dev/urandom")
         .and_then(|mut source| source.read_exact(&mut id))
-        .context("/dev/urandom: no random number can be drawn")?;
+        .context("cannot read /dev/urandom")?;
     Ok(id)
 }
 

@@ -1,4 +1,4 @@
-//! One replica of `stint dev`: a process of this program.
+//! A replica process started by `stint dev`.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -10,20 +10,20 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use super::plan::Layout;
 
-/// Lines of a log that are shown when its replica has ended.
+/// Log lines to show when a replica exits.
 const TAIL_LINES: usize = 10;
 
-/// The process, while it lives.
+/// A handle to the child process.
 pub(super) struct Replica {
     id: String,
     pid: Option<u32>,
     log: PathBuf,
     child: Option<Child>,
-    /// While this is open, the replica runs.
+    /// Closing this stops the replica.
     stdin: Option<ChildStdin>,
 }
 
-/// How a replica ended.
+/// How a replica exited.
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) id: String,
@@ -32,16 +32,17 @@ pub(super) struct End {
 }
 
 impl Replica {
-    /// Starts it. Its log is appended to its file.
+    /// Starts the replica, appending its log to its log file.
     pub(super) fn spawn(place: &Layout) -> anyhow::Result<Self> {
-        let program = std::env::current_exe().context("this program's own path is not known")?;
+        let program =
+            std::env::current_exe().context("cannot determine the path of this program")?;
         let log = File::options()
             .create(true)
             .append(true)
             .open(&place.log)
-            .with_context(|| format!("{}: cannot be written", place.log.display()))?;
+            .with_context(|| format!("cannot write {}", place.log.display()))?;
         let mut command = Command::new(&program);
-        // What was written for it is what holds.
+        // The environment must not override the generated configuration.
         for name in crate::config::variables() {
             command.env_remove(name);
         }
@@ -51,10 +52,11 @@ impl Replica {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
-            // Ctrl-C is for this process alone; it tells the replicas in its own way.
+            // Use a separate process group, so that Ctrl-C only reaches this process, which then stops the
+            // replicas.
             .process_group(0)
             .spawn()
-            .with_context(|| format!("{}: cannot be started", program.display()))?;
+            .with_context(|| format!("cannot run {}", program.display()))?;
         Ok(Self {
             id: place.id.clone(),
             pid: child.id(),
@@ -68,7 +70,7 @@ impl Replica {
         &self.id
     }
 
-    /// Its process id, as text to copy.
+    /// Returns the process ID for display.
     pub(super) fn pid(&self) -> String {
         self.pid.map_or("-".to_owned(), |pid| pid.to_string())
     }
@@ -77,29 +79,29 @@ impl Replica {
         self.child.is_some()
     }
 
-    /// Returns when it has ended. Giving up waiting loses nothing.
+    /// Waits for the replica to exit. This is cancellation safe.
     pub(super) async fn end(&mut self) -> End {
         let Some(child) = &mut self.child else { return std::future::pending().await };
-        // Only a child that was waited for before cannot be waited for.
+        // Waiting only fails for a child that was already reaped.
         let status = child.wait().await.unwrap_or_default();
         self.child = None;
         End { id: self.id.clone(), status, log_tail: self.log_tail() }
     }
 
-    /// Tells it to stop gracefully.
+    /// Requests a graceful shutdown.
     pub(super) fn stop(&mut self) {
         self.stdin = None;
     }
 
-    /// Has it read its configuration again.
+    /// Makes the replica reload its configuration.
     pub(super) fn reload(&self) -> std::io::Result<()> {
-        // There is no number where it has ended, and perhaps another has it.
+        // An exited child has no PID, so a reused PID is never signalled.
         let pid = self.child.as_ref().and_then(Child::id).and_then(|pid| i32::try_from(pid).ok());
         let Some(pid) = pid.and_then(Pid::from_raw) else { return Ok(()) };
         Ok(kill_process(pid, Signal::HUP)?)
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL.
     pub(super) async fn kill(&mut self) -> std::io::Result<()> {
         match self.child.take() {
             Some(mut child) => child.kill().await,

@@ -15,12 +15,12 @@ use crate::print;
 pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec<Source>, Usage> {
     if file == Path::new("-") {
         if io::stdin().is_terminal() {
-            print::note("reading from this terminal; Ctrl-D ends it");
+            print::note("reading from the terminal; press Ctrl-D to finish");
         }
         let text = stint_text::read_from(io::stdin()).map_err(|error| unreadable(file, &error))?;
         return Ok(vec![Source { text, ..Source::default() }]);
     }
-    // Only the directory is resolved: a link's own name is what cron and systemd go by.
+    // Resolve only the directory, because cron and systemd use a symlink's own name.
     let absolute = match file.parent().filter(|_| !file.is_dir()) {
         Some(parent) => fs::canonicalize(parent.join(".")).map(|parent| parent.join(name(file))),
         None => fs::canonicalize(file),
@@ -30,10 +30,10 @@ pub(super) fn read(tool: Tool, file: &Path, options: &mut Options) -> Result<Vec
         options.input_name = Some(name(&absolute));
         return directory(tool, &absolute, options);
     }
-    // The name of a pipe, such as /dev/fd/63, says nothing.
+    // The name of a pipe, such as /dev/fd/63, is meaningless.
     let stem = file.file_stem().filter(|_| file.is_file());
     options.input_name = stem.map(|stem| stem.to_string_lossy().into_owned());
-    // A unit is called as its file is, also where it is the only one.
+    // A unit is named after its file, even if it is the only input.
     let label = (tool == Tool::Systemd).then(|| name(file));
     let text = stint_text::read(file).map_err(|error| unreadable(file, &error))?;
     let path = Some(absolute.to_string_lossy().into_owned());

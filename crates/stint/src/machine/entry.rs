@@ -1,8 +1,8 @@
-//! How a machine gets in: by the identity that it has, or by an invitation.
+//! How a remote worker authenticates: with its saved identity, or by joining with an invitation.
 //!
-//! The identity is on disk before the cluster hears of it, so a join whose answer is lost is repeated as the
-//! same. One invitation only ever gets one identity here: otherwise a revoked machine that is restarted with
-//! an invitation of many uses would come back under another id.
+//! The identity is saved before it is sent, so a join whose response is lost is retried with the same
+//! identity. Each invitation yields only one identity per data directory. Otherwise a revoked worker that
+//! restarts with a multi-use invitation would come back under a new ID.
 
 use anyhow::{anyhow, bail};
 use stint_core::{TokenId, WorkerId};
@@ -17,15 +17,16 @@ use crate::exit::Usage;
 use crate::init::hex;
 use crate::limits::JOIN_PAUSE;
 
-/// What a machine has to get in with, beside its data directory.
+/// The inputs for joining, apart from the data directory.
 pub(super) struct Entry<'a> {
     pub(super) config: &'a Machine,
-    /// The invitation of the command line or the environment.
+    /// The invitation from the command line or the environment.
     pub(super) given: Option<Invitation>,
 }
 
 impl Entry<'_> {
-    /// The identity to work by. If it has to join, it waits for the cluster as long as it takes.
+    /// Returns the identity to run with. If the worker must join first, this waits indefinitely for the
+    /// cluster.
     pub(super) async fn enter(&self, home: &Home, is_forgotten: bool) -> anyhow::Result<Saved> {
         let former = match Saved::read(&self.config.worker.data_dir)? {
             Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
@@ -41,8 +42,8 @@ impl Entry<'_> {
         let stage = former.as_ref().map_or(Stage::Joining, |saved| saved.stage);
         let lack = match stage {
             Stage::Joining => {
-                "this worker has not joined a cluster: give it --invitation with what \
-                               `stint worker invite` prints"
+                "this worker has not joined a cluster; pass --invitation with the output of \
+                 `stint worker invite`"
                     .to_owned()
             }
             Stage::Joined => Error::Forgotten.to_string(),
@@ -59,12 +60,12 @@ impl Entry<'_> {
         }
         home.save(&saved)?;
         if is_forgotten {
-            tracing::warn!("the cluster does not know this worker any more; it joins anew");
+            tracing::warn!("the cluster no longer knows this worker; joining again");
             tokio::time::sleep(JOIN_PAUSE).await;
         }
         let route = way::route(self.config, &saved.addresses);
         if let Err(refused) = join(&route, &invitation, &saved.identity).await {
-            // Its id may be the reason, and must not be tried again by itself.
+            // The ID may be the reason for the refusal, so do not reuse it automatically.
             if saved.stage == Stage::Joining {
                 home.clear()?;
             }
@@ -75,13 +76,13 @@ impl Entry<'_> {
         Ok(saved)
     }
 
-    /// Who has joined goes on as that, unless it is told to be somebody else.
+    /// Continues with the saved identity, unless the configuration or the invitation contradicts it.
     pub(super) fn resume(&self, mut saved: Saved) -> Result<Saved, Usage> {
         let Identity { worker, cluster, .. } = saved.identity;
         let other = |what: String| {
             Usage(format!(
-                "{}: it belongs to worker {worker} of cluster {}, and {what}; for a new worker remove \
-                 the directory, or name another with --data-dir",
+                "{}: the directory belongs to worker {worker} of cluster {}, but {what}; for a \
+                 new worker, remove it or use another --data-dir",
                 self.config.worker.data_dir.display(),
                 hex(cluster)
             ))
@@ -89,11 +90,11 @@ impl Entry<'_> {
         if let Some(id) = self.config.id.filter(|id| *id != worker) {
             return Err(other(format!("machine.id is {id}")));
         }
-        // Its file may be gone by now.
+        // The invitation file may have been deleted since.
         if let Ok(Some(invitation)) = self.invitation() {
             if invitation.cluster != cluster {
                 return Err(other(format!(
-                    "the invitation is to cluster {}",
+                    "the invitation is for cluster {}",
                     hex(invitation.cluster)
                 )));
             }
@@ -102,8 +103,8 @@ impl Entry<'_> {
         Ok(saved)
     }
 
-    /// A new invitation may be meant for a machine that was revoked while it was away. If it was not, that
-    /// invitation is old by the time it is.
+    /// Checks whether the worker was revoked while offline, if it has a new invitation. If not, the
+    /// invitation is recorded as used, so that it cannot undo a later revocation.
     async fn ask_if_revoked(&self, home: &Home, saved: &mut Saved) -> anyhow::Result<()> {
         let at_hand = self.invitation().ok().flatten().as_ref().map(name_of);
         let Some(new) = at_hand.filter(|name| *name != saved.invited_by) else { return Ok(()) };
@@ -117,7 +118,7 @@ impl Entry<'_> {
         home.save(saved)
     }
 
-    /// A file is read each time: somebody may have put a new invitation there.
+    /// Returns the invitation. A file is read on every call, because it may have been replaced.
     pub(super) fn invitation(&self) -> Result<Option<Invitation>, Usage> {
         let (None, Some(file)) = (&self.given, &self.config.invitation_file) else {
             return Ok(self.given.clone());
@@ -127,7 +128,7 @@ impl Entry<'_> {
         parse(&what, &text).map(Some)
     }
 
-    /// The identity with which it uses this invitation.
+    /// Returns the identity to join with, reusing the saved one where it belongs to this invitation.
     fn applicant(&self, former: Option<Saved>, invitation: &Invitation) -> anyhow::Result<Saved> {
         let invited_by = name_of(invitation);
         let same = former.filter(|saved| {
@@ -148,18 +149,19 @@ impl Entry<'_> {
     }
 }
 
-/// Reads an invitation, alone or within the command that `stint worker invite` has printed.
+/// Parses an invitation, alone or inside the command that `stint worker invite` prints.
 pub(super) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
     let in_command = text.split_whitespace().skip_while(|word| *word != "--invitation").nth(1);
     let word = stint_text::word(in_command.unwrap_or(text)).trim_matches(['\'', '"']);
     Invitation::parse(word).map_err(|why| Usage(format!("{what}: {why}")))
 }
 
-/// A new id and token.
+/// Generates a new worker ID and token.
 pub(crate) fn draw(cluster: [u8; 16]) -> anyhow::Result<Identity> {
-    let secret = || Secret::draw().map_err(|error| anyhow!("no random number: {error}"));
+    let secret = || Secret::draw().map_err(|error| anyhow!("cannot generate a token: {error}"));
     let number = secret()?.hash().0.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
-    let worker = WorkerId::new(number & WorkerId::MAX).expect("the other bits are cut off");
+    let worker =
+        WorkerId::new(number & WorkerId::MAX).expect("the number is masked to the valid range");
     Ok(Identity { worker, cluster, token: secret()?.reveal() })
 }
 
@@ -173,11 +175,11 @@ fn addresses(invitation: &Invitation) -> Vec<String> {
 
 async fn join(route: &Route, invitation: &Invitation, identity: &Identity) -> Result<(), Usage> {
     let how = match &route.tls {
-        None => "in plain text; if the replicas have certificates, give --ca FILE",
-        Some(tls) if tls.ca.is_some() => "by TLS",
+        None => "in plain text; if the replicas use TLS, pass --ca FILE",
+        Some(tls) if tls.ca.is_some() => "over TLS",
         Some(_) => {
-            "by TLS with the authorities of the system; give --ca FILE for another, or \
-             --insecure-plain-text if the replicas have no certificates"
+            "over TLS with the system's CAs; pass --ca FILE for a private CA, or \
+             --insecure-plain-text if the replicas do not use TLS"
         }
     };
     tracing::info!(worker = %identity.worker, "joining {how}");

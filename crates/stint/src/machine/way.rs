@@ -1,4 +1,4 @@
-//! Which addresses a machine tries, and whether it encrypts.
+//! Chooses the addresses that a remote worker connects to, and whether it uses TLS.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -11,8 +11,8 @@ use super::home::{Home, Saved};
 use crate::config::Machine;
 use crate::limits::ADDRESSES_LOOK;
 
-/// The way by the addresses of the configuration and those that are `known` besides. Plain text stays on
-/// loopback, unless an operator says otherwise.
+/// Builds a route from the configured and the `known` addresses. Plain text is limited to loopback unless it
+/// is explicitly allowed.
 pub(super) fn route(config: &Machine, known: &[String]) -> Route {
     let first = if config.addresses.is_empty() { known } else { &config.addresses };
     let is_unsaid = config.tls.is_none() && !config.is_plain_allowed;
@@ -28,13 +28,13 @@ pub(super) fn route(config: &Machine, known: &[String]) -> Route {
     }
 }
 
-/// Where links in notifications lead, if nobody says.
+/// Returns the default base URL for links in notifications.
 pub(super) fn page_url(route: &Route) -> String {
     let scheme = if route.tls.is_some() { "https" } else { "http" };
     format!("{scheme}://{}", route.addresses.first().map_or("", String::as_str))
 }
 
-/// Saves the addresses of new replicas: at the next start those of the invitation may all be gone.
+/// Saves the addresses of new replicas, because those in the invitation may all be gone by the next start.
 pub(super) async fn remember(cluster: &Cluster, home: &Home, saved: &mut Saved) -> Infallible {
     let mut seen: BTreeSet<_> = saved.addresses.iter().cloned().collect();
     loop {
@@ -45,9 +45,9 @@ pub(super) async fn remember(cluster: &Cluster, home: &Home, saved: &mut Saved) 
             continue;
         }
         saved.learn(&new);
-        // This may wait for the disk: the worker has other threads.
+        // Blocking on the disk is acceptable here, because the worker runs on other threads.
         if let Err(error) = home.save(saved) {
-            tracing::warn!(error = format!("{error:#}"), "addresses of replicas are not saved");
+            tracing::warn!(error = format!("{error:#}"), "failed to save replica addresses");
         }
     }
 }

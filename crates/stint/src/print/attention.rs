@@ -1,4 +1,4 @@
-//! What needs somebody, with the commands to go on; checks, notifiers and notifications.
+//! Output of `stint status`, and of checks, notifiers and notifications.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use crate::args::Output;
 use crate::local;
 
 impl Printer {
-    /// What needs somebody.
+    /// Prints the items that need attention.
     pub(crate) fn attention(self, found: &v0::GetAttentionResponse) -> Result<(), Error> {
         match self.0 {
-            Output::Table if found.items.is_empty() => line("nothing needs you"),
+            Output::Table if found.items.is_empty() => line("nothing needs attention"),
             Output::Table => {
                 let more = found.left_out.iter();
                 let more = more.map(|(kind, count)| format!("{:10}and {count} more", plain(kind)));
@@ -22,7 +22,6 @@ impl Printer {
         }
     }
 
-    /// Checks.
     pub(crate) fn checks(self, checks: &[v0::Check]) -> Result<(), Error> {
         let head = ["check", "status", "last success", "failing", "expected by", "url"];
         self.rows("checks", checks, &head, |check| {
@@ -38,7 +37,7 @@ impl Printer {
         })
     }
 
-    /// A check that has just reported. People are told nothing: cron would mail it to them.
+    /// Prints a check after a report. Table format prints nothing, because cron would mail the output.
     pub(crate) fn reported(self, check: &v0::Check) -> Result<(), Error> {
         match self.0 {
             Output::Table => Ok(()),
@@ -46,19 +45,20 @@ impl Printer {
         }
     }
 
-    /// The new URL of a check, which nobody is told again.
+    /// Prints a check's new URL, which cannot be retrieved later.
     pub(crate) fn check_url(self, url: &str) -> Result<(), Error> {
         match self.0 {
             Output::Table => {
-                note("GET or POST reports a success; add /start, /fail or /$? for the others.");
-                note("A former URL no longer works. This one is shown this once:");
+                note(
+                    "GET or POST reports a success; append /start, /fail or /$? for other events.",
+                );
+                note("Any previous URL no longer works. This one is shown only once:");
                 line(url)
             }
             Output::Json => json(&BTreeMap::from([("url", url)])),
         }
     }
 
-    /// Notifiers.
     pub(crate) fn notifiers(self, notifiers: &[v0::Notifier]) -> Result<(), Error> {
         let head = ["notifier", "kind", "action", "pending", "last sent", "failing", "problem"];
         self.rows("notifiers", notifiers, &head, |notifier| {
@@ -75,7 +75,7 @@ impl Printer {
         })
     }
 
-    /// The jobs that tell of a job.
+    /// Prints the notification jobs about a job.
     pub(crate) fn notifications(self, jobs: &[v0::Job]) -> Result<(), Error> {
         let name = if self.0 == Output::Json { "jobs" } else { "notifications" };
         self.rows(name, jobs, &["job", "notifier", "event", "status", "at"], |job| {
@@ -104,7 +104,7 @@ impl Printer {
     }
 }
 
-/// Its kind at the left edge, so that `grep` finds it, and all else beside and below that.
+/// Formats an item with its kind at the start of the line, for `grep`, and everything else indented.
 fn item(item: &v0::AttentionItem) -> String {
     let since = item.since.map(|since| format!("since {}", local::brief(&since)));
     let success = item.health.as_ref().map(|health| match health.last_success {
@@ -118,7 +118,7 @@ fn item(item: &v0::AttentionItem) -> String {
     lines.join("\n")
 }
 
-/// What one would type next.
+/// Returns the commands to suggest for an item.
 fn commands(item: &v0::AttentionItem) -> Vec<String> {
     let [action, name, job, worker] =
         [&item.action, &item.name, &item.job_id, &item.worker_id].map(|text| shell_word(text));
@@ -153,7 +153,7 @@ fn commands(item: &v0::AttentionItem) -> Vec<String> {
     all
 }
 
-/// How often and since when it has failed, or that its success is missing.
+/// Describes a streak of failures or a missing success, if there is one.
 pub(super) fn failing(health: &v0::Health, shown: fn(&Timestamp) -> String) -> Option<String> {
     let failed =
         health.failing_since.map(|at| format!("{}x since {}", health.failures, shown(&at)));
@@ -165,7 +165,7 @@ fn brief(at: Option<Timestamp>) -> String {
     at.as_ref().map_or_else(|| "-".to_owned(), local::brief)
 }
 
-/// A name as one word of a command that can be copied: that of a notifier's action has a blank.
+/// Quotes a name for use in a shell command. A notifier's action name contains a space.
 pub(crate) fn shell_word(text: &str) -> String {
     stint_import::quoted(&plain(text))
 }

@@ -1,4 +1,4 @@
-//! Answers as files: the JSON that `--output json` prints, indented.
+//! API responses as files for the debug bundle: the JSON of `--output json`, indented.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -27,7 +27,7 @@ pub(crate) fn settings(settings: &v0::ClusterSettings) -> String {
     text(settings)
 }
 
-/// Without what their jobs are told.
+/// Omits the crons' job parameters, which may be sensitive.
 pub(crate) fn crons(crons: &[v0::Cron]) -> String {
     let mut all = serde_json::to_value(under("crons", crons)).unwrap_or_default();
     let each = all.get_mut("crons").and_then(Value::as_array_mut).into_iter().flatten();

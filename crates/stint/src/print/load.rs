@@ -1,4 +1,4 @@
-//! The figures of a measurement.
+//! Formats benchmark results.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -7,47 +7,44 @@ use serde_json::{Map, Value, json};
 
 use super::table;
 
-/// One figure: what it is, and how much.
+/// One benchmark result.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Row {
-    /// As JSON names it.
+    /// The name in JSON, without its unit.
     pub(crate) name: Cow<'static, str>,
-    /// As people read it.
+    /// The label in the table.
     pub(crate) what: String,
     pub(crate) value: Unit,
 }
 
-/// How much of what.
+/// A value with its unit.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Unit {
-    /// So many.
     Count(u64),
-    /// So many a second.
     PerSecond(f64),
-    /// So long.
+    /// Elapsed time.
     Took(Duration),
-    /// So much of a processor's time.
+    /// CPU time.
     Processor(Duration),
-    /// So many bytes.
     Bytes(u64),
 }
 
-/// Which way a figure gets better.
+/// The direction in which a result improves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Better {
     More,
     Less,
 }
 
-/// A figure beside the one of another run.
+/// A result compared with the same result of another run.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Compared {
-    /// As JSON names it, with its unit.
+    /// The name in JSON, including its unit.
     pub(crate) name: String,
     pub(crate) before: f64,
-    /// This run's in terms of the other's.
+    /// This run's value divided by the other's.
     pub(crate) ratio: f64,
-    /// How many times worse it is than before; below 1 it is better.
+    /// The factor by which the result got worse. Below 1, it improved.
     pub(crate) worse: f64,
 }
 
@@ -66,8 +63,8 @@ impl Row {
         Self { name: name.into(), what: what.into(), value }
     }
 
-    /// Its name in JSON, which ends with its unit, and its number. Times are in milliseconds, rates
-    /// are per second.
+    /// Returns the JSON name, which ends with the unit, and the value. Times are in milliseconds and rates
+    /// per second.
     pub(crate) fn figure(&self) -> (String, f64) {
         let name = &self.name;
         match self.value {
@@ -78,7 +75,7 @@ impl Row {
         }
     }
 
-    /// Which way it gets better; nothing if it is neither good nor bad.
+    /// Returns the direction in which the result improves, or `None` for a plain count.
     pub(crate) fn better(&self) -> Option<Better> {
         match self.value {
             Unit::Count(_) => None,
@@ -133,7 +130,7 @@ fn text(value: Unit) -> String {
     }
 }
 
-/// A number of the same unit.
+/// Formats a number in the same unit as `unit`.
 fn like(unit: Unit, number: f64) -> String {
     match unit {
         Unit::Count(_) => format!("{number:.0}"),
@@ -144,7 +141,7 @@ fn like(unit: Unit, number: f64) -> String {
     }
 }
 
-/// Milliseconds, to a tenth of a microsecond.
+/// Converts to milliseconds, rounded to a tenth of a microsecond.
 fn ms(time: Duration) -> f64 {
     (time.as_secs_f64() * 10_000_000.0).round() / 10_000.0
 }
@@ -152,7 +149,7 @@ fn ms(time: Duration) -> f64 {
 #[expect(
     clippy::as_conversions,
     clippy::cast_precision_loss,
-    reason = "no count of a measurement is near 2^53"
+    reason = "benchmark counts are far below 2^53"
 )]
 fn number(count: u64) -> f64 {
     count as f64

@@ -1,4 +1,4 @@
-//! Workers with what is wrong with them, and invitations for more.
+//! Output of `stint worker list` and `stint worker invite`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::limits::WARNED_WORKERS_SHOWN;
 use crate::local;
 
 impl Printer {
-    /// Workers, and beside them their warnings and who was turned away.
+    /// Prints the workers, with their warnings and any rejected connections on standard error.
     pub(crate) fn workers(self, list: &v0::ListWorkersResponse) -> Result<(), Error> {
         if self.0 == Output::Json {
             return json(list);
@@ -26,7 +26,7 @@ impl Printer {
         }
         if let Some(total) = list.total.filter(|_| !list.next.is_empty()) {
             note(&format!(
-                "{} of {total} workers; --after {} has more",
+                "{} of {total} workers; --after {} shows the next page",
                 list.workers.len(),
                 list.next
             ));
@@ -34,7 +34,8 @@ impl Printer {
         Ok(())
     }
 
-    /// The command to run on the new machine. `is_local` says that all replicas have loopback addresses.
+    /// Prints the command to run on the new machine. `is_local` means that all replicas have loopback
+    /// addresses.
     pub(crate) fn worker_invitation(
         self,
         invited: &v0::InviteWorkerResponse,
@@ -46,7 +47,9 @@ impl Printer {
         }
         let until = invited.expires_at.as_ref().map(local::in_full).unwrap_or_default();
         let machines = counted(invited.uses, "machine");
-        note(&format!("{machines} can join with this until {until}; it is shown this once:"));
+        note(&format!(
+            "{machines} can join with this command until {until}; it is shown only once:"
+        ));
         let command = format!("stint worker run --invitation {}", shell_word(&invited.invitation));
         if let Some(ca) = ca {
             line(&format!("{command} --ca {}", shell_word(&ca.to_string_lossy())))?;
@@ -63,7 +66,7 @@ impl Printer {
     }
 }
 
-/// A line for each warning, with the workers that have it: a thousand may lack the same program.
+/// Returns one line per distinct warning, because a thousand workers may lack the same program.
 fn warnings(workers: &[v0::Worker]) -> Vec<String> {
     let mut all: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for worker in workers {

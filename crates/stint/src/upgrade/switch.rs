@@ -50,7 +50,7 @@ pub(crate) enum End {
     Upgrade(Switch, Reasons),
 }
 
-/// The inheritance of a program that was started by an upgrade.
+/// The state inherited by a program that was started by an upgrade.
 pub(crate) struct Resumed {
     handover: Option<Handover>,
     stream: OwnedFd,

@@ -1,4 +1,4 @@
-//! Many machines in this process. Each is the real worker on a connection of its own; only its runs are no
+//! Many remote workers in one process. Each is a real worker with its own connection, but its runs start no
 //! processes.
 
 use std::future::{pending, ready};
@@ -24,16 +24,16 @@ use crate::exit::Usage;
 use crate::limits::LOOK_PAUSE;
 use crate::{config, machine, print};
 
-/// An action whose runs end at once.
+/// An action whose runs finish immediately.
 pub(super) const BRIEF: &str = "bench-brief";
 
-/// One whose runs never end by themselves. A worker has room for one.
+/// An action whose runs never finish. Each worker has capacity for one.
 pub(super) const ENDLESS: &str = "bench-endless";
 
 pub(super) struct Fleet {
     workers: Vec<(Worker, Cluster)>,
     config: Config,
-    /// What these workers have and no others.
+    /// A label that only these workers have.
     label: String,
     starts: mpsc::UnboundedReceiver<Instant>,
     broken: Arc<AtomicU64>,
@@ -42,7 +42,7 @@ pub(super) struct Fleet {
 
 impl Fleet {
     pub(super) fn new(ttl: Duration) -> anyhow::Result<Self> {
-        let dir = tempfile::tempdir().context("no temporary directory")?;
+        let dir = tempfile::tempdir().context("cannot create a temporary directory")?;
         let file = dir.path().join("actions.toml");
         let actions = format!(
             "[actions.{BRIEF}]\ncommand = [\"true\"]\n\
@@ -64,22 +64,23 @@ impl Fleet {
         Ok(Self { workers: Vec::new(), config, label, starts, broken, _dir: dir })
     }
 
-    /// Returns when so many have joined and live.
+    /// Joins `count` workers and waits until they are all live.
     pub(super) async fn join(&mut self, target: &Target, count: u16) -> anyhow::Result<()> {
-        print::note(&format!("{count} workers join"));
+        print::note(&format!("joining {count} workers"));
         stint_gateway::raise_open_files();
         let client = target.client()?;
         let asked = v0::InviteWorkerRequest { uses: Some(count.into()), ..Default::default() };
         let invitation = Invitation::parse(&client.invite_worker(asked).await?.invitation)
-            .map_err(|why| anyhow!("the invitation: {why}"))?;
+            .map_err(|why| anyhow!("invalid invitation: {why}"))?;
         let one = async || {
             let identity = machine::draw(invitation.cluster)?;
             let secret = invitation.secret.reveal();
             let began = Instant::now();
-            // One whose answer is lost may have joined, and would be left in the list.
+            // Retry, because a join whose response was lost may have succeeded and would leave a stray
+            // worker.
             while let Err(error) = stint_dispatch::join(&target.route, &secret, &identity).await {
                 let may_pass = matches!(error, stint_work::Error::Unavailable(_));
-                ensure!(may_pass && began.elapsed() < WAIT_MAX, "a worker cannot join: {error}");
+                ensure!(may_pass && began.elapsed() < WAIT_MAX, "a worker failed to join: {error}");
             }
             let link = stint_dispatch::connect(target.route.clone(), identity);
             let cluster = Arc::clone(&link.cluster);
@@ -98,34 +99,34 @@ impl Fleet {
             if live >= u64::try_from(self.workers.len())? {
                 return Ok(());
             }
-            ensure!(began.elapsed() < WAIT_MAX, "only {live} of {count} workers have come to life");
+            ensure!(began.elapsed() < WAIT_MAX, "only {live} of {count} workers became live");
             sleep(LOOK_PAUSE).await;
         }
     }
 
-    /// A job that only these workers may run.
+    /// Returns a job that only these workers can run.
     pub(super) fn job(&self, action: &str) -> v0::SubmitJobRequest {
         let (action, r#where) = (action.to_owned(), self.label.clone());
         v0::SubmitJobRequest { action, r#where, ..Default::default() }
     }
 
-    /// When the next run of [`BRIEF`] or [`ENDLESS`] began.
+    /// Waits for the next run of [`BRIEF`] or [`ENDLESS`] and returns its start time.
     pub(super) async fn next_start(&mut self) -> anyhow::Result<Instant> {
         let start = timeout(WAIT_MAX, self.starts.recv()).await;
-        start.ok().flatten().context("a job has not begun on any worker")
+        start.ok().flatten().context("timed out waiting for a job to start on a worker")
     }
 
-    /// A job that ran twice must not pass for the next.
+    /// Discards pending start times, so that a job's second attempt is not mistaken for the next job.
     pub(super) fn forget_starts(&mut self) {
         while self.starts.try_recv().is_ok() {}
     }
 
-    /// How many runs of [`ENDLESS`] have been ended.
+    /// Returns how many runs of [`ENDLESS`] were interrupted.
     pub(super) fn broken_runs(&self) -> u64 {
         self.broken.load(Ordering::Relaxed)
     }
 
-    /// Where each worker is connected, or was last.
+    /// Returns the replica address that each worker is or was last connected to.
     pub(super) fn replicas(&self) -> Vec<String> {
         self.workers
             .iter()
@@ -133,7 +134,7 @@ impl Fleet {
             .collect()
     }
 
-    /// Leaves no worker in the cluster's list.
+    /// Shuts down and revokes all workers.
     pub(super) async fn leave(self, client: &Client) -> anyhow::Result<()> {
         print::note(&format!("revoking {} workers", self.workers.len()));
         let leaving =
@@ -143,7 +144,7 @@ impl Fleet {
             });
         let left: Vec<_> = leaving.buffer_unordered(AT_ONCE_MAX).collect().await;
         let left: Result<(), _> = left.into_iter().collect();
-        left.with_context(|| format!("some workers with the label {} are left", self.label))
+        left.with_context(|| format!("failed to revoke some workers with the label {}", self.label))
     }
 }
 
@@ -172,7 +173,7 @@ impl Runner for Runs {
     }
 }
 
-/// Counts the end of a run.
+/// Increments a counter when the run that holds it is dropped.
 struct Counted(Arc<AtomicU64>);
 
 impl Drop for Counted {

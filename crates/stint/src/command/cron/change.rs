@@ -1,4 +1,4 @@
-//! What `stint cron put` changes in a cron that is there, and whether that is wanted.
+//! Shows and confirms the changes that `stint cron put` makes to an existing cron.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use stint_schedule::Schedule;
 use super::Caller;
 use crate::{command, print};
 
-/// Whether the cron is to be put. One that is there and would change is shown before; on a terminal somebody
-/// has to agree, unless that was said already. A script goes on as it does.
+/// Returns whether to go ahead. Changes to an existing cron are printed, and on a terminal they need
+/// confirmation unless `--yes` was given.
 pub(super) async fn is_wanted(
     caller: &Caller,
     wanted: &v0::PutCronRequest,
@@ -27,17 +27,16 @@ pub(super) async fn is_wanted(
     }
     let name = if former.name.is_empty() { String::new() } else { format!(" \"{}\"", former.name) };
     print::note(&format!(
-        "{} has a cron{name}, of which this changes\n{}",
+        "{} already has a cron{name}, which would change:\n{}",
         former.action,
         changes.join("\n")
     ));
-    Ok(is_agreed || command::is_agreed("Change it? Write yes:")?)
+    Ok(is_agreed || command::is_agreed("Change it? Type yes to confirm:")?)
 }
 
-/// A line for each thing that differs, with what it is and what it becomes.
+/// Returns one line for each changed field, with its old and new value.
 fn changes(former: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
-    // The cluster keeps a time zone that stands in front of a schedule beside it. What is no schedule it
-    // refuses itself.
+    // The cluster stores a `CRON_TZ=` prefix as the time zone. Invalid schedules are left for it to reject.
     let read = Schedule::parse(&wanted.schedule, Some(&wanted.time_zone)).ok();
     let schedule = read.as_ref().map_or(wanted.schedule.as_str(), Schedule::text);
     let time_zone = match &read {
@@ -89,14 +88,14 @@ fn changes(former: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
 }
 
 fn retries(count: u32, is_none: bool) -> String {
-    if count == 0 && !is_none { "as its action says".to_owned() } else { count.to_string() }
+    if count == 0 && !is_none { "the action's default".to_owned() } else { count.to_string() }
 }
 
 fn listed(map: &BTreeMap<String, impl std::fmt::Display>) -> String {
     map.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ")
 }
 
-/// Calendars, which are in no order where they are wanted.
+/// Joins calendar names in sorted order, because their order does not matter.
 fn names(calendars: &[String]) -> String {
     let calendars: BTreeSet<_> = calendars.iter().map(String::as_str).collect();
     calendars.into_iter().collect::<Vec<_>>().join(", ")

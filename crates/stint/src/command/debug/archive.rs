@@ -1,4 +1,4 @@
-//! The archive: files of text in a compressed tar, without what looks like a token.
+//! Writes the debug bundle: a compressed tar of text files with tokens redacted.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -10,16 +10,16 @@ use anyhow::Context as _;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-/// Bytes of one file: the rest of a longer one is left out.
+/// Maximum size of one file. Longer files are truncated.
 const FILE_BYTES_MAX: usize = 4 << 20;
 
-/// How tokens begin, and how many characters of base64 follow.
+/// The prefix of a token, and the number of base64 characters after it.
 const TOKEN: (&str, usize) = ("stint_", 43);
 
-/// What stands in the place of a token.
+/// The replacement for a redacted token.
 const HIDDEN: &str = "(hidden)";
 
-/// One file, or why there is none.
+/// One file's name and content, or the reason why it is missing.
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) name: String,
@@ -43,22 +43,23 @@ impl Part {
 /// An archive that is being written.
 pub(super) struct Archive<'a> {
     file: PathBuf,
-    /// The directory in it that has all files.
+    /// The top-level directory inside the archive.
     name: &'a str,
-    /// The token of whoever calls.
+    /// The caller's token, to be redacted.
     token: Option<&'a str>,
     tar: tar::Builder<GzEncoder<File>>,
 }
 
 impl<'a> Archive<'a> {
-    /// For its owner alone, at a path where nothing is.
+    /// Creates an archive that only its owner can read. Fails if the path exists.
     pub(super) fn create(
         path: &Path,
         name: &'a str,
         token: Option<&'a str>,
     ) -> anyhow::Result<Self> {
         let opened = File::options().write(true).create_new(true).mode(0o600).open(path);
-        let file = opened.with_context(|| format!("{}: it cannot be created", path.display()))?;
+        let file =
+            opened.with_context(|| format!("{}: cannot create the archive", path.display()))?;
         let tar = tar::Builder::new(GzEncoder::new(file, Compression::default()));
         Ok(Self { file: path.to_owned(), name, token, tar })
     }
@@ -70,7 +71,7 @@ impl<'a> Archive<'a> {
         let (text, rest) = text.split_at(end);
         let mut bytes = Cow::Borrowed(text.as_bytes());
         if !rest.is_empty() {
-            let note = format!("\n({} bytes more are left out)\n", rest.len());
+            let note = format!("\n({} more bytes truncated)\n", rest.len());
             bytes.to_mut().extend_from_slice(note.as_bytes());
         }
         let mut header = tar::Header::new_gnu();
@@ -80,17 +81,17 @@ impl<'a> Archive<'a> {
         header.set_mtime(now.as_secs());
         let path = format!("{}/{}", self.name, part.name);
         let added = self.tar.append_data(&mut header, path, &*bytes);
-        added.with_context(|| format!("{}: it cannot be written", self.file.display()))
+        added.with_context(|| format!("{}: cannot write the archive", self.file.display()))
     }
 
     pub(super) fn finish(self) -> anyhow::Result<()> {
         let end = || self.tar.into_inner()?.finish()?.sync_all();
-        end().with_context(|| format!("{}: it cannot be written", self.file.display()))
+        end().with_context(|| format!("{}: cannot write the archive", self.file.display()))
     }
 }
 
-/// The text without the token of whoever calls, and without anything else that looks like a token:
-/// replicas log none and tell none, and this is for the day on which that is not so.
+/// Redacts the caller's token and anything else that looks like one. Replicas never log or return tokens, so
+/// this is a second line of defence.
 fn scrubbed<'t>(text: &'t str, token: Option<&str>) -> Cow<'t, str> {
     let text = match token.filter(|token| !token.is_empty() && text.contains(*token)) {
         Some(token) => Cow::Owned(text.replace(token, HIDDEN)),
@@ -144,6 +145,6 @@ mod tests {
         assert_eq!(entries.len(), 1);
         let size = usize::try_from(entries[0].size()).unwrap();
         assert!((FILE_BYTES_MAX..FILE_BYTES_MAX + 64).contains(&size), "{size}");
-        assert!(Archive::create(&path, "a", None).is_err(), "nothing is written over");
+        assert!(Archive::create(&path, "a", None).is_err(), "must not overwrite");
     }
 }

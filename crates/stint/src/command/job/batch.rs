@@ -1,4 +1,4 @@
-//! `stint job submit --from`: the whole file is checked, and then sent batch by batch.
+//! `stint job submit --from`: validates the whole file, then submits it in batches.
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub(super) async fn submit(
         let answer = caller.client.submit_all(batch).await.map_err(|error| {
             let (done, jobs) = (jobs.len(), counted(total, "job"));
             print::note(&format!(
-                "stopped after {done} of {jobs}; the same command again submits only the rest"
+                "stopped after {done} of {jobs}; run the same command again to submit the rest"
             ));
             with_line(error, from, &lines)
         });
@@ -37,7 +37,7 @@ pub(super) async fn submit(
         }
     }
     let summary = summary(&jobs);
-    // Only now: a reader that goes away, as `head` does, must not end the submission.
+    // Print only now, so that a reader that exits early, such as `head`, cannot abort the submission.
     let printed = match caller.printer.0 {
         Output::Table => {
             print::text(&jobs.iter().flat_map(|job| [job.id.as_str(), "\n"]).collect::<String>())
@@ -49,7 +49,7 @@ pub(super) async fn submit(
     Ok(Exit::Done)
 }
 
-/// How many of the first jobs one request takes: at least one.
+/// Returns how many of the leading jobs fit in one request, and at least one.
 fn within_one_batch(jobs: &[OnLine<v0::SubmitJobRequest>]) -> usize {
     let mut bytes = 0;
     let fitting = jobs.iter().take(BATCH_MAX).take_while(|(_, job)| {
@@ -59,7 +59,7 @@ fn within_one_batch(jobs: &[OnLine<v0::SubmitJobRequest>]) -> usize {
     fitting.count().max(1)
 }
 
-/// The cluster names a job by its place in the batch, and people know it by its line.
+/// Replaces the batch index in the cluster's error with the job's line in the file.
 fn with_line(mut error: Error, from: &Path, lines: &[usize]) -> Error {
     if let Error::Refused { message, .. } = &mut error
         && let Some((index, why)) = message.strip_prefix("jobs[").and_then(|it| it.split_once(']'))
@@ -77,7 +77,5 @@ fn summary(jobs: &[v0::SubmittedJob]) -> String {
     if old == 0 {
         return new;
     }
-    format!(
-        "{new}, {old} there already; to run a file a second time, give it a new --idempotency-key"
-    )
+    format!("{new}, {old} already submitted; to run a file again, use a new --idempotency-key")
 }

@@ -1,7 +1,8 @@
-//! A file of jobs: JSON Lines, and what people save in its place, such as an array or the output of `jq`.
+//! Parses a file of jobs: JSON Lines, a JSON array, or concatenated objects as printed by `jq`.
 //!
-//! A job without a key gets one from the name of the file, its own content, and how many equal jobs stand
-//! before it. Its line is no part of that, so a file can be corrected, extended or sorted and submitted again.
+//! A job without an idempotency key gets one from the file name, its content and the number of identical jobs
+//! before it. The line number is not included, so a file can be corrected, extended or sorted and then
+//! resubmitted.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,15 +17,15 @@ use crate::exit::Usage;
 use crate::limits::WRONG_JOBS_SHOWN;
 use crate::print::{counted, plain};
 
-/// Something with the line on which it begins.
+/// A value with the line on which it starts.
 pub(super) type OnLine<T> = (usize, T);
 
-/// What messages call the file.
+/// Returns the file's name for messages.
 pub(super) fn name(file: &Path) -> String {
     if file.as_os_str() == "-" { "standard input".to_owned() } else { file.display().to_string() }
 }
 
-/// All jobs of a file, completed by `defaults`, each with a key.
+/// Reads all jobs, filling in `defaults` and idempotency keys.
 pub(super) fn read(
     file: &Path,
     defaults: &SubmitJobRequest,
@@ -37,7 +38,7 @@ pub(super) fn read(
     };
     let text = text.map_err(|error| {
         let is_large = matches!(error, stint_text::Error::TooLarge);
-        let advice = if is_large { "; cut it into parts, as by `split -C 60m`" } else { "" };
+        let advice = if is_large { "; split it, for example with `split -C 60m`" } else { "" };
         Usage(format!("{name}: {error}{advice}"))
     })?;
     let scope = match defaults.idempotency_key.as_bytes() {
@@ -69,7 +70,7 @@ fn jobs(
             Ok(job) if job.idempotency_key.is_empty() => {
                 let hash: [u8; 32] =
                     scope.clone().chain_update(job.encode_to_vec()).finalize().into();
-                let hash = u128::from_be_bytes(*hash.first_chunk().expect("it has 32 bytes"));
+                let hash = u128::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
                 let number = equals.entry(hash).and_modify(|count| *count += 1).or_default();
                 let idempotency_key = format!("{hash:032x}.{number}");
                 jobs.push((line, SubmitJobRequest { idempotency_key, ..job }));
@@ -81,7 +82,7 @@ fn jobs(
     if wrong.is_empty() { Ok(jobs) } else { Err(wrong) }
 }
 
-/// The JSON objects of a text. Between them may be blanks, commas, comments, and the brackets of arrays.
+/// Splits a text into JSON objects, skipping whitespace, commas, comments and array brackets.
 fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
     let (mut all, mut line, mut array) = (Vec::new(), 1, None);
     while let Some(first) = rest.chars().next() {
@@ -96,7 +97,7 @@ fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
                 1
             }
             _ if first == '#' || rest.starts_with("//") => rest.find('\n').unwrap_or(rest.len()),
-            // The separator of RFC 7464, and the end of a file of DOS.
+            // Also skip the RFC 7464 record separator and the DOS end-of-file marker.
             ',' | '\u{1e}' | '\u{1a}' => 1,
             _ if first.is_whitespace() => first.len_utf8(),
             _ => {
@@ -112,27 +113,27 @@ fn objects(mut rest: &str) -> Result<Vec<OnLine<&str>>, OnLine<String>> {
         line += piece.matches('\n').count();
     }
     array.map_or(Ok(all), |line| {
-        Err((line, "this [ is never closed; is the file cut off?".to_owned()))
+        Err((line, "this [ is never closed; is the file truncated?".to_owned()))
     })
 }
 
-/// How long the object is that a text begins with, on this line.
+/// Returns the length of the object at the start of `text`. `line` is used in errors.
 fn object_bytes(text: &str, line: usize) -> Result<usize, OnLine<String>> {
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let Some(Err(error)) = values.next() else { return Ok(values.byte_offset()) };
     if error.is_eof() {
-        return Err((line, "the file ends within this job; is it cut off?".to_owned()));
+        return Err((line, "the file ends in the middle of this job; is it truncated?".to_owned()));
     }
     let why = error.to_string();
     let why = why.split(" at line ").next().unwrap_or_default();
     let place = match error.line() {
-        0 | 1 => format!("at its byte {}", error.column()),
+        0 | 1 => format!("at byte {}", error.column()),
         lines => format!("on line {}", line + lines - 1),
     };
-    Err((line, format!("this job is not JSON: {why} {place}")))
+    Err((line, format!("invalid JSON: {why} {place}")))
 }
 
-/// With what the command line says of all that the job leaves out.
+/// Fills in the job's missing fields from the command line.
 fn completed(
     mut job: SubmitJobRequest,
     defaults: &SubmitJobRequest,
@@ -150,7 +151,7 @@ fn completed(
     }
     if job.action.is_empty() {
         return Err(
-            "no \"action\"; add it, or name one for all: stint job submit ACTION --from FILE"
+            "no \"action\"; add one, or give a default: stint job submit ACTION --from FILE"
                 .to_owned(),
         );
     }
@@ -191,7 +192,7 @@ mod tests {
     fn a_mistake_is_told_with_the_line_of_its_job() {
         for (text, words) in [
             ("{\"action\":\"a\"\n{\"action\":\"b\"}", "on line 4"),
-            ("{\"action\":\"a", "cut off"),
+            ("{\"action\":\"a", "truncated"),
             ("[{\"action\":\"a\"},\n", "never closed"),
             ("action,retries", "expected a job"),
             ("{}", "no \"action\""),

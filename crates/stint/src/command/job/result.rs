@@ -18,7 +18,7 @@ pub(super) async fn run(caller: &Caller, id: &str, waits: bool) -> anyhow::Resul
     let id = ids::job(caller, id).await?;
     let job = if waits { wait(caller, &id).await? } else { caller.client.get_job(&id).await? };
     if !waits && !is_over(&job) {
-        print::note(&format!("{}; --wait waits for its result", progress(&job)));
+        print::note(&format!("{}; use --wait to wait for the result", progress(&job)));
         return Ok(Exit::TimedOut);
     }
     let exit = Exit::of_job(&job);
@@ -48,12 +48,12 @@ fn of_success(job: &v0::Job) -> anyhow::Result<()> {
             let elsewhere = || format!("{}, and cannot be read here", whereabouts(job, file));
             print::raw(opened(file).with_context(elsewhere)?)?;
         }
-        (None, None) => print::note(&format!("job {}: it has left no result", job.id)),
+        (None, None) => print::note(&format!("job {} has no result", job.id)),
     }
     Ok(())
 }
 
-/// Nothing goes to standard output: a script would take the traceback for the result.
+/// Prints a failed job's result to standard error, so that scripts do not mistake a traceback for the result.
 fn of_failure(job: &v0::Job) {
     if let Some(reason) = &job.result {
         print::note(reason.trim_end());
@@ -69,18 +69,24 @@ fn of_failure(job: &v0::Job) {
 fn whereabouts(job: &v0::Job, file: &v0::ResultReference) -> String {
     let (bytes, location) = (file.bytes, plain(&file.location));
     format!(
-        "job {}: its result has {bytes} bytes and is in {location} on worker {}",
+        "job {}: the result ({bytes} bytes) is stored in {location} on worker {}",
         job.id, job.worker_id
     )
 }
 
-/// The file, if this machine has it too. A worker names it, so only its checksum makes it the result.
+/// Opens the result file if this machine has it. The path comes from a worker, so its checksum must match.
 fn opened(reference: &v0::ResultReference) -> anyhow::Result<Take<File>> {
     let found = fs::metadata(&reference.location)?;
-    ensure!(found.is_file() && found.len() == reference.bytes, "the file has another size");
+    ensure!(
+        found.is_file() && found.len() == reference.bytes,
+        "the local file has a different size"
+    );
     let (mut file, mut hash) = (File::open(&reference.location)?, Sha256::new());
     io::copy(&mut (&file).take(reference.bytes), &mut hash)?;
-    ensure!(format!("{:x}", hash.finalize()) == reference.sha256, "the file has another checksum");
+    ensure!(
+        format!("{:x}", hash.finalize()) == reference.sha256,
+        "the local file has a different checksum"
+    );
     file.rewind()?;
     Ok(file.take(reference.bytes))
 }

@@ -1,4 +1,4 @@
-//! The layers of a configuration: which one wins, and what is said of a mistake in each.
+//! Tests of override precedence and of errors in each layer.
 
 use std::time::Duration;
 
@@ -32,12 +32,12 @@ command = ["echo", "{param:what}"]
 environment = { TOKEN = "hunter2" }
 "#;
 
-/// The configuration of FILE under these variables and flags, and as it is shown.
+/// Loads `FILE` with these overrides, and returns the configuration and its rendered form.
 fn load(variables: &[(&str, &str)], set: &[(&str, &str)]) -> Result<(Config, String), Error> {
     load_text(FILE, variables, set)
 }
 
-/// The same of another text.
+/// Like [`load`], for any file contents.
 fn load_text(
     said: &str,
     variables: &[(&str, &str)],
@@ -51,11 +51,11 @@ fn load_text(
         set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let mut text = Layers::of(&file, variables, &set)?.read()?;
     let config = check::config(text.source())?;
-    text.add_defaults().expect("it was read before");
+    text.add_defaults().expect("the text was already parsed");
     Ok((config, show::text(text.source(), show::Reader::Program)?))
 }
 
-/// The line that shows this key.
+/// Returns the line that shows `key`.
 fn line<'a>(shown: &'a str, key: &str) -> &'a str {
     let begin = format!("{key} = ");
     shown.lines().find(|line| line.starts_with(&begin)).unwrap_or_else(|| panic!("{key}: {shown}"))
@@ -75,7 +75,11 @@ fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
         assert_eq!(config.timing.heartbeat, Duration::from_millis(expected_ms));
         let line = line(&shown, "heartbeat");
         assert!(line.ends_with(origin), "{line}");
-        assert_eq!(config.timing.election_min, Duration::from_millis(400), "the file's stays");
+        assert_eq!(
+            config.timing.election_min,
+            Duration::from_millis(400),
+            "the file's value is kept"
+        );
         let default = self::line(&shown, "election_max");
         assert!(default.ends_with("# default"), "{default}");
     }
@@ -87,7 +91,7 @@ fn a_value_is_a_text_or_toml_as_its_key_wants_it() {
         client_address = "127.0.0.1:7400" }]"#;
     let (config, _) = load(
         &[
-            // Digits alone, and yet no numbers.
+            // These consist of digits but are strings.
             ("STINT_REPLICA__ID", "123456789012"),
             ("STINT_CLUSTER__ID", "11111111111111111111111111111111"),
             ("STINT_CLUSTER__MEMBERS", members),
@@ -103,7 +107,7 @@ fn a_value_is_a_text_or_toml_as_its_key_wants_it() {
     assert_eq!(config.cluster, [0x11; 16]);
     assert!(config.gateway.is_open);
     assert_eq!(config.log.format, LogFormat::Json);
-    assert_eq!(config.timing.election_min, Duration::from_millis(400), "empty is as if unset");
+    assert_eq!(config.timing.election_min, Duration::from_millis(400), "empty means unset");
     let worker = config.worker.expect("a worker");
     assert_eq!(worker.runs_max, 7);
     let amounts = ["scan", "scanCheck"].map(|name| worker.capacity.amount(name));
@@ -126,7 +130,7 @@ fn a_mistake_is_told_of_the_layer_that_made_it() {
         (&[("STINT_WORKER__RUNS_MAX", "many")], &[], "STINT_WORKER__RUNS_MAX: worker.runs_max"),
         (&[("STINT_WORKER__RUNS_MAX", "1\nx = 2")], &[], "STINT_WORKER__RUNS_MAX: worker.runs"),
         (&[("STINT_LOG", "a=b=c")], &[], "STINT_LOG: log.level"),
-        // The one who is nearest to the mistake is named where two are in it.
+        // If two layers conflict, the error points at the key that the rule is about.
         (&[], &[("raft.heartbeat", "300ms")], "stint.toml:17"),
         (&[], &[("raft.election_max", "1ms")], "--set raft.election_max: "),
         (&[], &[("raft.heartbeat.x", "1")], "--set raft.heartbeat.x: "),
@@ -178,7 +182,7 @@ fn secrets_are_shown_only_if_they_are_asked_for() {
     assert!(!shown(false).contains("hunter2") && shown(false).contains("(hidden)"));
 }
 
-/// What the parser takes in each table, from what it says when it is given something else.
+/// Returns the keys that the parser accepts in a table, taken from its error for an unknown key.
 fn taken(table: &str) -> Vec<String> {
     let with_key = match FILE.split_once(&format!("[{table}]\n")) {
         Some((before, after)) => format!("{before}[{table}]\nzzz = 1\n{after}"),
@@ -197,8 +201,8 @@ fn the_table_of_keys_has_all_that_the_file_can_have() {
     let tables: Vec<_> = error.split('"').skip(3).step_by(2).map(str::to_owned).collect();
     assert!(tables.len() > 7 && tables.iter().any(|table| table == "raft"), "{error}");
     let known: Vec<_> = keys::KEYS.iter().map(|key| key.path.to_owned()).collect();
-    // Actions have names of their own, and what webhooks may do goes with them: a replica that is told
-    // to takes up both, and the keys of the table are what it does not.
+    // Actions have arbitrary names, and `[webhook]` is reloaded with them, so the key table need not list
+    // them.
     for table in tables.iter().filter(|table| !["actions", "webhook"].contains(&table.as_str())) {
         for key in taken(table) {
             let path = format!("{table}.{key}");
@@ -213,7 +217,7 @@ fn what_the_table_of_keys_says_of_defaults_is_what_holds() {
     let all: Vec<_> =
         keys::defaults().into_iter().map(|(key, value)| (key, value.to_string())).collect();
     for (key, value) in &all {
-        // What the file says already is not there by default.
+        // Skip keys that the file sets explicitly.
         if FILE.contains(&format!("\n{} =", key.rsplit('.').next().unwrap_or_default())) {
             continue;
         }
@@ -231,7 +235,8 @@ fn a_file_of_very_many_actions_may_have_something_over_it() {
     let said = FILE.to_owned() + &many.collect::<String>();
     assert!(said.len() > 100_000);
     let set = [("raft.heartbeat", "70ms")];
-    let (config, shown) = load_text(&said, &[("STINT_LOG", "debug")], &set).expect("it is right");
+    let (config, shown) =
+        load_text(&said, &[("STINT_LOG", "debug")], &set).expect("a configuration");
     assert_eq!(config.worker.expect("a worker").actions.len(), 4_001);
     assert!(line(&shown, "heartbeat").ends_with("# --set raft.heartbeat"), "{shown}");
 }

@@ -1,10 +1,10 @@
-//! The same configuration, as editors, browsers and Windows save it; and files that it names.
+//! Tests of file encodings, of the separate actions file, and of host checks.
 
 use std::fs;
 
 use super::*;
 
-/// What a file of these bytes is read as.
+/// Loads a file with these bytes and returns the configuration's debug output.
 fn read(bytes: &[u8]) -> Result<String, String> {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("stint.toml");
@@ -22,11 +22,11 @@ fn a_configuration_is_the_same_whatever_has_saved_it() {
     let windows = text.replace('\n', "\r\n");
     let utf16 = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, bytes) in [
-        ("of Windows", windows.clone().into_bytes()),
-        ("by an old Notepad", format!("\u{feff}{windows}").into_bytes()),
-        ("as what PowerShell writes", utf16),
-        ("copied from a page", text.replace(" = ", "\u{a0}= ").into_bytes()),
-        ("without a last line end", text.trim_end().as_bytes().to_vec()),
+        ("Windows line endings", windows.clone().into_bytes()),
+        ("byte order mark", format!("\u{feff}{windows}").into_bytes()),
+        ("UTF-16 from PowerShell", utf16),
+        ("no-break spaces", text.replace(" = ", "\u{a0}= ").into_bytes()),
+        ("no final newline", text.trim_end().as_bytes().to_vec()),
     ] {
         assert_eq!(read(&bytes).unwrap(), meant, "{name}");
     }
@@ -106,5 +106,5 @@ fn what_no_job_could_start_with_is_found_with_its_place() {
     let (_, doubts) = found("[actions.a]\nshell = \"echo {param:b}\"\n");
     assert!(doubts.contains("stint.toml:2:") && doubts.contains("$STINT_PARAM_NAME"), "{doubts}");
     let off = GOOD.replace("[worker]\n", "[worker]\nenabled = false\n");
-    assert_eq!(found(&format!("{off}{actions}")), Default::default(), "it runs no jobs");
+    assert_eq!(found(&format!("{off}{actions}")), Default::default(), "the worker is disabled");
 }

@@ -1,4 +1,4 @@
-//! Actions.
+//! Tables of actions.
 
 use stint_client::v0;
 
@@ -44,10 +44,10 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
     let capacity = action.capacity_map.as_ref().map(|map| amounts(&map.entries));
     row("capacity", capacity.unwrap_or_default());
     if action.children {
-        row("children", "its jobs may submit others".to_owned());
+        row("children", "its jobs can submit child jobs".to_owned());
     }
     if action.only_declared {
-        row("parameters", "none but these".to_owned());
+        row("parameters", "only those listed below".to_owned());
     }
     let head = text(&table);
     if action.parameters.is_empty() {
@@ -65,16 +65,16 @@ pub(in crate::print) fn action(action: &v0::Action) -> String {
     format!("{head}\n\n{}", text(&table))
 }
 
-/// An older replica names them all, and does not count them.
+/// Returns the number of workers. Older replicas list all of them but send no count.
 fn worker_count(action: &v0::Action) -> usize {
     usize::try_from(action.worker_count).unwrap_or(usize::MAX).max(action.workers.len())
 }
 
 fn backoff(backoff: &v0::Backoff) -> String {
     let v0::Backoff { first, factor_percent, max, jitter_percent } = backoff;
-    let grown = format!(", then {factor_percent}% of the one before, {max} at most");
+    let grown = format!(", then {factor_percent}% of the previous delay, up to {max}");
     let grown = if *factor_percent == 100 { "" } else { &grown };
-    let shortened = format!(", less up to {jitter_percent}% by chance");
+    let shortened = format!(", randomly reduced by up to {jitter_percent}%");
     let shortened = if *jitter_percent == 0 { "" } else { &shortened };
     format!("{first}{grown}{shortened}")
 }

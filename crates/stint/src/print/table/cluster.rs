@@ -1,12 +1,12 @@
-//! The cluster as a table: each replica by what it says of itself, and otherwise by what the leader
-//! says of it.
+//! Tables of cluster status and statistics. Each replica's health comes from that replica if it responded,
+//! and otherwise from the leader.
 
 use stint_client::v0;
 
 use super::{at, new, or_dash, plain, text, worker_status};
 use crate::command::cluster::Seen;
 
-/// The replicas, and below them what is wrong, in words.
+/// Formats the table of replicas, followed by any problems.
 pub(in crate::print) fn cluster(seen: &Seen) -> String {
     let status = &seen.status;
     let mut table = new(&[
@@ -53,7 +53,7 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
     wrong.extend(status.cluster_warnings.iter().map(|warning| plain(warning)));
     let wrong: Vec<_> = wrong.iter().map(|line| format!("\n{line}")).collect();
     format!(
-        "leader {}, term {}, feature level {}; replica {} answers (version {}): log up to {}, committed {}, \
+        "leader {}, term {}, feature level {}; from replica {} (version {}): last index {}, committed {}, \
          applied {}\n\n\
          {}{}{}",
         plain(leader),
@@ -70,7 +70,7 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
     )
 }
 
-/// How many jobs there are, and what happened lately, a line for each step.
+/// Formats the job totals and one line for each recent sample.
 pub(in crate::print) fn statistics(statistics: &v0::GetStatisticsResponse) -> String {
     let mut table =
         new(&["until", "submitted", "ended", "running", "due", "oldest due", "scheduled"]);
@@ -90,19 +90,19 @@ pub(in crate::print) fn statistics(statistics: &v0::GetStatisticsResponse) -> St
     let jobs = statistics.jobs.iter().filter(|(_, count)| **count > 0);
     let jobs: Vec<_> = jobs.map(|(status, count)| format!("{count} {}", plain(status))).collect();
     let jobs = match jobs.as_slice() {
-        [] if statistics.jobs.is_empty() => "how many jobs there are cannot be told".to_owned(),
+        [] if statistics.jobs.is_empty() => "job totals are unavailable".to_owned(),
         [] => "no jobs".to_owned(),
         some => format!("jobs: {}", some.join(", ")),
     };
     format!(
-        "replica {}, in steps of {} s; {jobs}\n\n{}",
+        "replica {}, in intervals of {} s; {jobs}\n\n{}",
         plain(&statistics.replica),
         statistics.interval_seconds,
         text(&table)
     )
 }
 
-/// What a replica that is well says.
+/// The health text of a healthy replica.
 const WELL: &str = "OK";
 
 const fn role(member: &v0::Member) -> &'static str {
@@ -113,7 +113,7 @@ const fn role(member: &v0::Member) -> &'static str {
     }
 }
 
-/// How much is left of a disk.
+/// Formats a disk's free space.
 fn free(disk: &v0::Disk) -> String {
     let percent = (disk.free_bytes * 100).checked_div(disk.total_bytes).unwrap_or_default();
     format!("{} GiB ({percent}%)", disk.free_bytes >> 30)
@@ -146,7 +146,7 @@ mod tests {
             jobs: jobs.into(),
         };
         let shown = super::statistics(&statistics);
-        let head = "replica a, in steps of 30 s; jobs: 7 done, 2 waiting\n\nUNTIL";
+        let head = "replica a, in intervals of 30 s; jobs: 7 done, 2 waiting\n\nUNTIL";
         assert!(shown.starts_with(head), "{shown}");
         let line = shown.lines().last().expect("a line");
         assert!(line.contains("12") && line.contains("done=9,error=1 "), "{shown}");
@@ -159,7 +159,7 @@ mod tests {
         let health = |of: &[(&str, &str)]| {
             of.iter().map(|(id, text)| ((*id).to_owned(), (*text).to_owned())).collect()
         };
-        let gone = "it has not been heard of lately";
+        let gone = "no recent contact";
         let status = v0::GetClusterStatusResponse {
             leader: two.into(),
             feature_level: 1,

@@ -1,4 +1,4 @@
-//! Crons, their ticks and how their runs ended, by the clock of whoever looks.
+//! Tables of crons and their ticks, in local time.
 
 use stint_client::{Timestamp, v0};
 use stint_schedule::Zone;
@@ -8,7 +8,7 @@ use crate::local;
 use crate::print::attention::failing;
 
 pub(in crate::print) fn crons(crons: &[v0::Cron]) -> String {
-    // Most clusters have none with a name.
+    // Most clusters have no named crons, so the column is usually omitted.
     let have_names = crons.iter().any(|cron| !cron.name.is_empty());
     let names = if have_names { &["name"][..] } else { &[] };
     let head = ["schedule", "time zone", "next run", "last tick", "last run", "failing"];
@@ -59,7 +59,7 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     row("missed", format!("{}, within {}", plain(&cron.missed), plain(&cron.missed_window)));
     row("overlap", plain(&cron.overlap));
     if cron.everywhere {
-        row("everywhere", "a job on each worker that may run the action".to_owned());
+        row("everywhere", "one job on each worker that can run the action".to_owned());
     }
     row("jitter", plain(&cron.jitter));
     row("except", plain(&cron.except.join(", ")));
@@ -76,7 +76,8 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     text(&table)
 }
 
-/// How its last run stands, and the job. One that is under way comes before the last that has ended.
+/// Returns the status and job ID of the latest run. An unfinished run takes precedence over the last finished
+/// one.
 fn last_run(cron: &v0::Cron) -> Option<(String, &str)> {
     let is_under_way = matches!(cron.last_job_status.as_str(), "waiting" | "running");
     let ended = cron.health.as_ref().and_then(|health| health.last_run.as_ref());
@@ -88,7 +89,7 @@ fn last_run(cron: &v0::Cron) -> Option<(String, &str)> {
     Some((format!("{}{}", ended.status, code.unwrap_or_default()), &ended.job_id))
 }
 
-/// What it says of retries, which may be nothing.
+/// Formats the cron's retries, or a dash if it uses the action's default.
 fn retries(cron: &v0::Cron) -> String {
     match cron.retries {
         0 if !cron.no_retries => "-".to_owned(),
@@ -96,7 +97,7 @@ fn retries(cron: &v0::Cron) -> String {
     }
 }
 
-/// Ticks to come: by the clock of whoever asks, and by that of the schedule where it shows another time.
+/// Formats upcoming ticks in local time, and also in the schedule's zone if that differs.
 pub(in crate::print) fn preview(foretold: &v0::PreviewScheduleResponse) -> String {
     let theirs = Some(foretold.time_zone.as_str()).filter(|name| !name.is_empty()).unwrap_or("UTC");
     by_clocks(&foretold.ticks, (&local::zone_name(), &Zone::here()), theirs)
@@ -107,7 +108,7 @@ fn by_clocks(ticks: &[Timestamp], (name, here): (&str, &Zone), theirs: &str) -> 
         ticks.iter().map(|tick| local::day_and_time(tick, zone)).collect()
     };
     let ours = lines(here);
-    // A zone that this program does not know is shown by the clock that is there.
+    // If this version does not know the schedule's zone, show only local time.
     let others = Zone::named(theirs).map(|zone| lines(&zone)).filter(|others| *others != ours);
     let Some(others) = others else { return ours.join("\n") };
     let mut table = new(&[name, &plain(theirs)]);
@@ -117,7 +118,7 @@ fn by_clocks(ticks: &[Timestamp], (name, here): (&str, &Zone), theirs: &str) -> 
     text(&table)
 }
 
-/// What became of ticks, newest first.
+/// Formats the tick history, newest first.
 pub(in crate::print) fn ticks(ticks: &[v0::CronTick]) -> String {
     let mut table = new(&["tick", "decided", "ended", "became"]);
     for one in ticks {
@@ -145,7 +146,7 @@ fn became(tick: &v0::CronTick) -> String {
     }
 }
 
-/// The same in one text, for programs as well.
+/// Formats a tick and its outcome as one line for `stint watch`.
 pub(super) fn tick(tick: &v0::CronTick) -> String {
     format!("{} became {}", super::at(tick.last.as_ref()), became(tick))
 }

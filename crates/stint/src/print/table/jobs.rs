@@ -1,5 +1,5 @@
-//! Jobs as a table: for whoever sits at a terminal, short enough for it; elsewhere with whole ids and
-//! times, and with the columns that scripts know in their places.
+//! The job list. A terminal gets a compact table. Files and pipes get full IDs and times, with the columns in
+//! the positions that scripts expect.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -11,25 +11,25 @@ use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 use super::{at, new, or_dash, plain, text};
 use crate::local;
 
-/// Characters of an id that are shown at least: up to there it is the time of its creation.
+/// Minimum length of an abbreviated ID. These characters encode the creation time.
 const ID_CHARS_MIN: usize = 13;
 
-/// Columns of a terminal for the name of an action, of which people choose long ones.
+/// Width of the action column, since action names can be long.
 const ACTION_COLUMNS: usize = 20;
 
-/// Columns of all but the last column, with the blanks between them.
+/// Total width of all columns but the last, including padding.
 const COLUMNS: usize = 100;
 
-/// Where jobs are shown.
+/// The kind of output that the table is written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::print) enum Medium {
-    /// On a terminal with so many columns.
+    /// A terminal of the given width.
     Terminal {
         columns: usize,
-        /// Whether a colour says how a job is.
+        /// Whether to colour the status.
         is_coloured: bool,
     },
-    /// In a file or a pipe.
+    /// A file or a pipe.
     Elsewhere,
 }
 
@@ -106,11 +106,11 @@ fn colour(status: &str) -> Color {
     }
 }
 
-/// How many characters tell these ids apart.
+/// Returns the shortest prefix length that keeps these IDs distinct.
 fn id_chars(jobs: &[v0::Job]) -> usize {
     let differ = |chars: &usize| {
         let shown: BTreeSet<_> = jobs.iter().map(|job| job.id.get(..*chars)).collect();
-        // A hyphen at the end tells nothing.
+        // Do not end an abbreviation with a hyphen.
         let is_hyphen =
             jobs.iter().any(|job| job.id.get(..*chars).is_some_and(|id| id.ends_with('-')));
         shown.len() == jobs.len() && !is_hyphen
@@ -119,7 +119,7 @@ fn id_chars(jobs: &[v0::Job]) -> usize {
     (ID_CHARS_MIN..longest).find(differ).unwrap_or(longest)
 }
 
-/// The text, or as much of its beginning as so many columns of a terminal have.
+/// Truncates the text to a display width, adding an ellipsis.
 fn cut(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();
@@ -135,7 +135,7 @@ fn cut(text: &str, columns: usize) -> String {
     text.chars().take_while(fits).chain(['…']).collect()
 }
 
-/// For how long its last attempt ran, or runs.
+/// Formats how long the latest attempt ran or has been running.
 fn took(job: &v0::Job, now: SystemTime) -> String {
     let Some(last) = job.attempts.last() else { return "-".to_owned() };
     let instant = |at: &Timestamp| SystemTime::try_from(*at).ok();
@@ -144,7 +144,7 @@ fn took(job: &v0::Job, now: SystemTime) -> String {
     length(until.duration_since(began).unwrap_or_default())
 }
 
-/// A length in its two largest units, or with a tenth of a second.
+/// Formats a duration in its two largest units, or in tenths of a second if it is short.
 fn length(length: Duration) -> String {
     let s = length.as_secs();
     match s {
@@ -156,7 +156,7 @@ fn length(length: Duration) -> String {
     }
 }
 
-/// With what its last attempt ended: an exit code, or the number of a signal.
+/// Formats the exit code or signal of the latest attempt.
 fn exit(job: &v0::Job) -> String {
     let last = job.attempts.last();
     let code = last.and_then(|last| last.exit_code).map(|code| code.to_string());
