@@ -65,7 +65,7 @@ fn check(time: Duration, with_all_troubles: bool) {
     }
     if with_all_troubles {
         let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-        assert!(has_seen("is not that of the others"), "no clock was ever wrong");
+        assert!(has_seen("differs from cluster time"), "no clock was ever wrong");
         assert!(has_seen("a peer cannot be reached"), "nobody was ever cut off");
     }
 }

@@ -236,7 +236,7 @@ fn a_certificate_that_ends_soon_is_told_of_in_the_log_and_in_the_status_until_it
 #[test]
 fn a_replica_of_another_authority_cannot_join_whomever_it_believes_and_both_sides_say_why() {
     for (believes_ours, by_it, by_us) in [
-        (false, "not signed by an authority", "a connection to the peer address was refused"),
+        (false, "not signed by an authority", "rejected a connection to the peer address"),
         (true, "UnknownCA", "not signed by an authority"),
     ] {
         let mut cluster = Cluster::prepare(&options(3));

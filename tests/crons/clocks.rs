@@ -69,7 +69,7 @@ fn every_tick_is_one_job_or_is_explained_when_most_clocks_jump_forward_and_back(
     let verdict = verdict::reach(&cluster, &put, witness, out.path(), ahead_ms + 1_000);
     assert!(verdict.skipped.contains_key("missed"), "{:?}", verdict.skipped);
     let has_seen = |what| (0..3).any(|i| cluster.log(i).contains(what));
-    assert!(has_seen("is not that of the others"), "no clock was ever wrong");
+    assert!(has_seen("differs from cluster time"), "no clock was ever wrong");
 }
 
 /// Asks until there is an answer of this status.

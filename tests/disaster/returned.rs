@@ -40,7 +40,7 @@ fn accepted_jobs_outlive_a_disk_that_goes_back_and_the_leader() {
     cluster.spawn(victim);
     cluster.wait_until_ready(victim);
     let log = cluster.log(victim);
-    assert!(log.contains("the disk of this replica went back"), "{log}");
+    assert!(log.contains("the disk of this replica was rolled back"), "{log}");
     assert!(!cluster.has_ended(leader), "the leader goes on: {}", cluster.log(leader));
 
     cluster.kill(leader);

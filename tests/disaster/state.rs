@@ -39,8 +39,8 @@ fn a_replica_without_its_state_says_what_to_type_and_has_everything_from_the_oth
         let said = cluster.log_tail(i);
         let id = cluster.replicas[i].id.clone();
         let words = format!(
-            "Stop replica {id} if it runs, and have it get that from them: `stint repair --from-peers \
-             --config FILE`; then start it"
+            "Stop replica {id} if it is running, run `stint repair --from-peers \
+             --config FILE`, then start it again"
         );
         assert!(said.contains("state.redb") && said.contains(&words), "{said}");
         let meanwhile = cluster.submit(other, r#"{"action":"say"}"#);

@@ -18,7 +18,7 @@ fn a_replica_whose_sync_fails_stops_and_catches_up_after_a_restart() {
     house.works(0);
     house.disks[0].fail();
     let said = house.ends(0);
-    assert!(said.contains("restart the replica when the disk is sound"), "{said}");
+    assert!(said.contains("fix the disk, then restart the replica"), "{said}");
     assert!(!said.contains("has failed: this replica has failed"), "{said}");
     house.works(1);
 
@@ -118,7 +118,7 @@ fn a_disk_that_turns_read_only_under_a_leader_stops_it_and_it_catches_up_once_it
     // Its worker renews a lease every second at the latest, and that is written.
     let said = house.ends(0);
     assert!(said.contains("Read-only file system"), "{said}");
-    assert!(said.contains("restart the replica when the disk is sound"), "{said}");
+    assert!(said.contains("fix the disk, then restart the replica"), "{said}");
     house.works(1);
     // It does not come up on what it cannot write to, either.
     house.cluster.spawn(0);

@@ -45,7 +45,7 @@ fn a_leader_whose_disk_hangs_gives_way_and_catches_up_when_it_is_back() {
     });
     house.works(1);
     house.works(2);
-    house.warns(0, "it hangs or is overloaded");
+    house.warns(0, "the disk hangs or is overloaded");
     house.disks[0].thaw();
     house.works(0);
     let status = house.status(0).expect("a status");
@@ -67,7 +67,7 @@ fn a_hung_follower_stays_alive_while_a_founder_starts() {
         house.status(0).expect("a status despite the disk");
         std::thread::sleep(Duration::from_millis(200));
     }
-    house.warns(0, "it hangs or is overloaded");
+    house.warns(0, "the disk hangs or is overloaded");
     house.disks[0].thaw();
     house.works(0);
 }
@@ -85,7 +85,7 @@ fn a_stall_of_all_disks_causes_no_election() {
     let write = std::thread::spawn(move || {
         http::post(&address, "/api/v0/jobs", r#"{"action":"say"}"#).map(|answer| answer.status)
     });
-    house.warns(0, "it hangs or is overloaded");
+    house.warns(0, "the disk hangs or is overloaded");
     for replica in 0..3 {
         let read = house.cluster.get(replica, "/api/v0/workers").expect("an answer");
         assert_eq!(read.status, 200, "{read:?}");

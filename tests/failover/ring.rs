@@ -95,11 +95,11 @@ async fn a_watch_that_a_restarted_replica_cannot_give_goes_on_at_another_with_ea
     let error = loop {
         match timeout(PATIENCE, watch(&order, from).next()).await.expect("an answer") {
             Ok(event) => panic!("{event:?}"),
-            Err(error) if error.to_string().contains("not kept any more") => break error,
+            Err(error) if error.to_string().contains("no longer available") => break error,
             // Until all have a leader.
             Err(stint_client::Error::Unreachable { .. }) => {}
             Err(error) => panic!("{error}"),
         }
     };
-    assert!(error.to_string().contains("watch from there"), "{error}");
+    assert!(error.to_string().contains("watch from its index"), "{error}");
 }

@@ -72,9 +72,9 @@ fn curl(cluster: &Cluster, i: usize, request: &[&str]) -> Result<(u16, String), 
 
 fn says_so(cluster: &Cluster, alone: usize, follows: bool, job: &str, ask: Ask<'_>) {
     let expected = if follows {
-        "no leader has been heard of for "
+        "no contact with a leader for "
     } else {
-        "this replica led, and has not heard of most of those that vote for "
+        "this replica was the leader, but has had no contact with a majority for "
     };
     wait_for("the replica that is alone to say so", || {
         let (status, said) = ask(&["/readyz"])?;

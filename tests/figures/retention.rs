@@ -58,7 +58,7 @@ fn what_a_compaction_gives_back_and_costs_those_who_submit() {
     let removed = jobs - keep;
     if removed >= 2 * WRITTEN_ANEW_FROM {
         let end = Instant::now() + PATIENCE;
-        let is_anew = |i| cluster.log(i).contains("the state file was written anew");
+        let is_anew = |i| cluster.log(i).contains("rewrote the state file");
         while !(0..3).all(is_anew) {
             assert!(Instant::now() < end, "the room does not come back");
             thread::sleep(Duration::from_secs(1));

@@ -18,7 +18,7 @@ fn an_invitation_is_good_once_in_time_for_one_disk_and_for_its_cluster() {
     assert!(used.code != Some(0) && used.err.contains("has been used"), "{used:?}");
     fs::remove_dir_all(&cluster.replicas[first].data_dir).expect("the data directory");
     let wiped = cluster.join(first, &invitation);
-    assert!(wiped.code != Some(0) && wiped.err.contains("is a member already"), "{wiped:?}");
+    assert!(wiped.code != Some(0) && wiped.err.contains("is already a member"), "{wiped:?}");
 
     let short = expired(&cluster);
     let expired = cluster.join(second, &short);

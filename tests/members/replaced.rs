@@ -17,7 +17,7 @@ fn a_dead_replica_is_removed_and_another_takes_its_place_and_it_does_not_come_ba
         let answer = cluster.remove(by, other);
         assert_eq!((answer.status, answer.error_code().as_str()), (409, "CONFLICT"), "{answer:?}");
         let why = answer.body.clone();
-        if why.contains("nothing could be agreed on") { Ok(()) } else { Err(why) }
+        if why.contains("would lose the quorum") { Ok(()) } else { Err(why) }
     });
     let id = cluster.replicas[dead].id.clone();
     let addresses = cluster.replicas[by].address.clone();

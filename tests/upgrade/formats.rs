@@ -43,7 +43,7 @@ fn a_directory_of_a_later_format_is_refused() {
 #[test]
 fn a_directory_of_a_later_feature_level_is_refused() {
     let level = "format = 2\nlevel = 99";
-    let known = format!("knows levels up to {}", stint_core::Level::NEWEST.get());
+    let known = format!("supports levels up to {}", stint_core::Level::NEWEST.get());
     is_refused("format = 2", level, &["feature level 99 is needed", &known, "run"]);
 }
 

@@ -1,4 +1,4 @@
-//! What it costs that entries are bytes: each command of a job's life, encoded and decoded.
+//! Measures encoding and decoding of the commands in a job's lifecycle.
 //!
 //! `cargo bench -p stint-consensus --bench codec`
 
@@ -63,7 +63,7 @@ fn codec(criterion: &mut Criterion) {
         criterion.bench_function(&format!("decode {name}"), |b| {
             b.iter(|| decode(black_box(&entry)));
         });
-        criterion.bench_function(&format!("judge {name} of a follower"), |b| {
+        criterion.bench_function(&format!("validate forwarded {name}"), |b| {
             b.iter(|| judge(black_box(&bytes)));
         });
     }

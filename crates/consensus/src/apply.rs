@@ -1,4 +1,4 @@
-//! What committed entries do: to the state, to history and output on disk, and for those who watch.
+//! Applies committed entries to the state, persists history and output, and publishes events.
 
 pub(crate) mod consequences;
 pub(crate) mod event_size;

@@ -1,13 +1,12 @@
-//! What time it is in the cluster: what the clocks of most of its replicas say.
+//! Cluster time: the median of the replicas' wall clocks.
 //!
-//! The leader's own clock would not do. If it were a day ahead, the log's time would be, too, and
-//! since that never goes back, whatever waits for a time would wait a day too long once another
-//! leads. So each replica asks the others for their wall clocks now and then, and takes the middle
-//! one. Between two looks it counts on with the steady clock, which nobody sets. Its own wall clock
-//! is used where it is not far from the middle, and that is nearly always; one that jumps is found
-//! out at once, and believed as soon as most others say the same.
+//! The leader's clock alone is not safe. If it were a day ahead, log time would jump a day too. Log time
+//! never goes back, so under the next leader every timer would fire a day late. Each replica therefore polls
+//! its peers' wall clocks and takes the median, and advances it with the monotonic clock between polls. It
+//! uses its own wall clock whenever that is close to the median, which is nearly always. A jump of the local
+//! clock is detected immediately, and accepted once a majority agrees.
 //!
-//! This is the one place where a wall clock is read.
+//! This is the only module that reads a wall clock.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,15 +19,15 @@ use tokio::time::Instant;
 
 use crate::limits::CLOCK_TOLERANCE;
 
-/// What a wall clock shows when the steady clock shows nothing, in milliseconds since the epoch.
+/// A wall clock's reading at monotonic time zero, in milliseconds since the Unix epoch.
 pub(crate) type Offset = i64;
 
-/// The wall clock of this machine, whatever it says.
+/// The local wall clock, which may be wrong.
 #[derive(Clone)]
 pub struct WallClock(Arc<dyn Fn() -> SystemTime + Send + Sync>);
 
 impl WallClock {
-    /// One that says what `look` does: for a simulation, whose clocks are wrong on purpose.
+    /// Creates a clock that reads its time from a closure, so that a simulation can skew it.
     pub fn simulated(look: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
         Self(Arc::new(look))
     }
@@ -65,20 +64,20 @@ fn tolerance() -> u64 {
     u64::try_from(CLOCK_TOLERANCE.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The clock of one replica.
+/// One replica's estimate of cluster time.
 #[derive(Debug)]
 pub(crate) struct Clock {
     wall: WallClock,
     pub(crate) started: Instant,
     known: Mutex<Known>,
-    /// Becomes true once most clocks are known, and stays so.
+    /// Becomes true once a majority of clocks is known, and stays true.
     is_set: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
 struct Known {
-    /// The wall clocks of others, as they were when they were last heard of. One that cannot be
-    /// reached still goes on.
+    /// The last known offset of each peer's wall clock. An unreachable peer's offset stays valid, because its
+    /// clock keeps running.
     peers: BTreeMap<u64, Offset>,
     agreed: Option<Offset>,
     is_own_off: bool,
@@ -94,12 +93,12 @@ impl Clock {
         }
     }
 
-    /// The wall clock of this machine, whatever it says.
+    /// Returns the uncorrected local wall clock time.
     pub(crate) fn wall(&self) -> Timestamp {
         self.wall.now()
     }
 
-    /// The cluster's time, once most clocks are known.
+    /// Returns cluster time, or `None` until a majority of clocks is known.
     pub(crate) fn now(&self) -> Option<Timestamp> {
         let agreed = self.known.lock().agreed?;
         let (wall, steady) = (self.wall(), self.started.elapsed());
@@ -107,7 +106,7 @@ impl Clock {
         Some(if is_near { wall } else { time_of(agreed, steady) })
     }
 
-    /// The same, as soon as it is known; nothing if it is not in time.
+    /// Waits up to `timeout` for cluster time to be known, and returns it.
     pub(crate) async fn wait(&self, timeout: Duration) -> Option<Timestamp> {
         if let Some(now) = self.now() {
             return Some(now);
@@ -117,8 +116,8 @@ impl Clock {
         self.now()
     }
 
-    /// By how many milliseconds the wall clocks of others, and that of `own`, are ahead of the
-    /// cluster's time, where that is more than what is tolerated; as they were when last heard of.
+    /// Returns the replicas, including `own`, whose last known clock skew exceeds the tolerance. Each value
+    /// is the number of milliseconds that the clock is ahead of cluster time.
     pub(crate) fn astray(&self, own: u64) -> BTreeMap<u64, i64> {
         let here = offset_of(self.wall(), self.started.elapsed());
         let known = self.known.lock();
@@ -129,7 +128,8 @@ impl Clock {
             .collect()
     }
 
-    /// Takes in what was heard, of all members but this one; `floor` is the time of the log.
+    /// Updates the estimate from polled peer offsets. `members` excludes this replica; `floor` is the log
+    /// time.
     pub(crate) fn learn(&self, members: &[u64], heard: &[(u64, Offset)], floor: Timestamp) {
         let (wall, steady) = (self.wall(), self.started.elapsed());
         let own = offset_of(wall, steady);
@@ -147,9 +147,9 @@ impl Clock {
             known.is_own_off = is_off;
             let off_ms = own.saturating_sub(middle);
             if is_off {
-                tracing::warn!(off_ms, "the clock of this machine is not that of the others");
+                tracing::warn!(off_ms, "the local clock differs from cluster time");
             } else {
-                tracing::info!(off_ms, "the clock of this machine is that of the others again");
+                tracing::info!(off_ms, "the local clock matches cluster time again");
             }
         }
         known.agreed = Some(if is_off { middle } else { own });
@@ -158,8 +158,8 @@ impl Clock {
     }
 }
 
-/// The clock in the middle. Of two that are, the earlier, unless the log is past it already: then
-/// that one went back, or the other is right.
+/// Returns the median offset. With an even count it picks the earlier of the middle two, unless log time has
+/// already passed that clock: then it went backwards, or the later one is right.
 fn middle(mut all: Vec<Offset>, floor: Offset) -> Offset {
     all.sort_unstable();
     let half = all.len() / 2;

@@ -1,7 +1,7 @@
-//! Core types as the bytes of `stint.log.v1`, and back.
+//! Converts core types to and from the `stint.log.v1` protobuf encoding.
 //!
-//! Encoding cannot fail. Decoding checks everything: bytes that no encoder wrote are [`Garbled`],
-//! and a replica that finds such bytes in its committed log stops.
+//! Encoding cannot fail. Decoding validates everything and returns [`Garbled`] for invalid bytes. A replica
+//! that finds such bytes in its committed log stops.
 
 pub(crate) mod raft;
 
@@ -50,13 +50,13 @@ pub(crate) use members::disk_of;
 pub(crate) use reply::{decode_answer, encode_answer};
 pub(crate) use state::{decode_header, encode_chunks, encode_header, level_of_header, move_header};
 
-/// Bytes that are not what they should be.
+/// Bytes that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum Garbled {
-    /// No encoder wrote them.
-    #[error("garbled {what}: {why}")]
+    /// The bytes are not a valid encoding.
+    #[error("invalid {what}: {why}")]
     Wrong { what: &'static str, why: String },
-    /// A later version wrote them, in a cluster of a level that this one does not know.
+    /// A newer version wrote the bytes, at a feature level that this version does not support.
     #[error("{what}: {}", too_new(*.level))]
     TooNew { what: &'static str, level: Level },
 }
@@ -77,17 +77,16 @@ impl From<Garbled> for std::io::Error {
 type Decoded<T> = Result<T, Garbled>;
 
 fn missing(what: &'static str) -> Garbled {
-    Garbled::new(what, "it is missing")
+    Garbled::new(what, "the field is missing")
 }
 
 fn decode<M: prost::Message + Default>(what: &'static str, bytes: &[u8]) -> Decoded<M> {
     M::decode(bytes).map_err(|error| Garbled::new(what, error))
 }
 
-/// The same for what every replica has to understand alike. A field that is not known here would be
-/// passed over, and then the states of two replicas would differ without anybody seeing it. Two guards
-/// are against that. Whoever writes says which level is needed; and what is understood has to be as
-/// long as what was there, should somebody have forgotten to say it.
+/// Decodes a message that all replicas must interpret identically. Protobuf skips unknown fields, which would
+/// let replicas diverge silently. Two checks prevent that: the writer declares the required feature level,
+/// and, in case it forgot to, the decoded message must re-encode to the input's length.
 fn decode_whole<M: prost::Message + Default>(
     what: &'static str,
     bytes: &[u8],
@@ -101,8 +100,8 @@ fn decode_whole<M: prost::Message + Default>(
     let (understood, all) = (message.encoded_len(), bytes.len());
     if understood != all {
         let why = format!(
-            "of {all} bytes only {understood} mean something to this version, {VERSION}: a later one \
-             has written them, or none"
+            "version {VERSION} recognizes only {understood} of {all} bytes: the data is corrupt or \
+             was written by a newer version"
         );
         return Err(Garbled::new(what, why));
     }
@@ -113,7 +112,7 @@ fn job_id(bytes: &[u8]) -> Decoded<JobId> {
     uuid("job id", bytes).map(JobId::from_bytes)
 }
 
-/// Empty bytes are no job.
+/// Decodes an optional job ID. Empty bytes mean `None`.
 fn job_id_if_any(bytes: &[u8]) -> Decoded<Option<JobId>> {
     if bytes.is_empty() { Ok(None) } else { job_id(bytes).map(Some) }
 }
@@ -151,7 +150,7 @@ fn at(ms: u64) -> Timestamp {
     Timestamp::from_ms(ms)
 }
 
-/// As it is sent and stored: the first level goes without saying.
+/// Encodes a feature level. The first level is encoded as 0, so protobuf omits it.
 pub(crate) fn wire_level(level: Level) -> u32 {
     if level == Level::FIRST { 0 } else { level.get() }
 }

@@ -1,4 +1,4 @@
-//! How a replica takes part in its cluster.
+//! Replica configuration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,43 +10,43 @@ use crate::clock::WallClock;
 use crate::limits;
 use crate::requests::memory::Memory;
 
-/// The replicas that found a cluster.
+/// The initial members of a cluster.
 pub(crate) type Founders = BTreeMap<WorkerId, Member>;
 
-/// How one replica takes part in its cluster.
+/// The configuration of one replica.
 #[derive(Debug)]
 pub struct Config {
-    /// The replica's id, which is also its worker's.
+    /// The replica's ID, which is also the ID of its worker.
     pub id: WorkerId,
-    /// The cluster's id: replicas of another cluster are not answered.
+    /// The cluster ID. Requests from other clusters are rejected.
     pub cluster: [u8; 16],
-    /// The replicas that found the cluster. Used once, while the log is empty. A replica that is not
-    /// among them has joined by an invitation (`recovery/join.rs`).
+    /// The initial members, used only while the log is empty. Any other replica joins with an invitation (see
+    /// `recovery/join.rs`).
     pub founders: BTreeMap<WorkerId, Member>,
-    /// Where peers connect to, bound by the caller.
+    /// The listener for peer connections, bound by the caller.
     pub peer_listener: BoundListener,
-    /// What the machine takes for the time.
+    /// The local wall clock.
     pub wall_clock: WallClock,
-    /// What this process may have of memory.
+    /// The memory limit of this process.
     pub memory: Memory,
-    /// How connections to and of peers are encrypted; in plain text if `None`.
+    /// TLS settings for peer connections; `None` means plaintext.
     pub peer_tls: Option<stint_tls::Peers>,
-    /// The pace of Raft.
+    /// Raft timeouts and intervals.
     pub timing: Timing,
-    /// How much of the log is kept.
+    /// Checkpoint and log retention thresholds.
     pub keep: Keep,
 }
 
-/// How much of the log is kept before and after a checkpoint of the state takes its place.
+/// When to write a checkpoint, and how much of the log to retain after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Keep {
-    /// A checkpoint is written after so many entries,
+    /// The number of applied entries that triggers a checkpoint.
     pub checkpoint_entries: u64,
-    /// or after so many bytes of them.
+    /// The total size of applied entries that triggers a checkpoint.
     pub checkpoint_bytes: u64,
-    /// So many entries stay in the log after a checkpoint, for followers that are a little behind,
+    /// The number of entries retained after a checkpoint, so that a lagging follower needs no snapshot.
     pub entries: u64,
-    /// but only as many as have about so many bytes.
+    /// The approximate size limit of the retained entries.
     pub bytes: u64,
 }
 
@@ -61,30 +61,30 @@ impl Default for Keep {
     }
 }
 
-/// Where a replica is reached, as `host:port`.
+/// The addresses of a replica, as `host:port`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Member {
-    /// By its peers.
+    /// The address that peers connect to.
     pub peer_address: String,
-    /// By clients.
+    /// The address that clients connect to.
     pub client_address: String,
 }
 
-/// The pace of Raft.
+/// Raft timeouts and intervals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a leader speaks to its followers.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower that hears nothing stands for election: after `election_max`, for which it trusts the
-    /// leader, and a random time in this range. So many heartbeats may be lost as fit both.
+    /// The lower bound of the random election timeout. A follower starts an election after `election_max`
+    /// (the leader lease) plus that timeout without a heartbeat, so it tolerates losing that many heartbeats.
     pub election_min: Duration,
-    /// See `election_min`.
+    /// The upper bound of the random election timeout, and the length of the leader lease.
     pub election_max: Duration,
-    /// How long a proposal or a read waits for a leader and for its outcome.
+    /// How long a proposal or a read waits for a leader and a result.
     pub request: Duration,
-    /// The time that a worker's lease is given beyond its ttl before it is expired.
+    /// The grace period after a worker's lease TTL, before the leader expires the lease.
     pub lease_margin: Duration,
-    /// Bytes of snapshots that are sent to one peer in a second, at most.
+    /// The rate limit for snapshot transfers to one peer.
     pub snapshot_bytes_per_second: u64,
 }
 

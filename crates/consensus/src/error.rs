@@ -1,4 +1,4 @@
-//! What can go wrong between a proposal and its entry, or between a read and its answer.
+//! The errors of proposals, reads and recovery tools.
 
 use stint_core::{Level, WorkerId};
 use thiserror::Error;
@@ -6,79 +6,79 @@ use thiserror::Error;
 use crate::codec::Garbled;
 use crate::version::too_new;
 
-/// The world failed. A refusal is not here: it is an answer.
+/// A failed operation. A command that the state machine rejects is a `Refusal`, not an error.
 #[derive(Debug, Clone, Error)]
 pub enum Error {
-    /// No leader was found in time. Nothing was proposed; a later try may succeed.
-    #[error("no leader: {0}; try again, or look at `stint cluster status`")]
+    /// No leader was found in time. Nothing was proposed, and a retry may succeed.
+    #[error("no leader: {0}; try again, or check `stint cluster status`")]
     NoLeader(String),
     /// The proposal may or may not be in the log.
-    #[error("outcome unknown: {0}; it may or may not have been carried out")]
+    #[error("outcome unknown: {0}; the request may or may not have been applied")]
     Unknown(String),
-    /// The leader cannot take proposals now, and nothing was proposed; or this replica is too far
-    /// behind to be read.
+    /// The leader cannot accept proposals now and nothing was proposed, or this replica is too far behind to
+    /// serve a read.
     #[error("{0}")]
     Unavailable(String),
-    /// The disk is full: writes are refused until there is space.
+    /// The disk is full. Writes are rejected until space is freed.
     #[error("the disk is full: {0}")]
     DiskFull(String),
-    /// A replica has hardly any memory left: what is new is refused until jobs are over.
-    #[error("the memory is nearly used up: {0}")]
+    /// A replica is nearly out of memory. New work is rejected until jobs finish.
+    #[error("memory is nearly exhausted: {0}")]
     MemoryFull(String),
-    /// What happened at the wanted index is not kept any more.
+    /// The events at the requested index are no longer retained.
     #[error(
-        "what happened from index {wanted} on is not kept any more, only from index {oldest} on; \
-         read what there is now, and watch from there"
+        "events from index {wanted} are no longer available, the oldest is at index {oldest}; \
+         read the current state, then watch from its index"
     )]
     Compacted {
-        /// The index from which on it was wanted.
+        /// The requested index.
         wanted: u64,
-        /// The index from which on nothing is missing.
+        /// The first index from which all events are retained.
         oldest: u64,
     },
-    /// What is to be restored or repaired is not fit for that, and why. Nothing was changed.
+    /// The backup or data directory cannot be restored or repaired. Nothing was changed.
     #[error("{0}")]
     Unfit(String),
-    /// The disk failed under a tool that works on a replica that is stopped, or that is starting.
+    /// A storage error during startup, or in a tool that works on a stopped replica.
     #[error(transparent)]
     Storage(#[from] stint_storage::Error),
     /// The cluster has no such replica.
     #[error("replica {0}: no such member of this cluster")]
     NoSuchMember(WorkerId),
-    /// The membership has to stay as it is.
+    /// The membership change was rejected.
     #[error("{0}")]
     MembersStay(String),
-    /// The cluster does not have the feature level yet that this needs. Nothing was proposed.
+    /// The command needs a feature level that the cluster has not reached. Nothing was proposed.
     #[error(
-        "this needs feature level {needs}, and the cluster has {has}, which rises by itself as soon as \
-         all replicas run a version that knows it; `stint cluster status` says which do not"
+        "this needs feature level {needs}, but the cluster has {has}; the level rises automatically once \
+         all replicas run a version that supports it, and `stint cluster status` shows which do not"
     )]
     LevelTooLow {
-        /// The level that is needed.
+        /// The required feature level.
         needs: Level,
-        /// The level of the cluster.
+        /// The cluster's feature level.
         has: Level,
     },
-    /// The data directory, or the cluster, has a feature level that this version does not know; it
-    /// does not start, or stops.
+    /// The data directory or the cluster has a feature level that this version does not support. The replica
+    /// refuses to start, or stops.
     #[error("{what}: {}", too_new(*.level))]
     TooOld {
-        /// What has the level.
+        /// The file, directory or entry that needs the level.
         what: String,
-        /// The level.
+        /// The unsupported feature level.
         level: Level,
     },
-    /// This replica was removed from the cluster; it stops.
+    /// This replica was removed from the cluster, and stops.
     #[error(
-        "replica {0} was removed from the cluster, and takes no part in it any more; its data \
-         directory can be deleted. A new replica needs a new id and a new data directory"
+        "replica {0} was removed from the cluster; its data directory can be deleted. A new replica \
+         needs a new id and a new data directory"
     )]
     Removed(WorkerId),
     /// This replica is stopping.
     #[error("this replica is shutting down; ask another one")]
     ShuttingDown,
-    /// This replica's disk or Raft has failed; it stops.
-    #[error("this replica has failed: {0}; its log says more")]
+    /// This replica's disk or Raft task has failed, and the replica stops.
+    #[error("this replica has failed: {0}; see its log for details")]
     Failed(String),
 }
 
@@ -87,6 +87,6 @@ impl From<Garbled> for Error {
         if let Garbled::TooNew { what, level } = garbled {
             return Self::TooOld { what: what.to_owned(), level };
         }
-        Self::Unfit(format!("what is on the disk cannot be read: {garbled}"))
+        Self::Unfit(format!("cannot decode the data on disk: {garbled}"))
     }
 }

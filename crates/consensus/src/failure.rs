@@ -1,4 +1,4 @@
-//! The end of a replica, by its own fault or because somebody wants that: said once, heard by all.
+//! Broadcasts a replica's fatal error or requested shutdown to all of its tasks.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::blocking::has_threads;
 use crate::codec::Garbled;
 use crate::error::Error;
 
-/// Where the first fatal error of this replica is kept. Clones share it.
+/// The first fatal error and the shutdown flag of a replica. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Failure(Arc<Kept>);
 
@@ -20,7 +20,7 @@ struct Kept {
     replica: WorkerId,
     error: watch::Sender<Option<Error>>,
     stopping: watch::Sender<bool>,
-    /// The same for threads that wait.
+    /// A copy of `stopping` for blocking threads.
     is_stopping: Mutex<bool>,
     stopped: Condvar,
 }
@@ -32,19 +32,19 @@ impl Failure {
         Self(Arc::new(Kept { replica, error, stopping, is_stopping, stopped }))
     }
 
-    /// Takes note that this replica is being stopped: nothing is waited out any more.
+    /// Signals shutdown, which interrupts all retry loops.
     pub(crate) fn stop(&self) {
         self.0.stopping.send_replace(true);
         *self.0.is_stopping.lock() = true;
         self.0.stopped.notify_all();
     }
 
-    /// Becomes true when this replica is being stopped.
+    /// Returns a receiver that becomes true at shutdown.
     pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
         self.0.stopping.subscribe()
     }
 
-    /// Returns when this replica is being stopped.
+    /// Returns a future that completes at shutdown.
     pub(crate) fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopping = self.stopping();
         async move { drop(stopping.wait_for(|stopping| *stopping).await) }
@@ -54,21 +54,20 @@ impl Failure {
         *self.0.stopping.borrow()
     }
 
-    /// Waits on a thread that may wait, until the replica stops at the latest; not at all where there
-    /// is none.
+    /// Blocks the thread for `pause` or until shutdown. Returns immediately on a single-threaded runtime.
     pub(crate) fn pause(&self, pause: Duration) {
         if !has_threads() {
             return;
         }
         let mut is_stopping = self.0.is_stopping.lock();
-        // Whether it ended early is asked for by whoever goes on.
+        // The caller checks `is_stopping` itself.
         self.0.stopped.wait_while_for(&mut is_stopping, |is_stopping| !*is_stopping, pause);
     }
 
-    /// Takes note of an error of storage, and gives it on to openraft.
+    /// Records a storage error as fatal, and converts it for openraft.
     pub(crate) fn report(&self, what: &str, error: &stint_storage::Error) -> io::Error {
         let words = if let stint_storage::Error::Io { source, .. } = error {
-            format!("{error}: {source}; restart the replica when the disk is sound")
+            format!("{error}: {source}; fix the disk, then restart the replica")
         } else {
             crate::damage::in_words(error, self.0.replica)
         };
@@ -76,14 +75,14 @@ impl Failure {
         io::Error::other(error.clone())
     }
 
-    /// Takes note that what has to be understood cannot be, and gives it on to openraft.
+    /// Records a decoding error as fatal, and converts it for openraft.
     pub(crate) fn unreadable(&self, what: &str, garbled: &Garbled) -> io::Error {
         let why = format!("{what}: {garbled}");
         self.note(Error::Failed(why.clone()));
         io::Error::other(why)
     }
 
-    /// Only the first is kept: the others follow from it.
+    /// Records a fatal error. Only the first is kept, because later ones are its consequences.
     pub(crate) fn note(&self, error: Error) {
         self.0.error.send_if_modified(|kept| {
             let is_first = kept.is_none();
@@ -95,7 +94,7 @@ impl Failure {
         });
     }
 
-    /// Why this replica does not serve any more, if it does not.
+    /// Returns the reason why this replica no longer serves requests, if any.
     pub(crate) fn seen(&self) -> Option<Error> {
         let error = self.0.error.borrow().clone();
         error.or_else(|| self.is_stopping().then_some(Error::ShuttingDown))
@@ -112,16 +111,16 @@ impl Failure {
 mod tests {
     use super::*;
 
-    /// A simulation has one thread, on which nothing else would ever happen.
+    /// A simulation has one thread, so blocking it would stop everything.
     #[tokio::test]
-    async fn nobody_waits_on_the_only_thread() {
+    async fn pause_does_not_block_a_single_threaded_runtime() {
         let failure = Failure::new(WorkerId::new(7).unwrap());
         failure.pause(Duration::MAX);
         assert!(!failure.is_stopping());
     }
 
     #[test]
-    fn a_thread_waits_until_the_replica_stops() {
+    fn shutdown_interrupts_a_pause() {
         let failure = Failure::new(WorkerId::new(7).unwrap());
         let other = failure.clone();
         let waiting = std::thread::spawn(move || {

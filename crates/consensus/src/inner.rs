@@ -1,4 +1,4 @@
-//! What the parts of one replica share.
+//! State shared by the components of one replica.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -32,50 +32,50 @@ use crate::requests::memory::{Gauge, Memory};
 use crate::requests::propose::Forward;
 use crate::requests::read::Waiting;
 
-/// One replica, as its own tasks see it.
+/// The internals of a replica, shared by its tasks.
 pub(crate) struct Inner {
     pub(crate) id: WorkerId,
-    /// The cluster by which peers know each other: since it was founded, or began anew.
+    /// The cluster ID that peers exchange. After a restore or repair this is the lineage.
     pub(crate) cluster: Bytes,
-    /// The cluster as its configuration names it: that is all that a new replica knows.
+    /// The cluster ID from the configuration, which is the only one that a joining replica knows.
     pub(crate) cluster_named: [u8; 16],
     pub(crate) timing: Timing,
     pub(crate) clock: Clock,
     pub(crate) raft: Raft<Types, StateMachine>,
-    /// What Raft says of itself: see [`Self::metrics`].
+    /// The Raft metrics. Read them through [`Self::metrics`].
     pub(crate) said: WatchReceiverOf<Types, RaftMetrics<Types>>,
     pub(crate) log: LogStore,
     pub(crate) applied: Arc<Applied>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) others: Others,
-    /// What others may have forgotten, and what this replica has.
+    /// State for detecting disk rollbacks, of this replica and of its peers.
     pub(crate) past: Past,
-    /// Whether this process creates the cluster and still waits for its first feature level.
+    /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
     pub(crate) awaits_level: AtomicBool,
-    /// When there was a leader, for sure.
+    /// The time of the last contact with a leader.
     pub(crate) leader_contact: LeaderContact,
     pub(crate) queues: Queues,
     pub(crate) health: Health,
     pub(crate) failure: Failure,
 }
 
-/// What waits to be sent to the leader, together with what comes meanwhile.
+/// Queues of requests that are batched and sent to the leader.
 pub(crate) struct Queues {
     pub(crate) forwards: mpsc::Sender<Forward>,
     pub(crate) barriers: mpsc::Sender<Waiting>,
 }
 
-/// How this replica is.
+/// The health and counters of this replica.
 pub(crate) struct Health {
-    /// What others are told of it, but for where its log ends.
+    /// The condition reported to peers, except for the last log index.
     pub(crate) condition: Mutex<Condition>,
-    /// How much memory it has taken.
+    /// The memory usage of this process.
     pub(crate) memory: Gauge,
-    /// What it counts while it works.
+    /// Counters for metrics.
     pub(crate) counts: Counts,
-    /// What others in this process have to say of it, by topic.
+    /// Warnings from other components of this process, by topic.
     pub(crate) notices: Mutex<BTreeMap<&'static str, Vec<String>>>,
-    /// When it was last told that a replica of another cluster speaks to this one.
+    /// When a request from another cluster was last logged.
     pub(crate) stranger_told: Mutex<Option<Instant>>,
 }
 
@@ -92,14 +92,14 @@ impl Health {
 }
 
 impl Inner {
-    /// What Raft says of itself. Raft waits, if it wants to say more, until this is dropped; and whoever asks
-    /// again meanwhile waits for ever.
+    /// Borrows the Raft metrics. Raft cannot publish new metrics while the guard is held, so borrowing them a
+    /// second time while holding it can deadlock.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
         self.said.borrow_watched()
     }
 
-    /// Waits until no call of a peer and no task of Raft uses the disk any more: they have been
-    /// told to end, but nobody says when each of them has.
+    /// Waits until no peer request or Raft task uses the storage. They were asked to stop, but do not report
+    /// when they have, so this polls reference counts.
     pub(crate) async fn wait_until_let_go(this: &Arc<Self>) {
         let is_alone = || {
             Arc::strong_count(this) == 1
@@ -112,12 +112,11 @@ impl Inner {
             }
         };
         if tokio::time::timeout(GOODBYE_TIMEOUT, alone).await.is_err() {
-            tracing::warn!("the data directory is still in use by a call that does not end");
+            tracing::warn!("a request still holds the data directory after shutdown");
         }
     }
 
-    /// The leader as far as this replica knows, and where its peers reach it; none if it has been
-    /// silent for long.
+    /// Returns the ID and peer address of the known leader, or `None` if contact with it was lost.
     pub(crate) fn leader(&self) -> Option<(u64, String)> {
         let metrics = self.metrics();
         if silence::of(self, &metrics).is_some() {
@@ -128,10 +127,9 @@ impl Inner {
         Some((id, node.peer_address.clone()))
     }
 
-    /// Whether the log names this replica, as far as it is here, or a member has said so. An empty
-    /// log names nobody yet: the founders are, and one that joins takes whoever its cluster has
-    /// certified. A replica that was away may have to follow a leader that it has never
-    /// heard of.
+    /// Returns whether `id` is a member according to the local log or to a peer's newer membership. A replica
+    /// that was down may have to follow a leader that its own log does not list. With an empty log the
+    /// initial members count, and a joining replica accepts any peer that its cluster has certified.
     pub(crate) fn is_member(&self, id: u64) -> bool {
         let (members, index) = self.members();
         if members.contains(&id) {
@@ -143,7 +141,7 @@ impl Inner {
         self.others.have_named(id, index)
     }
 
-    /// The ids of all members, and the entry that says so; the latest that this replica has.
+    /// Returns the member IDs of the latest local membership, and the index of its entry.
     pub(crate) fn members(&self) -> (Vec<u64>, u64) {
         let metrics = self.metrics();
         let stored = &metrics.membership_config;
@@ -151,14 +149,14 @@ impl Inner {
         (stored.membership().nodes().map(|(id, _)| *id).collect(), index)
     }
 
-    /// Whether the cluster has removed this replica, by the entries that are applied here.
+    /// Returns whether the applied entries have removed replica `id` from the cluster.
     pub(crate) fn is_removed(&self, id: WorkerId) -> bool {
         let view = self.applied.read();
         let is_member = view.membership.membership().get_node(&id.get()).is_some();
         !is_member && view.state.is_removed(id)
     }
 
-    /// All other members by the latest membership, and where they are reached.
+    /// Returns the ID and peer address of every other member in the latest membership.
     pub(crate) fn other_nodes(&self) -> Vec<(u64, String)> {
         let metrics = self.metrics();
         let nodes = metrics.membership_config.membership().nodes();

@@ -1,35 +1,35 @@
-//! What benches measure of the inside; nobody else is to use it.
+//! Exposes codec internals to the benchmarks. Not for other use.
 
 use bytes::Bytes;
 use stint_core::{Command, Timestamp};
 
 use crate::codec::{check_unstamped, decode_audited, encode_command, stamp};
 
-/// A command as its proposer encodes it.
+/// Encodes a command as its proposer does.
 #[must_use]
 pub fn encode(command: &Command) -> Bytes {
     encode_command(command)
 }
 
-/// The entry that a leader makes of it.
+/// Adds the leader's timestamp to an encoded command.
 #[must_use]
 pub fn stamped(at: Timestamp, command: &Bytes) -> Bytes {
     stamp(at, command)
 }
 
-/// An entry, as every replica decodes it.
+/// Decodes an entry as every replica does.
 ///
 /// # Panics
-/// If it is none.
+/// If the entry is invalid.
 #[must_use]
 pub fn decode(entry: &[u8]) -> Command {
     decode_audited(entry).expect("an entry").1
 }
 
-/// What a follower has sent, as its leader judges it.
+/// Validates a forwarded command as the leader does.
 ///
 /// # Panics
-/// If it is refused.
+/// If the command is invalid.
 #[must_use]
 pub fn judge(command: &[u8]) -> Command {
     check_unstamped(command).expect("a command")

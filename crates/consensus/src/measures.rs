@@ -1,34 +1,34 @@
-//! What a replica counts while it takes part in the log, and what its log and its disk are like.
+//! Replica metrics: proposals, leader changes and the log.
 
 use stint_measure::{Count, Distribution, Times};
 
 use crate::inner::Inner;
 
-/// What is counted as it happens.
+/// The live counters.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
-    /// How long proposals took that were answered, refused ones among them.
+    /// The latency of proposals that got a reply or a refusal.
     pub(crate) proposals: Times,
-    /// Those whose outcome is an error.
+    /// The number of proposals that ended in an error.
     pub(crate) proposals_failed: Count,
-    /// How often another leader was heard of.
+    /// The number of observed leader changes.
     pub(crate) leader_changes: Count,
 }
 
-/// The numbers of one replica, at one moment.
+/// A snapshot of one replica's metrics.
 #[derive(Debug, Clone)]
 pub struct Measures {
-    /// How long proposals of this replica took until it had applied them.
+    /// The latency of this replica's proposals, until they were applied locally.
     pub proposals: Distribution,
-    /// Proposals of this replica that failed, or whose outcome is not known.
+    /// The number of this replica's proposals that failed or whose outcome is unknown.
     pub proposals_failed: u64,
-    /// How often a leader was heard of that was not the last one.
+    /// The number of observed leader changes.
     pub leader_changes: u64,
-    /// How long commits of the log took, until fdatasync had returned.
+    /// The latency of log commits, including `fdatasync`.
     pub commits: Distribution,
-    /// The last entry that a checkpoint contains.
+    /// The index of the last entry in the checkpoint.
     pub checkpoint_index: u64,
-    /// The last entry that is not in the log any more.
+    /// The index of the last entry purged from the log.
     pub purged_index: u64,
 }
 

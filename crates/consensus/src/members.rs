@@ -1,9 +1,8 @@
-//! The membership, changed while the cluster works: by the leader, one step after the other.
+//! Online membership changes, which the leader performs one step at a time.
 //!
-//! A new member follows first, and gets a vote when it has caught up. A removed one goes out of Raft's
-//! membership; that it may never come back, and that its worker gets no lease, is part of the state
-//! and said first. A leader that finds the membership behind the state goes on where the one before
-//! it has stopped.
+//! A new member joins as a learner, and is promoted to voter once it has caught up. A removal is first
+//! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
+//! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
 
 pub(crate) mod ask;
 pub(crate) mod condition;
@@ -36,20 +35,20 @@ use crate::members::ask::Answer;
 use crate::peers::Lane;
 use crate::replica::Replica;
 
-/// What became of a change.
+/// The outcome of a membership change.
 #[derive(Debug)]
 pub(crate) enum Changed {
     Done,
-    /// This replica does not lead, or no more.
+    /// This replica is not, or is no longer, the leader.
     NotLeader,
     NoSuchMember,
-    /// The membership has to stay as it is, for this reason.
+    /// The change was rejected for this reason.
     Refused(String),
     Unknown(String),
 }
 
 impl Replica {
-    /// Removes a replica from the cluster, for a client. It need not be alive. Its id is never reused.
+    /// Removes a replica on behalf of a client. The replica may be down. Its ID is never reused.
     pub async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         let inner = self.inner();
         inner.change(&WireChange::MayRemove(replica.get()), replica).await?;
@@ -57,7 +56,7 @@ impl Replica {
         inner.change(&WireChange::Remove(replica.get()), replica).await
     }
 
-    /// Has a replica lead, for a client.
+    /// Transfers leadership to a replica on behalf of a client.
     pub async fn transfer_leader(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         let inner = self.inner();
         if !inner.members().0.contains(&replica.get()) {
@@ -69,13 +68,13 @@ impl Replica {
 }
 
 impl Inner {
-    /// Has the log keep what somebody wants of the membership.
+    /// Commits a client's membership request to the log.
     async fn agree(&self, origin: &Origin, change: MembersChange) -> Result<(), Error> {
         let answer = self.propose(Command::Members(Box::new(change)), Some(origin)).await?;
         answer.map(drop).map_err(|refusal| Error::MembersStay(refusal.to_string()))
     }
 
-    /// Has the leader carry out a change of the membership, whoever that is.
+    /// Asks the current leader to perform a membership change, and retries until the timeout.
     pub(crate) async fn change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
         let end = Instant::now() + CHANGE_TIMEOUT;
         loop {
@@ -88,12 +87,12 @@ impl Inner {
                 Ok(Changed::Done) => return Ok(()),
                 Ok(Changed::NoSuchMember) => return Err(Error::NoSuchMember(replica)),
                 Ok(Changed::Refused(why)) => return Err(Error::MembersStay(why)),
-                Ok(Changed::NotLeader) => "none is known".to_owned(),
+                Ok(Changed::NotLeader) => "no leader is known".to_owned(),
                 Ok(Changed::Unknown(why)) => why,
-                Err(_) => "no answer came in time".to_owned(),
+                Err(_) => "the request timed out".to_owned(),
             };
             if Instant::now() + LEADER_PAUSE >= end {
-                return Err(Error::Unknown(format!("a change of the membership: {why}")));
+                return Err(Error::Unknown(format!("membership change: {why}")));
             }
             tokio::time::sleep(LEADER_PAUSE).await;
         }
@@ -120,7 +119,7 @@ impl Inner {
         }
     }
 
-    /// Carries out a change, if this replica leads.
+    /// Performs a membership change if this replica is the leader.
     pub(crate) async fn change_here(&self, change: &WireChange) -> Changed {
         if !self.raft.is_leader() {
             return Changed::NotLeader;
@@ -135,14 +134,16 @@ impl Inner {
 
     async fn add_here(&self, new: pb::NewMember) -> Changed {
         let pb::NewMember { replica, node } = new;
-        let Some(node) = node else { return Changed::Refused("it has no address".to_owned()) };
+        let Some(node) = node else {
+            return Changed::Refused("the new member has no address".to_owned());
+        };
         let node = Member::from(node);
         let known = self.nodes();
         match known.get(&replica) {
             Some((former, _)) if *former == node => return Changed::Done,
             Some(_) => {
                 return Changed::Refused(format!(
-                    "replica {replica:012x} is a member already, with other addresses"
+                    "replica {replica:012x} is already a member with different addresses"
                 ));
             }
             None => {}
@@ -155,7 +156,7 @@ impl Inner {
             } else {
                 return None;
             };
-            Some(format!("the address {same} is that of replica {other:012x}; remove that first"))
+            Some(format!("address {same} is used by replica {other:012x}; remove it first"))
         };
         if let Some(why) = known.iter().find_map(is_taken) {
             return Changed::Refused(why);
@@ -166,7 +167,8 @@ impl Inner {
         self.write(ChangeMembers::AddNodes(BTreeMap::from([(replica, node)]))).await
     }
 
-    /// Whether the cluster can go on without this replica. A leader that is to go hands over first.
+    /// Checks that the cluster can do without `replica`. If that is this leader, it transfers leadership
+    /// first.
     async fn may_remove_here(&self, replica: u64) -> Changed {
         if let Some(refusal) = self.why_stay(replica) {
             return refusal;
@@ -178,7 +180,7 @@ impl Inner {
         Changed::Done
     }
 
-    /// Why a replica cannot go, if it cannot.
+    /// Returns the reason why `replica` cannot be removed, if any.
     fn why_stay(&self, replica: u64) -> Option<Changed> {
         let nodes = self.nodes();
         let Some((_, is_voter)) = nodes.get(&replica) else {
@@ -195,7 +197,7 @@ impl Inner {
             .map(|(id, _)| *id)
             .collect();
         if left.is_empty() {
-            let why = format!("replica {replica:012x} is the last one that votes");
+            let why = format!("replica {replica:012x} is the last voter");
             return Some(Changed::Refused(why));
         }
         let silent: Vec<_> = left.iter().filter(|id| !self.is_heard(**id)).collect();
@@ -204,8 +206,8 @@ impl Inner {
         }
         let silent: Vec<_> = silent.iter().map(|id| format!("{id:012x}")).collect();
         Some(Changed::Refused(format!(
-            "without replica {replica:012x} there would be {} that vote, of which {} cannot be \
-             reached: nothing could be agreed on any more. Remove those first, or bring them back",
+            "removing replica {replica:012x} would lose the quorum: it leaves {} voters, of which {} \
+             cannot be reached. Remove or restart those first",
             left.len(),
             silent.join(", ")
         )))
@@ -241,7 +243,7 @@ impl Inner {
         let Some((_, is_voter)) = nodes.get(&replica) else { return Changed::NoSuchMember };
         if !is_voter {
             let why =
-                format!("replica {replica:012x} does not vote yet; wait until it has caught up");
+                format!("replica {replica:012x} is not a voter yet; wait until it has caught up");
             return Changed::Refused(why);
         }
         if !self.is_heard(replica) {
@@ -250,11 +252,11 @@ impl Inner {
         if self.hand_over_to(replica).await == Some(replica) {
             return Changed::Done;
         }
-        // Another one may have been elected in between; whoever asks goes on with that.
+        // A different replica may have won the election. The caller retries with the new leader.
         Changed::Unknown(format!("replica {replica:012x} did not take over"))
     }
 
-    /// Writes a change of the membership; entries of others between its two are no matter.
+    /// Commits a Raft membership change. Other entries may be interleaved between its two entries.
     async fn write(&self, change: ChangeMembers<u64, Member>) -> Changed {
         match self.raft.change_membership(change, false).await {
             Ok(_) => Changed::Done,
@@ -266,7 +268,7 @@ impl Inner {
                         | ChangeMembershipError::UncommittedLeaderLog(_)
                 );
                 if is_passing {
-                    return Changed::Unknown("another change is under way".to_owned());
+                    return Changed::Unknown("another change is in progress".to_owned());
                 }
                 Changed::Refused(error.to_string())
             }
@@ -274,7 +276,7 @@ impl Inner {
         }
     }
 
-    /// All members, with whether they vote.
+    /// Returns all members, each with whether it is a voter.
     fn nodes(&self) -> BTreeMap<u64, (Member, bool)> {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
@@ -282,7 +284,7 @@ impl Inner {
         membership.nodes().map(|(id, node)| (*id, (node.clone(), voters.contains(id)))).collect()
     }
 
-    /// Whether the leader, which is this replica, has heard of it lately.
+    /// Returns whether `replica` has recently acknowledged a heartbeat from this leader.
     fn is_heard(&self, replica: u64) -> bool {
         if replica == self.id.get() {
             return true;
@@ -294,7 +296,7 @@ impl Inner {
         })
     }
 
-    /// A member without a vote that has caught up, as the leader knows.
+    /// Returns a learner that has caught up, according to this leader.
     fn to_be_promoted(&self) -> Option<u64> {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
@@ -310,8 +312,8 @@ impl Inner {
         waiting.find(|(id, _)| membership.get_node(id).is_some()).map(|(id, _)| *id)
     }
 
-    /// Takes note, as the leader, of who follows without a vote, and since when; nobody else knows.
-    /// Whether there is anybody.
+    /// Tracks since when each learner has been waiting, which only the leader does. Returns whether there are
+    /// any learners.
     fn note_learners(&self) -> bool {
         let is_leader = self.raft.is_leader();
         let nodes = if is_leader { self.nodes() } else { BTreeMap::new() };
@@ -324,13 +326,13 @@ impl Inner {
         !since.is_empty()
     }
 
-    /// Whether a change of the voters has its first entry only, so that both the former and the new ones need
-    /// their majority. Raft leaves it at that if the leader is lost before the second.
+    /// Returns whether the membership is a joint configuration, which needs a majority of both the old and
+    /// the new voters. Raft stays in it if the leader fails between the two entries of a change.
     fn is_joint(&self) -> bool {
         self.metrics().membership_config.membership().get_joint_config().len() > 1
     }
 
-    /// A member that was removed by the state, and is in the membership yet.
+    /// Returns a member that the state has removed but that is still in the Raft membership.
     fn to_be_removed(&self) -> Option<u64> {
         let members = self.nodes();
         let view = self.applied.read();
@@ -339,10 +341,10 @@ impl Inner {
     }
 }
 
-/// Brings the membership to where it shall be, as the leader, until the replica stops.
+/// Promotes learners and completes removals while this replica is the leader. Runs until shutdown.
 ///
-/// It looks when an entry was applied or the members have changed; and while somebody is to get a vote,
-/// which depends on how far behind he is, or to go, again and again.
+/// The task wakes when an entry is applied or the membership changes. It polls while a removal or a promotion
+/// is pending, because a promotion depends on the learner's lag.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut progress = inner.applied.progress();
     let mut server = inner.raft.server_metrics();
@@ -373,20 +375,20 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             tracing::info!(
                 replica = format!("{replica:012x}"),
                 ?changed,
-                "a new member gets a vote"
+                "promoting a learner to voter"
             );
             warn_if_even(&inner);
         }
         if let Some(replica) = inner.to_be_removed() {
             is_busy = true;
             let changed = inner.remove_here(replica).await;
-            tracing::info!(replica = format!("{replica:012x}"), ?changed, "a member is removed");
+            tracing::info!(replica = format!("{replica:012x}"), ?changed, "removing a member");
             warn_if_even(&inner);
         } else if inner.is_joint() {
             is_busy = true;
-            // Raft makes the second entry of any change, also of one that adds nobody.
+            // Any change, even an empty one, makes openraft leave the joint configuration.
             let changed = inner.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
-            tracing::info!(?changed, "a change of the voters that was interrupted is finished");
+            tracing::info!(?changed, "finishing an interrupted membership change");
             warn_if_even(&inner);
         }
     }
@@ -400,29 +402,29 @@ fn warn_if_even(inner: &Inner) {
     }
 }
 
-/// What is to be said of so many voters.
+/// Returns a warning if the number of voters is even.
 pub fn even_voters(voters: usize) -> Option<String> {
     (voters.is_multiple_of(2) && voters > 0).then(|| {
         format!(
-            "{voters} replicas vote: the loss of {} stops the cluster, as it would with {}; add \
-             one, or remove one",
+            "{voters} replicas vote: losing {} stops the cluster, just as with {} voters; add or \
+             remove one",
             voters / 2,
             voters - 1
         )
     })
 }
 
-/// Takes in what a peer says of the membership.
+/// Processes the membership information in a peer's status.
 pub(crate) fn hear(inner: &Arc<Inner>, answer: &Answer) {
     if answer.is_removed {
         let inner = Arc::clone(inner);
-        // It ends what this is part of, so that it must not be waited for here.
+        // This leads to a shutdown that stops the calling task, so it must not be awaited here.
         drop(tokio::spawn(async move { end(&inner).await }));
     }
     inner.others.hear(answer);
 }
 
-/// Stops this replica, because it is none any more.
+/// Stops this replica because it was removed from the cluster.
 async fn end(inner: &Inner) {
     tokio::time::sleep(REMOVED_GRACE).await;
     inner.failure.note(Error::Removed(inner.id));

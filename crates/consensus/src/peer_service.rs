@@ -1,4 +1,4 @@
-//! Calls of peers, answered by this replica.
+//! The gRPC service that handles requests from other replicas.
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock, Weak};
@@ -29,8 +29,8 @@ use crate::peers::inbound::Sender;
 use crate::raft::heartbeat;
 use crate::snapshot::SnapshotData;
 
-/// The peer service of one replica. Connections outlive a replica that stops, and must not keep
-/// its disk from the next one.
+/// The peer service of one replica. It holds a weak reference, because connections can outlive the replica
+/// and must not keep its data directory locked.
 #[derive(Clone)]
 pub(crate) struct PeerService(pub(crate) Weak<Inner>);
 
@@ -42,7 +42,7 @@ impl PeerService {
         inner.ok_or_else(|| failed(Error::ShuttingDown))
     }
 
-    /// The replica, if a message to this target is one for it.
+    /// Returns the replica if it is the request's target and may handle Raft messages.
     fn if_for_us(&self, sender: Sender, cluster: &[u8], target: u64) -> Result<Arc<Inner>, Status> {
         let inner = self.inner()?;
         is_for_us(&inner, sender, cluster, target)?;
@@ -57,7 +57,7 @@ impl PeerService {
     }
 }
 
-/// A message for another replica or another cluster is not obeyed: an address was wrong.
+/// Rejects a request for another replica or cluster, which means that the sender has a wrong address.
 pub(crate) fn is_addressed(
     inner: &Inner,
     sender: Sender,
@@ -75,19 +75,19 @@ pub(crate) fn is_same_cluster(inner: &Inner, cluster: &[u8]) -> Result<(), Statu
     if cluster == inner.cluster.as_ref() {
         return Ok(());
     }
-    let why = "this replica belongs to another cluster, or to what was restored or repaired of it";
+    let why = "this replica belongs to another cluster, or one side was restored or repaired";
     note_stranger(inner, why);
     Err(Status::failed_precondition(why))
 }
 
-/// A message is not obeyed either before this replica may speak under its id.
+/// Checks the target and the sender, and rejects Raft messages until this replica is admitted.
 fn is_for_us(inner: &Inner, sender: Sender, cluster: &[u8], target: u64) -> Result<(), Status> {
     is_addressed(inner, sender, cluster, target)?;
     is_another(inner, sender)?;
     if *inner.past.admitted.borrow() {
         return Ok(());
     }
-    Err(Status::unavailable("this replica does not take part yet"))
+    Err(Status::unavailable("this replica is still starting"))
 }
 
 fn is_of_ours(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Status> {
@@ -100,24 +100,20 @@ fn is_of_ours(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Statu
     }
 }
 
-/// A copy of this replica may ask who is there (`members/hello.rs`), and nothing else.
+/// Rejects a sender with this replica's own certificate. A copy may only poll the peer status.
 fn is_another(inner: &Inner, sender: Sender) -> Result<(), Status> {
     if sender.0 != Some(inner.id.get()) {
         return Ok(());
     }
-    Err(refused(format!(
-        "the certificate is that of replica {}, which is this one itself",
-        inner.id
-    )))
+    Err(refused(format!("the sender uses the certificate of this replica, {}", inner.id)))
 }
 
-/// Nobody speaks for another: where a message names the replica that sends it, that is the one whose
-/// certificate opened the connection.
+/// Prevents impersonation: the replica named in a vote must match the certificate of the connection.
 fn is_of_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
     let named = vote.and_then(|vote| vote.leader.as_ref()).map(|leader| leader.replica);
     match (sender.0, named) {
         (Some(sender), Some(named)) if sender != named => {
-            Err(refused(format!("replica {sender:012x} speaks as replica {named:012x}")))
+            Err(refused(format!("replica {sender:012x} claims to be replica {named:012x}")))
         }
         _ => Ok(()),
     }
@@ -132,25 +128,25 @@ fn check_disk(inner: &Inner) -> Result<(), Status> {
     Err(Status::failed_precondition("the disk of this replica does not complete writes"))
 }
 
-/// Says no to a peer that may not say what it says.
+/// Logs and builds a permission error for a peer's request.
 fn refused(message: String) -> Status {
-    tracing::warn!(message, "a message of a peer was refused");
+    tracing::warn!(message, "rejected a peer request");
     Status::permission_denied(message)
 }
 
-/// A replica of another cluster knocks many times a second, for as long as it runs.
+/// Logs a request from another cluster. Such a replica retries many times a second, so this is rate limited.
 fn note_stranger(inner: &Inner, why: &str) {
     let mut told = inner.health.stranger_told.lock();
     if told.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
-        tracing::warn!(why, "messages of a stranger are refused");
+        tracing::warn!(why, "rejecting requests from another cluster");
         *told = Some(Instant::now());
     }
 }
 
-/// Says that entries were refused, unless it has been said.
+/// Logs a rejected append, except for the codes whose causes are reported elsewhere.
 fn note_refused_entries(status: &Status) {
     if !matches!(status.code(), Code::PermissionDenied | Code::FailedPrecondition) {
-        tracing::warn!(%status, "entries of a peer were refused");
+        tracing::warn!(%status, "rejected entries from a peer");
     }
 }
 
@@ -222,7 +218,7 @@ stint_proto::service!(Peer for PeerService, AppendEntriesStream = Appended, Fetc
 });
 
 impl PeerService {
-    #[expect(clippy::unused_async, reason = "as all methods of a service")]
+    #[expect(clippy::unused_async, reason = "the service macro requires async methods")]
     async fn append_entries(
         &self,
         request: Request<Streaming<pb::AppendEntriesRequest>>,
@@ -231,8 +227,7 @@ impl PeerService {
         let inner = self.inner()?;
         let is_heartbeat_stream = heartbeat::is_heartbeat_stream(&request);
         let asked = Arc::clone(&inner);
-        // What is refused ends the stream, and the leader is told why: it takes an end without a reason for
-        // a pause.
+        // A rejection ends the stream with an error status. The leader would treat a clean end as a pause.
         let refusal = Arc::new(OnceLock::new());
         let told = Arc::clone(&refusal);
         let appends = request.into_inner().map(move |message| {
@@ -247,14 +242,14 @@ impl PeerService {
                     .and_then(|()| failpoint!("consensus::peer::append").map_err(failed))
                     .and_then(|()| append_of(message))
             });
-            // One that starts takes none for a moment.
+            // Rejections before admission are expected, so they are not logged.
             if let (Err(status), true) = (&append, *asked.past.admitted.borrow()) {
                 note_refused_entries(status);
             }
             append.map_err(|status| refusal.set(status)).ok()
         });
         let appends = appends.take_while(|append| std::future::ready(append.is_some()));
-        // Raft waits for the next of them, which may come for as long as the leader lives.
+        // The request stream stays open as long as the leader lives, so end it at shutdown.
         let appends = appends.filter_map(std::future::ready).take_until(inner.failure.stopped());
         let answers = if is_heartbeat_stream {
             let inner = Arc::clone(&inner);
@@ -315,13 +310,14 @@ impl PeerService {
             last_log_id: header.last_log_id.as_ref().map(log_id_of),
             last_membership: membership.map_err(|garbled| bad(&garbled))?,
         };
-        // With its connection a request is dropped, wherever it is; what has come is kept all the same.
+        // A handler is cancelled when its connection drops. A separate task can still keep the partial
+        // transfer.
         let receiving = tokio::spawn(receive(Arc::clone(&inner), place, frames)).await;
         let received = receiving.map_err(|error| Status::internal(error.to_string()))??;
         let index = meta.last_log_id.as_ref().map_or(0, |id| id.index);
         if received.checkpoint().index != index {
-            // The sender wrote a newer checkpoint between naming this one and reading it.
-            return Err(Status::aborted("the snapshot is another than the one announced"));
+            // The sender wrote a newer checkpoint between announcing this one and opening it.
+            return Err(Status::aborted("the snapshot does not match its announced index"));
         }
         let snapshot = SnapshotData::Received(Box::new(received));
         let snapshot = SnapshotOf::<Types, SnapshotData> { meta, snapshot };
@@ -334,7 +330,7 @@ impl PeerService {
         let inner = self.if_for_us(sender, &request.cluster, request.target)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
             return Err(refused(format!(
-                "replica {:012x} asks for a snapshot, with the certificate of another one",
+                "replica {:012x} requested a snapshot with another replica's certificate",
                 request.replica
             )));
         }
@@ -389,7 +385,7 @@ impl PeerService {
         is_another(&inner, sender)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
             return Err(refused(format!(
-                "replica {:012x} wants to join, with the certificate of another one",
+                "replica {:012x} tried to join with another replica's certificate",
                 request.replica
             )));
         }
@@ -464,7 +460,7 @@ impl PeerService {
     }
 }
 
-/// A snapshot that is sent to this replica, as far as it can be used.
+/// Receives a snapshot, and rejects it early if this version cannot read its header.
 async fn receive(
     inner: Arc<Inner>,
     place: (u64, u32),

@@ -1,4 +1,4 @@
-//! Connections to the other replicas, made when they are first needed.
+//! Lazily created connections to the other replicas.
 
 pub(crate) mod inbound;
 pub(crate) mod troubles;
@@ -22,36 +22,36 @@ use crate::snapshot::outgoing::Outgoing;
 
 pub(crate) type Client = PeerClient<Channel>;
 
-/// What a connection carries: bulk must not stand in the way of a heartbeat.
+/// A class of traffic with its own connection, so that bulk transfers cannot delay heartbeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
-    /// Heartbeats, votes, hand-over.
+    /// Heartbeats, votes and leadership transfers.
     Control,
-    /// Entries.
+    /// Log replication.
     Append,
-    /// Snapshots and lost output.
+    /// Snapshots and missing output.
     Bulk,
-    /// Proposals and reads of followers.
+    /// Proposals and read index requests from followers.
     Request,
 }
 
-/// All connections of this replica, by whom they are to reach, and where, and what they carry.
+/// The outbound connections of this replica, keyed by peer, address and lane.
 pub(crate) struct Peers {
     tls: Option<stint_tls::Peers>,
-    /// What they run over, unless that is TCP.
+    /// A simulated network, or `None` for TCP.
     network: Option<Arc<dyn Network>>,
     known: Mutex<BTreeMap<(u64, String, Lane), Client>>,
     pub(crate) troubles: Troubles,
-    /// How snapshots go, and those whose way was cut.
+    /// Outgoing snapshot transfers, including interrupted ones.
     pub(crate) outgoing: Arc<Outgoing>,
-    /// Those that come in.
+    /// The incoming snapshot transfer.
     pub(crate) incoming: Incoming,
-    /// What the log keeps for those who get one.
+    /// Log retention for peers that receive a snapshot.
     pub(crate) held: Held,
 }
 
 impl Peers {
-    /// Connections in plain text if there is no `tls`.
+    /// Creates an empty pool. Connections use plaintext if `tls` is `None`.
     pub(crate) fn new(
         tls: Option<stint_tls::Peers>,
         network: Option<Arc<dyn Network>>,
@@ -68,7 +68,7 @@ impl Peers {
         }
     }
 
-    /// The connection; it is made, and made anew, by itself when it is used.
+    /// Returns a client that connects, and reconnects, on use.
     pub(crate) fn client(
         &self,
         peer: u64,
@@ -80,7 +80,7 @@ impl Peers {
         if let Some(client) = known.get(&key) {
             return Ok(client.clone());
         }
-        // Encryption is the connector's, so that the scheme says nothing of it.
+        // The connector handles TLS, so the scheme is always `http`.
         let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|error| {
             tonic::Status::invalid_argument(format!("peer address {address}: {error}"))
         })?;
@@ -91,8 +91,7 @@ impl Peers {
             .connect_timeout(CONNECT_TIMEOUT)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_INTERVAL)
-            // Where entries or heartbeats may come, a stream is open. What else is idle is not asked, but
-            // with the next call that it carries.
+            // Replication and heartbeats keep a stream open. Other connections are pinged only while in use.
             .keep_alive_while_idle(false)
             .initial_stream_window_size(4 * 1024 * 1024)
             .initial_connection_window_size(8 * 1024 * 1024)
@@ -105,7 +104,7 @@ impl Peers {
     }
 }
 
-/// A new connection to `peer`, under the certificate that holds now.
+/// Opens a connection to `peer` with the current certificate.
 async fn dial(
     peer: u64,
     address: String,

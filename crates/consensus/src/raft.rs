@@ -1,4 +1,4 @@
-//! Raft, as it is set up, begun and watched.
+//! Configures, bootstraps and monitors openraft.
 
 pub(crate) mod appends;
 pub(crate) mod handover;
@@ -24,7 +24,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits;
 
-/// How openraft is to work.
+/// Builds the openraft configuration.
 pub(crate) fn config(timing: &Timing, keep: &Keep) -> Result<openraft::Config, Error> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = openraft::Config {
@@ -34,31 +34,31 @@ pub(crate) fn config(timing: &Timing, keep: &Keep) -> Result<openraft::Config, E
         election_timeout_max: ms(timing.election_max),
         max_payload_entries: limits::ENTRIES_PER_MESSAGE_MAX,
         snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(keep.checkpoint_entries),
-        // What is purged is for `tasks/purge.rs` to say.
+        // `tasks/purge.rs` decides what to purge.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: keep.checkpoint_entries + keep.entries,
-        // A leader that has crashed must not go on in its term. It may have sent entries that its own disk
-        // had not synced yet, and a majority of others may hold them; restarted, it would give their
-        // indexes to new entries with the same log ids, which the others skip as ones that they have and
-        // acknowledge. openraft 0.10.0-alpha.37 alone, on a simulated disk that loses what no sync has
-        // covered, lost acknowledged values with this setting in 510 of 1,000 seeds, without it in none.
+        // A restarted leader must not resume its term. It may have replicated entries that it had not synced
+        // locally, and a majority may hold them. After the restart it would reuse their log IDs for new
+        // entries, which followers would acknowledge as duplicates without storing them. With openraft
+        // 0.10.0-alpha.37 alone, on a simulated disk that drops unsynced writes, leader restore lost
+        // acknowledged values in 510 of 1,000 seeds, and in none when disabled.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // The least that openraft takes: a lease of the leader and an election.
+        // The minimum that openraft allows: one leader lease plus one election timeout.
         quorum_loss_probe_interval: Some(ms(2 * timing.election_max)),
-        // A follower whose disk went back is brought up to date from where it is. It knows that by itself, and
-        // gives no vote until then (`members/returned.rs`). Without this, openraft sends it for ever what it
-        // cannot take.
+        // Replicate to a rolled-back follower from where its log now ends. The follower detects the rollback
+        // and withholds its vote until it catches up (see `members/rollback.rs`). Without this, openraft
+        // would keep sending entries that the follower cannot append.
         allow_log_reversion: Some(true),
-        // Who starts asks the others first, and stands for election when they have answered.
+        // Elections are enabled after the startup poll of the peers.
         enable_elect: false,
         ..openraft::Config::default()
     };
     config.validate().map_err(|error| Error::Failed(format!("[raft]: {error}")))
 }
 
-/// Founds the cluster, for a replica that has never been part of one. All founders may do so at once:
-/// they write the same first entry.
+/// Bootstraps the cluster from an empty log. All initial members may do this concurrently, because they write
+/// the same first entry.
 pub(crate) async fn found(
     raft: &Raft<Types, StateMachine>,
     founders: &Founders,
@@ -67,21 +67,21 @@ pub(crate) async fn found(
     let members: BTreeMap<u64, Member> =
         founders.iter().map(|(id, member)| (id.get(), member.clone())).collect();
     match raft.initialize(members).await {
-        // A peer's first message came in between.
+        // `NotAllowed` means that a peer's first message has already initialized this replica.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(error) => Err(failed(&error)),
     }
 }
 
-/// Why a replica does not start that no cluster has taken in.
+/// Returns the startup error for a replica that is not an initial member and has not joined.
 pub(crate) fn not_invited(id: WorkerId) -> Error {
     Error::Failed(format!(
-        "replica {id} is no founder of this cluster, and has not joined it; have it join with: stint \
+        "replica {id} is not an initial member of this cluster and has not joined it; run: stint \
          cluster join"
     ))
 }
 
-/// Notes who leads, and when Raft stops by itself. It wakes when either changes, and not with each entry.
+/// Tracks leader changes, and fails the replica if Raft stops. Wakes on state changes, not on every entry.
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut server = inner.raft.server_metrics();
     let (mut leader, mut has_led) = (None, false);
@@ -91,13 +91,13 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
             (server.current_leader, server.state.is_leader())
         };
         if std::mem::replace(&mut has_led, is_leading) && !is_leading {
-            // While it led, nobody else did: the next leader has as long as after any other one.
+            // This replica was the leader until now, so its successor gets the full grace period.
             inner.leader_contact.note();
         }
         if leads.is_some() && leads != leader {
             leader = leads;
             if leader == Some(inner.id.get()) {
-                // Most of the others have just voted for it.
+                // Winning an election counts as contact with a majority.
                 inner.leader_contact.note();
             }
             inner.health.counts.leader_changes.add_one();
@@ -108,11 +108,9 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
     }
     let why = match &inner.metrics().running_state {
         Err(fatal) => fatal.to_string(),
-        // Its task is gone, and it did not say why: it panicked. A replica that goes on without it would
-        // answer, and never again know anything.
-        Ok(()) => {
-            "Raft has ended by itself, for a reason that stands further up in this log".to_owned()
-        }
+        // The Raft task exited without an error, so it panicked. Without it the replica would serve stale
+        // data forever.
+        Ok(()) => "the Raft task stopped unexpectedly; the cause is earlier in this log".to_owned(),
     };
     inner.failure.note(Error::Failed(why));
 }

@@ -1,4 +1,4 @@
-//! What is done to the data directory of a replica that does not run.
+//! Offline operations on the data directory of a stopped replica.
 
 pub(crate) mod join;
 pub(crate) mod recover;

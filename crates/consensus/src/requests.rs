@@ -1,4 +1,4 @@
-//! What callers ask of a replica: proposals, reads, pages, backups.
+//! The requests that a replica serves: proposals, reads, job lists and backups.
 
 pub(crate) mod audit;
 pub(crate) mod backup;

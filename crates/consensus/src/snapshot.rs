@@ -1,9 +1,8 @@
-//! A snapshot on its way: read from disk frame by frame, or received onto it.
+//! Streams snapshots between replicas, frame by frame and from disk to disk.
 //!
-//! A snapshot may have gigabytes, and no connection is for ever: one that was cut goes on where it was.
-//! The sender keeps the view of its disk that it was reading, and the frames that may have been on
-//! their way; the receiver keeps what it has written. Either forgets it after a while, and then the
-//! snapshot begins anew, as it does when there is a newer one meanwhile.
+//! A snapshot can be gigabytes, so an interrupted transfer is resumed. The sender keeps its read transaction
+//! and the frames that may have been lost in transit, and the receiver keeps what it has written. The
+//! transfer restarts from scratch if either side has expired that state, or if a newer snapshot exists.
 
 pub(crate) mod held;
 pub(crate) mod incoming;
@@ -11,11 +10,11 @@ pub(crate) mod outgoing;
 
 use stint_storage::{Received, StateStore};
 
-/// What openraft hands around as a snapshot. Neither kind is in memory.
+/// The snapshot handle that openraft passes around. Neither variant holds the data in memory.
 pub(crate) enum SnapshotData {
-    /// The last checkpoint and the history of this replica; opened when it is sent.
+    /// This replica's last checkpoint and history, opened when the transfer starts.
     Stored(StateStore),
-    /// Received whole and checked, waiting to be installed.
+    /// A fully received and verified snapshot that is ready to install.
     Received(Box<Received>),
 }
 

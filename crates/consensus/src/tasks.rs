@@ -1,4 +1,4 @@
-//! What a replica does by itself while it runs.
+//! The background tasks of a replica.
 
 pub(crate) mod purge;
 pub(crate) mod refill;

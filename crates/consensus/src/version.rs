@@ -1,4 +1,4 @@
-//! The version of this program, and what it says of a later one.
+//! The program version, and the error text for data from a newer one.
 
 use stint_core::Level;
 
@@ -11,22 +11,23 @@ pub const VERSION: &str = if cfg!(feature = "next-level") {
     env!("CARGO_PKG_VERSION")
 };
 
-/// A program, as the replica that runs it names it.
+/// The version and feature support that a replica reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Build {
-    /// The newest feature level that it knows.
+    /// The highest feature level that it supports.
     pub newest_level: Level,
-    /// Its version.
+    /// The version string.
     pub version: String,
 }
 
 impl Build {
-    /// This program.
+    /// Returns the build of this program.
     pub fn own() -> Self {
         Self { newest_level: Level::NEWEST, version: VERSION.to_owned() }
     }
 
-    /// What a peer says of its own. The version is for people, and is kept as far as it can be shown.
+    /// Decodes a peer's build. The version is shown to users, so it is truncated and stripped of control
+    /// characters.
     pub(crate) fn of_wire(newest_level: u32, version: &str) -> Self {
         let shown = version.chars().filter(|c| !c.is_control());
         let mut kept = String::new();
@@ -40,11 +41,11 @@ impl Build {
     }
 }
 
-/// Why this program can do nothing with what has this level, and what to do.
+/// Explains that `level` is unsupported, and how to fix that.
 pub(crate) fn too_new(level: Level) -> String {
     format!(
-        "feature level {level} is needed, and this program, version {VERSION}, knows levels up to {}: run \
-         the version that the other replicas of the cluster run, or a later one",
+        "feature level {level} is needed, but version {VERSION} supports levels up to {}: upgrade to \
+         the version that the other replicas run, or a later one",
         Level::NEWEST
     )
 }
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_peer_says_of_its_version_can_be_shown() {
+    fn a_peers_version_is_sanitized() {
         let build = Build::of_wire(0, &format!("0.2.0\u{7}\n{}", "ä".repeat(100)));
         assert_eq!(build.newest_level, Level::FIRST);
         assert!(build.version.starts_with("0.2.0ä") && build.version.len() <= VERSION_BYTES_MAX);

@@ -1,38 +1,38 @@
-//! Commands, answers and jobs as bytes, for workers on other machines.
+//! Encodes commands, answers and jobs for remote workers.
 //!
-//! The bytes are those of the log. But a worker may be a version ahead or behind, so fields and levels that
-//! are not known here are passed over. What a worker sends is encoded anew before it enters the log.
+//! The encoding is the log's. A worker may run an older or newer version, so unknown fields and feature
+//! levels are ignored here. A worker's commands are encoded again before they enter the log.
 
 use stint_core::{Command, Job, Refusal, Reply};
 
 use crate::codec;
 
-/// A command, without a time and without who asked for it.
+/// Encodes a command without a timestamp or origin.
 pub fn encode_command(command: &Command) -> Vec<u8> {
     codec::encode_command(command).into()
 }
 
-/// The command, or what is wrong with the bytes.
+/// Decodes a command, or describes why the bytes are invalid.
 pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
     codec::decode_known(bytes).map_err(|garbled| garbled.to_string())
 }
 
-/// What a command was answered.
+/// Encodes the reply or refusal for a command.
 pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
     codec::encode_answer(answer)
 }
 
-/// The answer, or what is wrong with the bytes.
+/// Decodes an answer, or describes why the bytes are invalid.
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Reply, Refusal>, String> {
     codec::decode_answer(bytes).map_err(|garbled| garbled.to_string())
 }
 
-/// The record of a job.
+/// Encodes a job record.
 pub fn encode_job(job: &Job) -> Vec<u8> {
     codec::encode_job(job)
 }
 
-/// The job, or what is wrong with the bytes.
+/// Decodes a job record, or describes why the bytes are invalid.
 pub fn decode_job(bytes: &[u8]) -> Result<Job, String> {
     codec::decode_job(bytes).map_err(|garbled| garbled.to_string())
 }

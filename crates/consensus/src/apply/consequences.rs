@@ -1,8 +1,8 @@
-//! What applied entries make happen on disk: records of history, lines of output.
+//! Persists the effects of applied entries: history records and output lines.
 //!
-//! Jobs that just end, which is what most do, are written down many at a time: a transaction costs as
-//! much as dozens of records. Until then readers find them in memory, and a replica that is killed
-//! finds them in its log, as it does with all that is written and not yet synced.
+//! Finished jobs are written in batches, because one transaction costs as much as dozens of records. Until a
+//! batch is written, readers find its jobs in memory. After a crash they are recovered by replaying the log,
+//! like any other unsynced write.
 
 use std::io;
 use std::sync::Arc;
@@ -17,8 +17,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{OUTPUT_BATCH_LINES_MAX, UNWRITTEN_BYTES_MAX, UNWRITTEN_MAX};
 
-/// Records that are on their way into history. Readers find their jobs, and the audit log's part of
-/// it, in the view.
+/// The write buffer for history. Readers find the buffered jobs and audit records in the view.
 #[derive(Default)]
 pub(crate) struct Unwritten {
     records: Vec<Record>,
@@ -32,25 +31,25 @@ impl Unwritten {
         self.records.push(record);
     }
 
-    /// Records of the audit log have come into the view.
+    /// Counts audit records that were added to the view.
     pub(crate) fn note_audited(&mut self, audited: &[Audited]) {
         self.audited += audited.len();
         self.bytes += audited.iter().map(|audited| audited.body.len()).sum::<usize>();
     }
 
-    /// Whether it is worth a transaction, or as much as may be in memory.
+    /// Returns whether the buffer has reached its record or byte limit.
     pub(crate) fn is_enough(&self) -> bool {
         self.records.len() + self.audited >= UNWRITTEN_MAX || self.bytes >= UNWRITTEN_BYTES_MAX
     }
 
-    /// Something else has taken the place of the state.
+    /// Empties the buffer, after a write or after a snapshot has replaced the state.
     pub(crate) fn forget(&mut self) {
         *self = Self::default();
     }
 }
 
-/// Whether an event changes history that is there, which then has to be written at once: readers would
-/// find what was before. A job that ends is only added to it, unless its lines go too.
+/// Returns whether an event modifies existing history or deletes output. Such an event must be written
+/// immediately, or readers would see stale data. Other finished jobs only add records.
 pub(crate) fn changes_history(event: &Event) -> bool {
     if let Event::Ended(job) = event {
         return job.status == Status::Deleted;
@@ -59,8 +58,8 @@ pub(crate) fn changes_history(event: &Event) -> bool {
 }
 
 impl Applied {
-    /// Notes what the events say for the disk; until it is there, readers find it in `leaving`.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are nothing to it")]
+    /// Buffers or writes the effects of `events`. Readers find buffered jobs in `View::leaving`.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect storage")]
     pub(crate) fn keep(
         &self,
         events: &[Event],
@@ -102,7 +101,7 @@ impl Applied {
         self.insist("output", || self.store().output.delete(period, &id))
     }
 
-    /// Removes records; their lines go later, and are looked for by nobody until then.
+    /// Removes history records. Their output is unreachable from then on, and is swept later.
     fn compact(&self, ids: &[JobId], unwritten: &mut Unwritten) -> Result<(), io::Error> {
         self.put(unwritten)?;
         let today = self.read().state.now().day();
@@ -120,7 +119,7 @@ impl Applied {
         Ok(())
     }
 
-    /// The record of a job that is over, as it is after all that was kept before.
+    /// Reads a finished job from history, first flushing the buffer if it contains the job.
     fn in_history(&self, id: JobId, unwritten: &mut Unwritten) -> Result<Option<Job>, io::Error> {
         if unwritten.records.iter().any(|record| record.id == id.to_bytes()) {
             self.put(unwritten)?;
@@ -130,7 +129,7 @@ impl Applied {
         Ok(found.map(|body| decode_job(&body)).transpose()?)
     }
 
-    /// A job that was deleted meanwhile stays so.
+    /// Links a finished job to its retry. A job that was deleted in the meantime stays deleted.
     fn note_retry(&self, id: JobId, by: JobId, unwritten: &mut Unwritten) -> Result<(), io::Error> {
         let Some(mut job) = self.in_history(id, unwritten)? else { return Ok(()) };
         job.retried_by = Some(by);
@@ -146,14 +145,13 @@ impl Applied {
         Ok(())
     }
 
-    /// Writes down all that is left to be, so that history and state are at the same entry. A full
-    /// disk is waited out.
+    /// Flushes the buffer, so that history and state are at the same entry. Waits while the disk is full.
     pub(crate) fn write_down(&self, unwritten: &mut Unwritten) -> Result<(), io::Error> {
         self.insist("history", || self.try_write_down(unwritten))
     }
 
-    /// The same for who reads history alone, without waiting for room. Nothing is applied while the
-    /// answer is held.
+    /// Flushes the buffer for a caller that reads only history, and fails if the disk is full. No entry is
+    /// applied while the returned guard is held.
     pub(crate) fn written(&self) -> Result<MutexGuard<'_, Unwritten>, stint_storage::Error> {
         let mut whole = self.whole();
         self.try_write_down(&mut whole)?;
@@ -172,7 +170,7 @@ impl Applied {
         self.insist("history", || self.try_put(unwritten))
     }
 
-    /// Whoever holds what is unwritten is the only one who changes the view.
+    /// Writes the buffered records. Only the holder of the buffer's lock modifies the view.
     fn try_put(&self, unwritten: &mut Unwritten) -> Result<(), stint_storage::Error> {
         let view = self.read();
         if !unwritten.records.is_empty() || !view.audited.is_empty() {
@@ -184,7 +182,7 @@ impl Applied {
 }
 
 impl Inner {
-    /// Has history on disk all that is applied, for who reads it alone. On a full disk it is as it is.
+    /// Flushes applied entries to history, for a caller that reads only history. Does nothing on a full disk.
     pub(crate) async fn write_down(&self) -> Result<(), Error> {
         let applied = Arc::clone(&self.applied);
         let write = move || match applied.written() {
@@ -194,22 +192,22 @@ impl Inner {
         self.blocking(write).await
     }
 
-    /// The same at the end. What cannot be written is in the log.
+    /// Flushes history at shutdown. Anything that cannot be written is still in the log.
     pub(crate) async fn write_down_the_rest(&self) {
         if let Err(error) = self.write_down().await {
-            tracing::debug!(%error, "what has ended lately is not in history yet");
+            tracing::debug!(%error, "cannot flush finished jobs to history");
         }
     }
 }
 
-/// Whether a job of this id can be submitted again, because a key names it: a UUID of version 8. On
-/// the same day its output would stand where the former one's did.
+/// Returns whether this job ID can be reused because it is derived from an idempotency key (UUID version 8).
+/// A job resubmitted on the same day would store its output under the same key as the old one.
 fn may_come_again(id: JobId) -> bool {
     let [_, _, _, _, _, _, version, ..] = id.to_bytes();
     version >> 4 == 8
 }
 
-/// A job as history keeps it. Of a deleted one only a tombstone stays.
+/// Converts a job to a history record. A deleted job becomes a tombstone.
 fn record(job: &Job) -> Record {
     let is_deleted = job.status == Status::Deleted;
     let body = if is_deleted {

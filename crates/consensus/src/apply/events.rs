@@ -1,5 +1,5 @@
-//! Listening to what this replica applies. All who do read from the same events, each at its own pace: who
-//! is so slow that some are forgotten is told so, and reads the state anew.
+//! Subscriptions to the events that this replica applies. All subscribers read one shared buffer, each at its
+//! own pace. A subscriber that falls behind the buffer gets an error and must read the state again.
 
 use std::sync::Arc;
 
@@ -10,31 +10,31 @@ use tokio::sync::watch;
 use crate::apply::recent::{Happening, Mark, Recent};
 use crate::error::Error;
 
-/// What has happened lately, shared by the one who applies and all who listen.
+/// The buffer of recent events, shared by the applier and all subscribers.
 #[derive(Debug)]
 pub(crate) struct Feed {
     recent: Mutex<Recent>,
-    /// The index after the last entry that those hear of who do not want output. Most entries of an idle
-    /// cluster are heartbeats, which wake nobody.
+    /// The index after the last entry with an event other than output. Most entries in an idle cluster are
+    /// heartbeats, which have no events and wake no subscriber.
     changes: watch::Sender<u64>,
-    /// The same for those who want all.
+    /// The index after the last entry with any event, including output.
     all: watch::Sender<u64>,
 }
 
 impl Feed {
-    /// Nothing yet, of the entries after this one.
+    /// Creates an empty feed that starts after the given entry.
     pub(crate) fn after(mark: Option<Mark>) -> Self {
         let recent = Recent::after(mark);
         let news = || watch::Sender::new(recent.next());
         Self { changes: news(), all: news(), recent: Mutex::new(recent) }
     }
 
-    /// Keeps what applied entries made happen, in their order.
+    /// Appends the events of applied entries, in log order.
     pub(crate) fn add(&self, entries: impl Iterator<Item = (Mark, Vec<Event>)>) {
         self.change(|recent| entries.for_each(|(mark, events)| recent.add(mark, events)));
     }
 
-    /// Forgets all: history has jumped to this entry, and nobody here knows what was in between.
+    /// Clears the feed after a snapshot install, which skips the events up to the given entry.
     pub(crate) fn jump(&self, mark: Option<Mark>) {
         self.change(|recent| *recent = Recent::after(mark));
     }
@@ -51,7 +51,7 @@ impl Feed {
     }
 }
 
-/// A place in the log, from which on one reads what this replica applies. It holds nothing itself.
+/// A cursor over the events that this replica applies. It buffers nothing itself.
 #[derive(Debug)]
 pub struct Events {
     feed: Arc<Feed>,
@@ -62,34 +62,34 @@ pub struct Events {
 }
 
 impl Events {
-    /// From this index on, which may be in the future; without one from the next entry on.
+    /// Creates a cursor at index `from`, which may be in the future. `None` starts at the next entry.
     pub(crate) fn new(feed: Arc<Feed>, from: Option<u64>, stopping: watch::Receiver<bool>) -> Self {
         let news = feed.changes.subscribe();
         let next = from.unwrap_or_else(|| feed.recent.lock().next());
         Self { feed, news, stopping, next, has_output: false }
     }
 
-    /// With [`Event::LinesAppended`], of which there can be very many.
+    /// Includes [`Event::LinesAppended`] events, which can be very frequent.
     #[must_use]
     pub fn with_output(self) -> Self {
         Self { news: self.feed.all.subscribe(), has_output: true, ..self }
     }
 
-    /// The index of the entry that is read next: all before it has been given.
+    /// Returns the index of the next entry to read. All earlier events have been returned.
     pub fn next_index(&self) -> u64 {
         self.next
     }
 
-    /// The time of the last entry that this replica has applied.
+    /// Returns the timestamp of the last entry that this replica applied.
     pub fn time(&self) -> Timestamp {
         self.feed.recent.lock().at()
     }
 
-    /// What there is now, in the order of the log: a bounded number of bytes, and nothing when all has
-    /// been given.
+    /// Returns the next batch of events in log order, without waiting. A batch is limited in bytes, and is
+    /// empty if the cursor has caught up.
     ///
     /// # Errors
-    /// [`Error::Compacted`] if some of what comes next is not kept any more. It goes on with what is.
+    /// [`Error::Compacted`] if the next events were evicted. The cursor moves to the oldest retained entry.
     pub fn take(&mut self) -> Result<Vec<Happening>, Error> {
         let found = self.feed.recent.lock().from(self.next, self.has_output);
         let wanted = self.next;
@@ -101,10 +101,10 @@ impl Events {
         Ok(batch)
     }
 
-    /// The same, once there is something. Can be dropped while it waits.
+    /// Waits for the next non-empty batch of events. This method is cancel safe.
     ///
     /// # Errors
-    /// Those of [`Self::take`], and [`Error::ShuttingDown`] when the replica has stopped.
+    /// The errors of [`Self::take`], and [`Error::ShuttingDown`] once the replica has stopped.
     pub async fn next(&mut self) -> Result<Vec<Happening>, Error> {
         loop {
             self.news.mark_unchanged();

@@ -1,4 +1,4 @@
-//! What has happened lately, in memory: what all who listen read from.
+//! The in-memory ring buffers of recent events that subscribers read.
 
 use std::collections::{VecDeque, vec_deque};
 use std::sync::Arc;
@@ -8,70 +8,69 @@ use stint_core::{Event, Timestamp};
 use crate::apply::event_size;
 use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_LATEST};
 
-/// What one entry of the log made happen. Events are a function of the log, so every replica has the same
-/// ones at the same place.
+/// The events of one log entry. Events are a function of the log, so every replica has the same events at the
+/// same index.
 #[derive(Debug, Clone)]
 pub struct Happening {
     /// The index of the entry.
     pub index: u64,
-    /// Its time.
+    /// The timestamp of the entry.
     pub at: Timestamp,
-    /// What happened, in order; never empty. Of output there is all but the lines, which are read from the
-    /// replica.
+    /// The events in order; never empty. Output events carry no lines, so read those from the replica.
     pub events: Arc<[Event]>,
 }
 
-/// The place of an entry in the log, and its time.
+/// The index and timestamp of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) index: u64,
     pub(crate) at: Timestamp,
 }
 
-/// The range that was asked for begins before the oldest entry that is kept.
+/// The requested range starts before the oldest retained entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TooOld {
-    /// From this index on nothing is missing.
+    /// The first index from which all events are retained.
     pub(crate) oldest: u64,
 }
 
-/// What the latest entries made happen.
+/// The events of the most recently applied entries.
 #[derive(Debug)]
 pub(crate) struct Recent {
     changes: Ring,
-    /// Output is kept apart: a job that says much would push out all else.
+    /// Output events have their own ring, so that a noisy job cannot evict all other events.
     output: Ring,
-    /// The entry that is next to be applied.
+    /// The index of the next entry to apply.
     next: u64,
-    /// The time of the one before it.
+    /// The timestamp of the last applied entry.
     at: Timestamp,
 }
 
 impl Recent {
-    /// Nothing yet, of the entries after this one, or of all.
+    /// Creates an empty buffer that starts after the given entry, or at the start of the log.
     pub(crate) fn after(mark: Option<Mark>) -> Self {
         let (next, at) = mark.map_or((0, Timestamp::default()), |mark| (mark.index + 1, mark.at));
         Self { changes: Ring::from(next), output: Ring::from(next), next, at }
     }
 
-    /// The index of the entry that is next to be applied.
+    /// Returns the index of the next entry to apply.
     pub(crate) fn next(&self) -> u64 {
         self.next
     }
 
-    /// The time of the last entry.
+    /// Returns the timestamp of the last applied entry.
     pub(crate) fn at(&self) -> Timestamp {
         self.at
     }
 
-    /// The index after the last entry that has changed something, and after the last that has brought output.
+    /// Returns the index after the last entry with a state change, and after the last entry with output.
     pub(crate) fn ends(&self) -> (u64, u64) {
         (self.changes.end(), self.output.end())
     }
 
-    /// Keeps what the next entry made happen.
+    /// Appends the events of the next applied entry.
     pub(crate) fn add(&mut self, Mark { index, at }: Mark, mut events: Vec<Event>) {
-        assert!(index >= self.next, "entry {index} comes where {} is next", self.next);
+        assert!(index >= self.next, "got entry {index}, expected {} or later", self.next);
         (self.next, self.at) = (index + 1, at);
         let mut is_output = true;
         for event in &mut events {
@@ -87,8 +86,8 @@ impl Recent {
         }
     }
 
-    /// What there is from `from` on: as many entries as a batch holds and at least one, and the index from
-    /// which to go on.
+    /// Returns a batch of entries starting at `from`, and the index to continue from. The batch has at least
+    /// one entry if any is available.
     pub(crate) fn from(
         &self,
         from: u64,
@@ -113,12 +112,12 @@ impl Recent {
     }
 }
 
-/// Some of it, the oldest first, each with its bytes.
+/// A size-limited queue of entries and their sizes, oldest first.
 #[derive(Debug)]
 struct Ring {
     kept: VecDeque<(Happening, usize)>,
     bytes: usize,
-    /// From this index on nothing is missing.
+    /// The first index from which all events are retained.
     oldest: u64,
 }
 
@@ -136,7 +135,7 @@ impl Ring {
         let bytes = own + event_size::of_all(&happening.events);
         self.bytes += bytes;
         self.kept.push_back((happening, bytes));
-        // The latest stays however large it is, or nobody could hear of a large batch.
+        // Always keep the newest entry, or subscribers could never receive a very large batch.
         while (self.bytes > EVENTS_BYTES_MAX && self.kept.len() > 1)
             || (self.bytes > EVENTS_BYTES && self.kept.len() > EVENTS_LATEST)
         {

@@ -1,4 +1,4 @@
-//! The state of a replica as it was when it stopped.
+//! Restores the applied state from disk at startup.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::blocking::blocking;
 use crate::error::Error;
 use crate::failure::Failure;
 
-/// The state as it was.
+/// Loads the last checkpoint on a blocking thread.
 pub(crate) async fn restored(
     store: Arc<Store>,
     failure: Failure,

@@ -1,5 +1,5 @@
-//! Carries committed entries out: into the state, into history, into output, and to those who
-//! wait or follow.
+//! The Raft state machine. Applies committed entries to the state, history and output, then notifies
+//! proposers and subscribers.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -38,52 +38,52 @@ mod checkpoint;
 
 use checkpoint::{Checkpointer, current};
 
-/// What is applied, shared by the one who applies and all who read.
+/// The applied state, shared by the applier and all readers.
 pub(crate) struct Applied {
     view: RwLock<View>,
     store: Arc<Store>,
-    /// The latest of what happened, for those who listen.
+    /// Recent events, for subscribers.
     pub(crate) feed: Arc<Feed>,
-    /// The last entry whose consequences are all in their places; changes after each batch. The
-    /// state itself may be ahead of it.
+    /// The index of the last entry whose effects are all visible, updated after each batch. The state itself
+    /// may be ahead of it.
     progress: watch::Sender<Option<u64>>,
-    /// Held while entries are on their way from the state to history and output, so that a
-    /// checkpoint finds all three at the same entry, once it has written down what is left.
+    /// The history write buffer. The applier holds this lock from changing the state until history and output
+    /// are updated, so a checkpoint that takes it and flushes finds all three at the same entry.
     whole: Mutex<Unwritten>,
-    /// Held while the checkpoint is replaced, by a new one or by a received one.
+    /// Held while the checkpoint is replaced by a new one or by a received snapshot.
     checkpointing: Mutex<()>,
-    /// Rung when a received snapshot has taken the place of the state: output may be missing.
+    /// Notified when a received snapshot replaces the state, after which output may be missing.
     pub(crate) jumped: Notify,
-    /// Rung when jobs have gone from history: their lines may go, and their room come back.
+    /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
     /// Bytes of entries applied since the start.
     bytes: AtomicU64,
-    /// Of these, those that the last checkpoint contains.
+    /// The part of `bytes` that the last checkpoint covers.
     bytes_checkpointed: AtomicU64,
     pub(crate) failure: Failure,
     witness: Option<Arc<dyn Witness>>,
 }
 
-/// One moment of the applied log.
+/// The applied state at one log index.
 pub(crate) struct View {
     pub(crate) state: State,
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: StoredMembership,
-    /// Jobs that have left the state and are on their way into history.
+    /// Finished jobs that have left the state and are not yet written to history.
     pub(crate) leaving: BTreeMap<JobId, Arc<Job>>,
-    /// Records of the audit log that are on their way there too, the oldest first.
+    /// Audit records that are not yet written to disk, oldest first.
     pub(crate) audited: Vec<Audited>,
 }
 
 impl View {
-    /// The last applied entry.
+    /// Returns the position of the last applied entry.
     fn mark(&self) -> Option<Mark> {
         self.applied.as_ref().map(|id| Mark { index: id.index, at: self.state.now() })
     }
 }
 
 impl Applied {
-    /// Restores what the last checkpoint has.
+    /// Restores the state from the last checkpoint.
     pub(crate) fn restore(
         store: Arc<Store>,
         failure: Failure,
@@ -128,17 +128,17 @@ impl Applied {
         self.view.write()
     }
 
-    /// The last entry whose consequences all readers see; wakes whenever there are more.
+    /// Subscribes to the index of the last entry whose effects are visible to all readers.
     pub(crate) fn progress(&self) -> watch::Receiver<Option<u64>> {
         self.progress.subscribe()
     }
 
-    /// Bytes of entries applied since the start.
+    /// Returns the total size of the entries applied since startup.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    /// Bytes of entries that the last checkpoint does not contain.
+    /// Returns the total size of the entries applied since the last checkpoint.
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
         let checkpointed = self.bytes_checkpointed.load(Ordering::Relaxed);
         self.bytes().saturating_sub(checkpointed)
@@ -148,7 +148,7 @@ impl Applied {
         self.whole.lock()
     }
 
-    /// The same without waiting for the disk on a thread that must not.
+    /// Locks the write buffer. Its holder may be waiting for the disk, so contention uses `block_in_place`.
     fn whole_in_place(&self) -> MutexGuard<'_, Unwritten> {
         self.whole.try_lock().unwrap_or_else(|| in_place(|| self.whole()))
     }
@@ -161,7 +161,7 @@ impl Applied {
         self.failure.report(what, error)
     }
 
-    /// Does what must be done to go on. A full disk is waited out; any other error is the end.
+    /// Runs a required storage operation. Retries while the disk is full; any other error is fatal.
     pub(crate) fn insist<T>(
         &self,
         what: &str,
@@ -213,10 +213,10 @@ impl From<stint_storage::Error> for RestoreError {
     }
 }
 
-/// openraft's end of it: the only one who applies.
+/// The state machine as openraft drives it. This is the only applier.
 pub(crate) struct StateMachine(pub(crate) Arc<Applied>);
 
-/// One applied entry whose consequences are not announced yet.
+/// An applied entry whose answer and events have not been published yet.
 struct Unannounced {
     mark: Mark,
     answer: Answer,
@@ -257,8 +257,8 @@ impl StateMachine {
                     let audit =
                         origin.map(|origin| AuditRecord::begin(index, at, origin, &command));
                     let state = &mut view.state;
-                    // Whatever a command says ends in an answer: a panic says that the state
-                    // itself is wrong, and then this replica stops.
+                    // Every command yields a reply or a refusal, so a panic means that the state itself is
+                    // corrupt. The replica then stops.
                     let outcome = catch_unwind(AssertUnwindSafe(|| state.apply(at, command)));
                     let outcome =
                         outcome.map_err(|panic| self.impossible(&entry, panic.as_ref()))?;
@@ -295,8 +295,8 @@ impl StateMachine {
         Ok(())
     }
 
-    /// Notes for the disk what has happened, and writes it down if that cannot wait, or is enough.
-    /// Only then this thread may have to wait.
+    /// Buffers the effects of a batch, and flushes if they must be visible now or the buffer is full. The
+    /// thread blocks only for a flush or for output.
     fn keep(&self, done: &[Unannounced], unwritten: &mut Unwritten) -> Result<(), io::Error> {
         let any = |is: fn(&Event) -> bool| done.iter().flat_map(|entry| &entry.events).any(is);
         let cannot_wait = any(changes_history);
@@ -315,7 +315,8 @@ impl StateMachine {
         Ok(())
     }
 
-    /// What is committed cannot be carried out: this replica would go another way than the others.
+    /// Stops the replica on an undecodable committed entry. Skipping it would diverge from the other
+    /// replicas.
     fn garbled(&self, entry: &Entry, garbled: &Garbled) -> io::Error {
         self.0.failure.unreadable(&format!("entry {}", entry.log_id.index), garbled)
     }
@@ -323,13 +324,13 @@ impl StateMachine {
     fn impossible(&self, entry: &Entry, panic: &(dyn std::any::Any + Send)) -> io::Error {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-        let why = format!("entry {}: the state is impossible: {text}", entry.log_id.index);
+        let why = format!("entry {}: the state is corrupt: {text}", entry.log_id.index);
         self.0.failure.note(Error::Failed(why.clone()));
         io::Error::other(why)
     }
 
     fn announce(&self, mut done: Vec<Unannounced>) {
-        // Before the progress: who waits for an entry finds there what it made happen.
+        // Publish events before progress, so that a caller that waited for an entry finds its events.
         let events = |entry: &mut Unannounced| (entry.mark, std::mem::take(&mut entry.events));
         self.0.feed.add(done.iter_mut().map(events));
         if let Some(last) = done.last() {
@@ -359,7 +360,7 @@ impl RaftStateMachine<Types> for StateMachine {
         while let Some(first) = entries.next().await {
             let mut bytes = size(&first);
             let mut batch = vec![first];
-            // What is there already comes along, within bounds.
+            // Add the entries that are already available, up to the batch limits.
             while batch.len() < APPLY_BATCH_MAX
                 && bytes < APPLY_BATCH_BYTES
                 && let Some(Some(next)) = entries.next().now_or_never()
@@ -384,7 +385,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let applied = Arc::clone(&self.0);
         let install = blocking(move || {
             let SnapshotData::Received(received) = snapshot else {
-                return Err(io::Error::other("a snapshot of our own is installed already"));
+                return Err(io::Error::other("cannot install a local snapshot"));
             };
             failpoint!("consensus::snapshot::install")?;
             let _alone = applied.checkpointing.lock();
@@ -400,7 +401,7 @@ impl RaftStateMachine<Types> for StateMachine {
             installed.map_err(|error| applied.fail("the snapshot", &error))?;
             // Runtime threads read the view, so it is locked only after the last write to the disk.
             let mut view = applied.write();
-            // Both together would need twice the memory. Should this fail, the replica stops.
+            // Drop the old state first to avoid doubling memory use. If the restore fails, the replica stops.
             view.state = State::default();
             *view = restore_view(&applied.store, &applied.failure)?;
             whole.forget();
@@ -429,7 +430,7 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 }
 
-/// Bytes of what an entry says.
+/// Returns the size of an entry's payload.
 fn size(entry: &Result<EntryResponder<Types>, io::Error>) -> usize {
     match entry {
         Ok((entry, _)) => match &entry.payload {

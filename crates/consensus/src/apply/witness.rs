@@ -1,30 +1,29 @@
-//! Who sees each entry as it is applied: the judge, where whole replicas are simulated. A replica that
-//! serves has none.
+//! A hook that observes each applied entry. The simulation's checker uses it; production replicas have none.
 
 use std::fmt::Debug;
 
 use stint_core::{Event, State};
 
-/// One entry that has just been applied, with what it has led to.
+/// An entry that was just applied, with its results.
 #[derive(Debug, Clone, Copy)]
 pub struct Seen<'a> {
-    /// Its place in the log.
+    /// The log index of the entry.
     pub index: u64,
-    /// The term of the leader that has put it there.
+    /// The term of the leader that appended it.
     pub term: u64,
-    /// Its bytes as they stand in the log; `None` if it is not a command.
+    /// The encoded command as stored in the log, or `None` for blank and membership entries.
     pub command: Option<&'a [u8]>,
-    /// What it made happen.
+    /// The events that the entry produced.
     pub events: &'a [Event],
-    /// All that holds after it.
+    /// The state after the entry.
     pub state: &'a State,
 }
 
-/// Sees each entry as it is applied, before anybody else does.
+/// Observes each entry as it is applied, before any reader can see it.
 pub trait Witness: Debug + Send + Sync {
-    /// Looks. The replica waits meanwhile, and must not be asked anything.
+    /// Called for each applied entry. The replica is blocked during the call, so do not call back into it.
     fn applied(&self, seen: Seen<'_>);
 
-    /// The state has become that of a snapshot, which this entry was the last of.
+    /// Called when a snapshot that ends at `index` has replaced the state.
     fn installed(&self, index: u64, state: &State);
 }

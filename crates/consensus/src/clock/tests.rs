@@ -1,11 +1,11 @@
-//! Which time it is when clocks disagree.
+//! Tests of cluster time when clocks disagree.
 
 use super::*;
 
 const HOUR: i64 = 3_600_000;
 const DAY: i64 = 24 * HOUR;
 
-/// A clock that is off by so much, seen from the machine's own.
+/// Returns the offset of a clock that is `by` milliseconds ahead of the local one.
 fn off(by: i64) -> Offset {
     offset_of(WallClock::default().now(), Duration::ZERO) + by
 }
@@ -25,42 +25,42 @@ fn learned(members: &[u64], heard: &[(u64, i64)], floor: i64) -> Clock {
 }
 
 #[test]
-fn without_most_of_the_clocks_it_is_no_time_at_all() {
+fn time_is_unknown_without_a_majority_of_clocks() {
     assert_eq!(Clock::new(WallClock::default()).now(), None);
     assert_eq!(learned(&[2, 3], &[], 0).now(), None);
     assert_eq!(learned(&[2, 3, 4, 5], &[(2, 0)], 0).now(), None);
-    assert!(learned(&[], &[], 0).now().is_some(), "a replica alone is most of its cluster");
+    assert!(learned(&[], &[], 0).now().is_some(), "a single replica is a majority");
     assert!(learned(&[2, 3], &[(2, 0)], 0).now().is_some());
     assert!(learned(&[2, 3, 4, 5], &[(2, 0), (5, 0)], 0).now().is_some());
-    assert_eq!(learned(&[2, 3], &[(9, 0)], 0).now(), None, "a stranger's clock is none");
+    assert_eq!(learned(&[2, 3], &[(9, 0)], 0).now(), None, "non-members do not count");
 }
 
 #[test]
-fn one_clock_that_is_off_changes_nothing_whosever_it_is() {
+fn one_skewed_clock_is_outvoted() {
     for by in [DAY, -2 * HOUR, 5_000] {
         let of_a_peer = learned(&[2, 3], &[(2, by), (3, 20)], 0);
         assert!(distance(&of_a_peer, 0).abs() < 100, "a peer's clock is off by {by}");
         let own = learned(&[2, 3], &[(2, by), (3, by + 20)], 0);
-        assert!(distance(&own, by).abs() < 100, "the own clock is off by {by}");
+        assert!(distance(&own, by).abs() < 100, "the local clock is off by {by}");
     }
 }
 
 #[test]
-fn of_two_clocks_the_one_that_the_log_speaks_for_is_right() {
+fn log_time_breaks_a_tie_between_two_clocks() {
     for (peer, expected) in [(DAY, 0), (-2 * HOUR, 0), (500, 0), (-500, 0)] {
         let clock = learned(&[2, 3], &[(2, peer)], -1_000);
         assert!(distance(&clock, expected).abs() < 100, "the peer is off by {peer}");
     }
-    // The own clock has gone back.
+    // The local clock jumped back.
     let clock = learned(&[2, 3], &[(2, 2 * HOUR)], 2 * HOUR - 1_000);
     assert!(distance(&clock, 2 * HOUR).abs() < 100);
-    // The own clock has gone forward, and the log was written a while ago.
+    // The local clock jumped forward, and the last log entry is an hour old.
     let clock = learned(&[2, 3], &[(2, -DAY)], -DAY - HOUR);
     assert!(distance(&clock, -DAY).abs() < 100);
 }
 
 #[test]
-fn who_is_not_heard_of_any_more_is_still_believed() {
+fn an_unreachable_peers_clock_still_counts() {
     let clock = learned(&[2, 3], &[(2, 0), (3, 0)], 0);
     let floor = Timestamp::from_ms(u64::try_from(off(0)).unwrap());
     clock.learn(&[2, 3], &[(3, off(DAY))], floor);
@@ -68,7 +68,7 @@ fn who_is_not_heard_of_any_more_is_still_believed() {
 }
 
 #[tokio::test]
-async fn who_waits_for_the_time_gets_it_when_it_is_known() {
+async fn wait_returns_once_the_time_is_known() {
     let clock = Arc::new(Clock::new(WallClock::default()));
     assert_eq!(clock.wait(Duration::from_millis(1)).await, None);
     let waiting = tokio::spawn({

@@ -1,4 +1,4 @@
-//! Who asked for a change: in a proposal, and in the audit log.
+//! Encodes request origins and audit records.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -9,8 +9,7 @@ use super::token::token_id;
 use super::{Decoded, at, decode, missing};
 use crate::codec::audited::{AuditRecord, Origin};
 
-/// Puts the origin behind an encoded command. Messages of protobuf that stand one after the other
-/// are one message.
+/// Appends the origin to an encoded command. Concatenated protobuf messages decode as one message.
 pub(crate) fn with_origin(command: &Bytes, of: &Origin) -> Bytes {
     let behind = pb::Proposal { origin: Some(origin(of)), ..pb::Proposal::default() };
     let mut bytes = Vec::with_capacity(command.len() + behind.encoded_len());
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_says_who_asked_if_somebody_did() {
+    fn a_proposal_round_trips_with_its_origin() {
         let command = Command::Cancel { job: JobId::from_bytes([1; 16]) };
         let bare = encode_command(&command);
         for origin in [None, Some(Origin::default()), Some(someone())] {
@@ -86,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_comes_back_as_it_was() {
+    fn an_audit_record_round_trips() {
         for refusal in [None, Some(Refusal::ClusterIsOpen)] {
             let command = Command::Cancel { job: JobId::from_bytes([1; 16]) };
             let mut record = AuditRecord::begin(7, at(5), someone(), &command);

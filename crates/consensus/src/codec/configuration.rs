@@ -1,4 +1,4 @@
-//! What clients and operators set: action configs, settings.
+//! Encodes action configs and cluster settings.
 
 use stint_core::{ActionConfig, ActionConfigId, Change, Settings, SettingsChange, Timeout};
 use stint_proto::log::v1 as pb;
@@ -65,7 +65,7 @@ pub(super) fn change_of(change: pb::PutSettings) -> Decoded<SettingsChange> {
     })
 }
 
-/// What a setting becomes; nothing if it stays.
+/// Returns the new value of a setting, or `None` if it is unchanged.
 const fn named<T>(change: &Change<T>) -> Option<&T> {
     match change {
         Change::Keep => None,
@@ -77,7 +77,7 @@ fn change_to<T>(value: Option<T>) -> Change<T> {
     value.map_or(Change::Keep, Change::To)
 }
 
-/// A duration as it came; none is the empty text.
+/// Returns a duration as the user wrote it. `None` becomes the empty string.
 fn text(timeout: Option<&Timeout>) -> String {
     timeout.map(ToString::to_string).unwrap_or_default()
 }

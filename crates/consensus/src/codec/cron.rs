@@ -1,4 +1,4 @@
-//! Crons: what clients put, what stands in checkpoints, and ticks that come due.
+//! Encodes crons: their commands, their checkpoint records and their due ticks.
 
 use stint_core::{
     Cron, CronId, CronKey, CronPolicy, Day, Fate, Firing, Generation, JobId, Missed, NewCron,
@@ -42,7 +42,7 @@ pub(super) fn key_of(action: String, name: String) -> CronKey {
     CronKey { action, name: name_of(name) }
 }
 
-/// No cron has an empty name.
+/// Decodes an optional cron name. An empty name is invalid, so it stands for `None`.
 fn name_of(name: String) -> Option<String> {
     Some(name).filter(|name| !name.is_empty())
 }
@@ -158,7 +158,7 @@ fn firing_of(firing: pb::Firing) -> Firing {
     }
 }
 
-/// Absent where it is the default, as in every cron that was put before there were any.
+/// Encodes a cron policy. The default is omitted, which matches crons stored before policies existed.
 fn policy(policy: &CronPolicy) -> Option<pb::CronPolicy> {
     (*policy != CronPolicy::default()).then(|| pb::CronPolicy {
         missed: match policy.missed {
@@ -185,14 +185,14 @@ fn policy_of(policy: &pb::CronPolicy) -> Decoded<CronPolicy> {
             0 => Missed::One,
             1 => Missed::Skip,
             2 => Missed::All,
-            other => return Err(Garbled::new("policy for missed ticks", other)),
+            other => return Err(Garbled::new("missed tick policy", other)),
         },
         window: timeout_of(&policy.window)?,
         overlap: match policy.overlap {
             0 => Overlap::Allow,
             1 => Overlap::Skip,
             2 => Overlap::Replace,
-            other => return Err(Garbled::new("policy for overlaps", other)),
+            other => return Err(Garbled::new("overlap policy", other)),
         },
         jitter: timeout_of(&policy.jitter)?,
         except: policy.except.iter().cloned().collect(),
@@ -220,7 +220,7 @@ fn record(record: &TickRecord) -> pb::TickRecord {
 fn record_of(record: &pb::TickRecord) -> Decoded<TickRecord> {
     let job: Option<JobId> = record.job.as_deref().map(job_id).transpose()?;
     let fate = match record.reason {
-        0 => Fate::Fired(job.ok_or_else(|| missing("job of a tick"))?),
+        0 => Fate::Fired(job.ok_or_else(|| missing("tick job"))?),
         why => Fate::Skipped(Skip { reason: reason_of(why)?, job }),
     };
     Ok(TickRecord {
@@ -233,7 +233,7 @@ fn record_of(record: &pb::TickRecord) -> Decoded<TickRecord> {
     })
 }
 
-/// Counted from 1: 0 is a tick that became a job.
+/// Encodes a skip reason. Numbers start at 1, because 0 means that the tick created a job.
 const fn reason(reason: SkipReason) -> u32 {
     match reason {
         SkipReason::Missed => 1,
@@ -256,10 +256,10 @@ const fn reason(reason: SkipReason) -> u32 {
 
 fn reason_of(number: u32) -> Decoded<SkipReason> {
     let found = SkipReason::ALL.into_iter().find(|one| reason(*one) == number);
-    found.ok_or_else(|| Garbled::new("reason of a skipped tick", number))
+    found.ok_or_else(|| Garbled::new("skip reason", number))
 }
 
-/// What a cron says of retries. A zero alone says nothing: once there was no other way.
+/// Decodes a cron's retry count. Zero means unset unless the flag is set, because older versions had no flag.
 fn retries_of(count: u32, is_none: bool) -> Option<u32> {
     Some(count).filter(|count| *count > 0 || is_none)
 }

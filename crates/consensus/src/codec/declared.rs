@@ -1,4 +1,4 @@
-//! Declared actions and calendars: as they are put, as they stand in checkpoints, and what workers say of them.
+//! Encodes declared actions and calendars, and workers' reports on declared actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -70,7 +70,7 @@ fn change_of(change: Wire) -> Decoded<DeclaredChange> {
     })
 }
 
-/// The days one by one would take three bytes each.
+/// Delta-encodes the days, which would otherwise take three bytes each.
 fn calendar_of_days(name: &str, days: &BTreeSet<Day>) -> pb::Calendar {
     let before = std::iter::once(0).chain(days.iter().map(|day| day.0));
     let days = days.iter().zip(before).map(|(day, before)| day.0.wrapping_sub(before)).collect();
@@ -89,10 +89,10 @@ fn days_of(steps: &[i32]) -> Decoded<BTreeSet<Day>> {
     if days.is_sorted_by(|one, next| one < next) {
         return Ok(days.into_iter().collect());
     }
-    Err(Garbled::new("calendar", "its days are in no order"))
+    Err(Garbled::new("calendar", "the days are not sorted"))
 }
 
-/// A calendar as a checkpoint keeps it.
+/// Encodes a calendar for a checkpoint.
 pub(super) fn calendar(calendar: &Calendar) -> pb::Calendar {
     let Calendar { name, set, days } = calendar;
     pb::Calendar { set: set.clone(), ..calendar_of_days(name, days) }
@@ -103,7 +103,7 @@ pub(super) fn calendar_of(calendar: pb::Calendar) -> Decoded<Calendar> {
     Ok(Calendar { name: calendar.name, set: calendar.set, days })
 }
 
-/// A declared action as a checkpoint keeps it.
+/// Encodes a declared action for a checkpoint.
 pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredAction {
     let DeclaredAction { name, set, number, definition, offer } = action;
     let (traits, offer) = offer::whole(offer);
@@ -118,7 +118,7 @@ pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredA
     }
 }
 
-/// The same back, and whether it leaves.
+/// Decodes a declared action, and whether it is being removed.
 pub(super) fn action_of(action: pb::DeclaredAction) -> Decoded<(Arc<DeclaredAction>, bool)> {
     let offer = offer::whole_of(action.traits, action.offer)?;
     let pb::DeclaredAction { name, definition, set, number, is_leaving, .. } = action;
@@ -134,7 +134,7 @@ pub(super) fn looked_of(declared: pb::DeclaredOffer) -> DeclaredOffer {
     DeclaredOffer { number: declared.number, refused: Arc::new(declared.refused) }
 }
 
-/// What a worker says, as it stands in a checkpoint: apart from the worker, since it may be long.
+/// Encodes a worker's report for a checkpoint. It can be large, so it is stored apart from the worker.
 pub(super) fn looked_by(worker: &Worker) -> Option<pb::DeclaredOffer> {
     let declared = worker.declared.as_ref()?;
     Some(pb::DeclaredOffer { worker: worker.id.get(), ..looked(declared) })

@@ -1,4 +1,4 @@
-//! The commands about disconnected runs.
+//! Encodes the commands for disconnected runs.
 
 use stint_core::{Disconnect, DisconnectedRun, Epoch};
 use stint_proto::log::v1 as pb;

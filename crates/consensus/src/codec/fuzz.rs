@@ -1,5 +1,5 @@
-//! Bytes from disks and from peers: whatever they are, they are garbled or mean one thing, and no
-//! command that can be read panics where it is applied.
+//! Fuzz targets for bytes from disks and peers. Any input is rejected or round-trips, and no decodable
+//! command panics when applied.
 
 use std::sync::LazyLock;
 
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::codec::raft::{decode_entry, encode_entry};
 
-/// The first byte chooses among the formats, the rest are the bytes.
+/// Splits off the first byte, which selects the format.
 fn chosen(bytes: &[u8]) -> Option<(u8, &[u8])> {
     bytes.split_first().map(|(choice, rest)| (*choice, rest))
 }
 
-/// What was read, written and read again is the same.
+/// Asserts that a decodable input survives encoding and decoding again.
 fn comes_back<T: PartialEq + std::fmt::Debug>(
     bytes: &[u8],
     read: impl Fn(&[u8]) -> Decoded<T>,
@@ -30,7 +30,7 @@ fn comes_back<T: PartialEq + std::fmt::Debug>(
 }
 
 #[test]
-fn a_record_of_the_log_or_of_history_is_garbled_or_comes_back_as_it_was() {
+fn records_are_rejected_or_round_trip() {
     bolero::check!().for_each(|bytes| {
         let Some((choice, rest)) = chosen(bytes) else { return };
         match choice % 6 {
@@ -50,7 +50,7 @@ fn a_record_of_the_log_or_of_history_is_garbled_or_comes_back_as_it_was() {
     });
 }
 
-/// Splits bytes into pieces: each has its length before it, in two bytes.
+/// Splits bytes into pieces that each have a two-byte length prefix.
 fn pieces(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut pieces = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<2>() {
@@ -72,7 +72,7 @@ fn joined(pieces: impl IntoIterator<Item = Vec<u8>>) -> Vec<u8> {
 }
 
 #[test]
-fn a_snapshot_is_garbled_or_a_state_that_can_be_and_comes_back_as_it_was() {
+fn snapshots_are_rejected_or_round_trip() {
     bolero::check!().for_each(|bytes| drop(restore(bytes)));
 }
 
@@ -86,24 +86,24 @@ fn restore(bytes: &[u8]) -> Option<State> {
     let state = restored.finish().ok()?;
     let parts = state.parts();
     let header = encode_header(&parts, applied, membership);
-    let (mut again, ..) = decode_header(&header).expect("what we wrote");
+    let (mut again, ..) = decode_header(&header).expect("our own encoding decodes");
     for chunk in encode_chunks(parts.clone()) {
-        again.add(&chunk).expect("what we wrote");
+        again.add(&chunk).expect("our own encoding decodes");
     }
-    assert_eq!(again.finish().expect("what could be").parts(), parts);
+    assert_eq!(again.finish().expect("the state was valid before").parts(), parts);
     Some(state)
 }
 
 static LIVED: LazyLock<State> = LazyLock::new(|| lived().0);
 
-/// Those that every cluster knows, and those of the newest level.
+/// Returns the sample commands of the first feature level and of newer ones.
 fn all_samples() -> Vec<Command> {
     let newest = [samples::offer_of_one_that_looked(), samples::declarations()];
     let fifth = samples::machines::commands().into_iter().map(|(_, command)| command);
     samples::commands().into_iter().chain(newest).chain(fifth).collect()
 }
 
-/// A state that has been through the life of the samples, and how many of them changed it.
+/// Applies all sample commands to an empty state. Returns the state and the number accepted.
 fn lived() -> (State, usize) {
     let mut state = State::default();
     let mut changed = 0;
@@ -115,7 +115,7 @@ fn lived() -> (State, usize) {
 }
 
 #[test]
-fn no_command_that_can_be_read_breaks_the_state_that_it_is_applied_to() {
+fn decodable_commands_keep_the_invariants() {
     bolero::check!().for_each(|bytes| {
         let mut state = LIVED.clone();
         let mut now = state.now();
@@ -129,23 +129,23 @@ fn no_command_that_can_be_read_breaks_the_state_that_it_is_applied_to() {
     });
 }
 
-const SNAPSHOTS: &str = "a_snapshot_is_garbled_or_a_state_that_can_be_and_comes_back_as_it_was";
-const COMMANDS: &str = "no_command_that_can_be_read_breaks_the_state_that_it_is_applied_to";
-const RECORDS: &str = "a_record_of_the_log_or_of_history_is_garbled_or_comes_back_as_it_was";
+const SNAPSHOTS: &str = "snapshots_are_rejected_or_round_trip";
+const COMMANDS: &str = "decodable_commands_keep_the_invariants";
+const RECORDS: &str = "records_are_rejected_or_round_trip";
 
-/// Where inputs that fuzzing starts from are written, if anywhere.
+/// The environment variable that names a directory to write the seed corpus to.
 const CORPUS: &str = "STINT_CORPUS";
 
 #[test]
-fn the_samples_are_inputs_that_fuzzing_can_start_from() {
+fn the_samples_make_a_valid_seed_corpus() {
     let (state, changed) = lived();
-    assert!(changed >= 15, "only {changed} samples change a state that has nothing else");
+    assert!(changed >= 15, "only {changed} samples are accepted by an empty state");
     let snapshot = {
         let parts = state.parts();
         let header = encode_header(&parts, None, stint_proto::log::v1::StoredMembership::default());
         joined(std::iter::once(header).chain(encode_chunks(parts)))
     };
-    assert!(restore(&snapshot).is_some(), "the sample of a snapshot can be restored");
+    assert!(restore(&snapshot).is_some(), "the sample snapshot is valid");
     let Some(corpus) = std::env::var_os(CORPUS) else { return };
     let put = |target: &str, name: &str, bytes: &[u8]| {
         let dir = std::path::Path::new(&corpus).join(format!("codec::fuzz::{target}"));

@@ -1,4 +1,4 @@
-//! The bytes that stand on disks, against the files that say which they are; and the way back.
+//! Compares the on-disk encodings with golden files, and checks that they round-trip.
 
 use std::collections::BTreeMap;
 
@@ -26,12 +26,12 @@ fn digit(number: u8) -> char {
     char::from_digit(u32::from(number), 16).expect("below 16")
 }
 
-/// Lines of a name and bytes.
+/// Parses a golden file, which has a name and hex bytes on each line.
 fn golden(file: &str) -> BTreeMap<&str, &str> {
     file.lines().filter_map(|line| line.split_once(' ')).collect()
 }
 
-/// Compares with a file; on failure shows the file as it would have to be.
+/// Compares encodings with a golden file. On failure, prints the file's would-be contents.
 fn assert_golden(file: &str, encoded: &[(&str, Vec<u8>)]) {
     let lines = encoded.iter().map(|(name, bytes)| format!("{name} {}\n", hex(bytes)));
     let found: BTreeMap<_, _> = encoded.iter().map(|(name, bytes)| (*name, hex(bytes))).collect();
@@ -51,7 +51,7 @@ fn header() -> Vec<u8> {
 }
 
 #[test]
-fn every_command_is_encoded_as_the_golden_file_says() {
+fn commands_match_the_golden_file() {
     let at = Timestamp::from_ms(1_700_000_000_000);
     let commands = samples::commands();
     let encoded: Vec<_> = commands
@@ -66,7 +66,7 @@ fn every_command_is_encoded_as_the_golden_file_says() {
 }
 
 #[test]
-fn a_cron_that_goes_without_its_ticks_has_the_bytes_of_before_they_were_named() {
+fn delete_cron_without_ticks_keeps_its_old_encoding() {
     let at = Timestamp::from_ms(1_700_000_000_000);
     let delete = Command::DeleteCron { cron: "encode".into(), undecided: None };
     let bytes = stamp(at, &encode_command(&delete)).to_vec();
@@ -75,7 +75,7 @@ fn a_cron_that_goes_without_its_ticks_has_the_bytes_of_before_they_were_named() 
 }
 
 #[test]
-fn what_came_with_the_second_level_is_in_fields_of_its_own() {
+fn level_two_features_use_new_fields() {
     let former = Some(Former { first: samples::JOB, attempts: 7 });
     let mut job = samples::job();
     job.former = former;
@@ -98,7 +98,7 @@ fn what_came_with_the_second_level_is_in_fields_of_its_own() {
 }
 
 #[test]
-fn what_came_with_the_third_level_is_in_fields_of_its_own() {
+fn level_three_features_use_new_fields() {
     let weekly = || CronKey { action: "encode".to_owned(), name: Some("weekly".to_owned()) };
     let mut newer = vec![
         Command::PauseCron { cron: weekly() },
@@ -131,7 +131,7 @@ fn what_came_with_the_third_level_is_in_fields_of_its_own() {
 }
 
 #[test]
-fn what_came_with_the_fourth_level_is_encoded_as_the_golden_file_says() {
+fn level_four_matches_the_golden_file() {
     assert_golden(
         RULES,
         &of_level(Level::FOURTH, samples::rules::commands(), &samples::rules::parts()),
@@ -139,7 +139,7 @@ fn what_came_with_the_fourth_level_is_encoded_as_the_golden_file_says() {
 }
 
 #[test]
-fn what_came_with_the_fifth_level_is_encoded_as_the_golden_file_says() {
+fn level_five_matches_the_golden_file() {
     let parts = samples::machines::parts();
     let mut encoded = of_level(Level::FIFTH, samples::machines::commands(), &parts);
     let header = encode_header(&parts, None, pb::StoredMembership::default());
@@ -154,7 +154,7 @@ fn disconnected_runs_need_level_six_and_round_trip() {
     of_level(Level::SIXTH, commands, &parts);
 }
 
-/// The bytes of commands that need this level, and of the chunk of these parts. All come back.
+/// Encodes commands that need `level` and the first chunk of `parts`, and checks that all round-trip.
 fn of_level(
     level: Level,
     commands: Vec<(&'static str, Command)>,
@@ -176,7 +176,7 @@ fn of_level(
     encoded
 }
 
-/// What a later version could have sent: a proposal that needs a level which is not known here.
+/// Returns a proposal from a newer version, which needs an unsupported feature level.
 fn too_new() -> (Level, Vec<u8>) {
     let level = Level::new(Level::NEWEST.get() + 1);
     let raise = pb::proposal::Command::RaiseLevel(pb::RaiseLevel { to: level.get() });
@@ -186,47 +186,47 @@ fn too_new() -> (Level, Vec<u8>) {
 }
 
 #[test]
-fn a_proposal_that_hides_the_level_that_it_needs_is_refused() {
-    // Found by libFuzzer: a rise to a later level that does not say that it needs it.
+fn a_proposal_that_understates_its_level_is_rejected() {
+    // Found by libFuzzer: a `RaiseLevel` to an unsupported level that does not declare that level.
     let hides = [0xd2, 0x0a, 0x03, 0xd0, 0x0a, 0x63];
     let refused = decode_proposal(&hides).unwrap_err();
     assert!(matches!(refused, Garbled::TooNew { .. }), "{refused}");
 }
 
 #[test]
-fn an_entry_of_a_later_level_is_told_from_damage_and_never_taken_for_another() {
+fn an_entry_of_a_newer_level_is_reported_as_too_new() {
     let (level, bytes) = too_new();
     assert_eq!(level_of(&bytes), Ok(level));
     let refused = decode_proposal(&bytes).unwrap_err();
     assert_eq!(refused, Garbled::TooNew { what: "proposal", level });
     assert!(refused.to_string().contains("feature level"), "{refused}");
-    // What raises the level says itself what it needs.
+    // `RaiseLevel` declares its target as its required level.
     let raise = encode_command(&Command::RaiseLevel { to: level });
     assert_eq!(level_of(&raise), Ok(level));
-    // All of today's commands need no level but the first.
+    // The base samples need only the first level.
     for command in samples::commands() {
         assert_eq!(level_of(&encode_command(&command)), Ok(Level::FIRST));
         assert_eq!(command.needs_level(), Level::FIRST);
     }
 }
 
-/// A field of which this version knows nothing, with a byte in it: number 1,000.
+/// An unknown protobuf field: number 1,000, with the value 1.
 const UNKNOWN_FIELD: [u8; 3] = [0xc0, 0x3e, 1];
 
 #[test]
-fn a_field_that_is_not_known_is_never_passed_over() {
+fn unknown_fields_in_the_log_are_rejected() {
     for command in samples::commands() {
         let name = samples::command_name(&command);
         let whole = stamp(Timestamp::from_ms(5), &encode_command(&command)).to_vec();
         let bytes = [whole.as_slice(), &UNKNOWN_FIELD].concat();
         let refused = decode_proposal(&bytes).unwrap_err().to_string();
-        assert!(refused.contains("mean something"), "{name}: {refused}");
+        assert!(refused.contains("recognizes only"), "{name}: {refused}");
     }
-    // Inside of the command, where an older version is most easily wrong.
+    // An unknown field nested in the command is the easiest one for an older version to miss.
     let job = [pb::JobRef { job: vec![1; 16] }.encode_to_vec(), UNKNOWN_FIELD.to_vec()].concat();
     let cancel = [&[0x22, u8::try_from(job.len()).expect("short")], job.as_slice()].concat();
     let refused = decode_proposal(&cancel).unwrap_err().to_string();
-    assert!(refused.contains("mean something"), "{refused}");
+    assert!(refused.contains("recognizes only"), "{refused}");
     let (what, known) = ([header(), UNKNOWN_FIELD.to_vec()].concat(), header());
     assert!(decode_header(&known).is_ok());
     assert!(decode_header(&what).is_err());
@@ -235,7 +235,7 @@ fn a_field_that_is_not_known_is_never_passed_over() {
 }
 
 #[test]
-fn what_a_worker_of_a_later_version_adds_is_passed_over() {
+fn unknown_fields_from_a_newer_worker_are_ignored() {
     let level = pb::ProposalLevel { level: Level::NEWEST.get() + 1 }.encode_to_vec();
     for command in samples::commands() {
         let bytes =
@@ -245,7 +245,7 @@ fn what_a_worker_of_a_later_version_adds_is_passed_over() {
 }
 
 #[test]
-fn a_checkpoint_of_a_later_level_is_told_from_damage() {
+fn a_checkpoint_of_a_newer_level_is_reported_as_too_new() {
     let level = Level::new(Level::NEWEST.get() + 1);
     let parts = stint_core::Parts { level, ..samples::parts() };
     let bytes = encode_header(&parts, None, pb::StoredMembership::default());
@@ -254,7 +254,7 @@ fn a_checkpoint_of_a_later_level_is_told_from_damage() {
 }
 
 #[test]
-fn a_job_is_encoded_as_the_golden_file_says() {
+fn a_job_matches_the_golden_file() {
     let job = samples::job();
     let encoded = encode_job(&job);
     assert_golden(JOB, &[("job", encoded.clone())]);
@@ -262,7 +262,7 @@ fn a_job_is_encoded_as_the_golden_file_says() {
 }
 
 #[test]
-fn a_job_of_each_status_comes_back_as_it_was() {
+fn jobs_of_every_status_round_trip() {
     for status in stint_core::Status::ALL {
         let job = stint_core::Job { status, ..samples::job() };
         assert_eq!(decode_job(&encode_job(&job)), Ok(job));
@@ -270,7 +270,7 @@ fn a_job_of_each_status_comes_back_as_it_was() {
 }
 
 #[test]
-fn the_header_of_a_checkpoint_is_encoded_as_the_golden_file_says() {
+fn the_checkpoint_header_matches_the_golden_file() {
     let encoded = header();
     assert_golden(CHECKPOINT, &[("header", encoded.clone())]);
     let (restored, applied, stored) = decode_header(&encoded).expect("a header");
@@ -279,7 +279,7 @@ fn the_header_of_a_checkpoint_is_encoded_as_the_golden_file_says() {
 }
 
 #[test]
-fn every_reply_and_every_refusal_comes_back_as_it_was() {
+fn all_replies_and_refusals_round_trip() {
     let replies = samples::replies();
     let numbers = replies.iter().map(samples::reply_number);
     assert!(numbers.eq(0..samples::REPLIES), "one of each");
@@ -291,7 +291,7 @@ fn every_reply_and_every_refusal_comes_back_as_it_was() {
     }
 }
 
-/// A small generator with a seed (xorshift, Marsaglia 2003).
+/// A small seeded generator (xorshift, Marsaglia 2003).
 struct Random(u64);
 
 impl Random {
@@ -312,7 +312,7 @@ impl Random {
 }
 
 #[test]
-fn bytes_that_no_encoder_wrote_are_an_error_and_never_a_panic() {
+fn corrupt_bytes_never_panic_a_decoder() {
     let mut whole: Vec<Vec<u8>> =
         samples::commands().iter().map(|one| encode_command(one).to_vec()).collect();
     whole.extend(samples::replies().into_iter().map(|reply| encode_answer(&Ok(reply))));
@@ -327,7 +327,7 @@ fn bytes_that_no_encoder_wrote_are_an_error_and_never_a_panic() {
             }
         }
         bytes.truncate(random.below(2 * bytes.len() + 1));
-        // What they say does not matter; that they say it does.
+        // The results do not matter, as long as no decoder panics.
         drop(decode_proposal(&bytes));
         drop(super::check_unstamped(&bytes));
         drop(decode_answer(&bytes));

@@ -1,4 +1,4 @@
-//! Jobs and lines: what stands in checkpoints, in history and in output.
+//! Encodes jobs and output lines for checkpoints, history and output storage.
 
 use std::sync::Arc;
 
@@ -26,19 +26,19 @@ pub(crate) fn decode_job(bytes: &[u8]) -> Decoded<Job> {
     from_wire(decode("job", bytes)?)
 }
 
-/// What a record of history is counted by: the number of its job's status, of which alone its bytes are
-/// read. What cannot be read is counted as what no status is.
+/// Returns the status number of an encoded job, which history uses to count records. Decodes only that field.
+/// Returns `u8::MAX`, which is no valid status, for an undecodable record.
 pub(crate) fn kind_of_job(bytes: &[u8]) -> u8 {
     let job = StatusAlone::decode(bytes).ok();
     job.and_then(|job| u8::try_from(job.status).ok()).unwrap_or(u8::MAX)
 }
 
-/// The status that [`kind_of_job`] means; `None` of what could not be read.
+/// Converts a result of [`kind_of_job`] to a status, or to `None` for an undecodable record.
 pub(crate) fn status_of_kind(kind: u8) -> Option<Status> {
     status_of(kind.into()).ok()
 }
 
-/// [`pb::Job`] without all that counting does not ask for.
+/// A [`pb::Job`] reduced to its status.
 #[derive(Clone, PartialEq, prost::Message)]
 struct StatusAlone {
     #[prost(uint32, tag = "4")]
@@ -134,7 +134,7 @@ pub(super) fn result_of(result: pb::JobResult) -> Decoded<Arc<JobResult>> {
     Ok(Arc::new(match sha256.map(<[u8; 32]>::try_from) {
         None => JobResult::Inline(text.into()),
         Some(Ok(sha256)) => JobResult::Reference { location: text, bytes, sha256 },
-        Some(Err(_)) => return Err(Garbled::new("checksum of a result", "not 32 bytes")),
+        Some(Err(_)) => return Err(Garbled::new("result checksum", "not 32 bytes")),
     }))
 }
 
@@ -159,7 +159,7 @@ pub(super) fn former_of(former: &pb::Former) -> Decoded<Former> {
     Ok(Former { first: job_id(&former.first)?, attempts: former.attempts })
 }
 
-/// Bytes that are absent if there are none.
+/// Maps empty bytes to `None`.
 fn some(bytes: &[u8]) -> Option<&[u8]> {
     (!bytes.is_empty()).then_some(bytes)
 }
@@ -188,7 +188,7 @@ fn ending_of(ending: pb::Ending) -> Decoded<Ending> {
         0 => Ending::Success,
         1 => Ending::Failure,
         2 => Ending::Over(status_of(ending.status)?),
-        other => return Err(Garbled::new("what a job ends as", other)),
+        other => return Err(Garbled::new("job ending", other)),
     })
 }
 
@@ -203,7 +203,7 @@ fn cron_link_of(link: &pb::CronLink) -> Decoded<CronLink> {
     })
 }
 
-/// Absent where nobody asked for anything, as in most jobs.
+/// Encodes a job policy. The default, which most jobs have, is omitted.
 pub(super) fn policy(policy: &Policy) -> Option<pb::Policy> {
     let default = Policy::default();
     let level = |priority: Priority| u32::from(priority.level());
@@ -252,12 +252,12 @@ pub(super) fn timeout_of(text: &str) -> Decoded<Option<Timeout>> {
     Timeout::parse(text).map_err(|error| Garbled::new("duration", error))
 }
 
-/// Names in their order, each once.
+/// Decodes parameter names, which must be sorted and unique.
 fn names_of(names: Vec<String>) -> Decoded<Names> {
     if names.is_sorted_by(|former, latter| former < latter) {
         Ok(names.into_iter().collect())
     } else {
-        Err(Garbled::new("names of parameters", "they are not in order"))
+        Err(Garbled::new("parameter names", "they are not sorted"))
     }
 }
 
@@ -270,14 +270,14 @@ fn left_out(what: LeftOut) -> u32 {
     }
 }
 
-/// What was left out, in its order, each once.
+/// Decodes the list of fields that a submission omitted, which must be sorted and unique.
 fn all_left_out(numbers: &[u32]) -> Decoded<AllLeftOut> {
     let known = LeftOut::ALL.into_iter();
     let all: AllLeftOut = known.filter(|what| numbers.contains(&left_out(*what))).collect();
     if all.iter().map(left_out).eq(numbers.iter().copied()) {
         Ok(all)
     } else {
-        Err(Garbled::new("what a submission left out", format!("{numbers:?}")))
+        Err(Garbled::new("list of omitted fields", format!("{numbers:?}")))
     }
 }
 
@@ -336,7 +336,7 @@ fn attempt_of(attempt: pb::Attempt) -> Decoded<Attempt> {
             4 => AttemptEnd::CouldNotStart(end.reason),
             5 => AttemptEnd::WorkerDead,
             6 => AttemptEnd::WorkerShutdown,
-            other => return Err(Garbled::new("end of an attempt", other)),
+            other => return Err(Garbled::new("attempt end", other)),
         };
         Ok((at(end.at_ms), kind))
     });
@@ -351,7 +351,7 @@ fn attempt_of(attempt: pb::Attempt) -> Decoded<Attempt> {
     })
 }
 
-/// The value under which output storage keeps lines that were appended together.
+/// Encodes a batch of lines for output storage.
 pub(crate) fn encode_lines(lines: &[Line]) -> Vec<u8> {
     pb::LineBatch { lines: lines.iter().map(line).collect() }.encode_to_vec()
 }
@@ -375,7 +375,7 @@ pub(super) fn line_of(line: pb::Line) -> Decoded<Line> {
         0 => Stream::Out,
         1 => Stream::Err,
         2 => Stream::Note,
-        other => return Err(Garbled::new("stream of a line", other)),
+        other => return Err(Garbled::new("output stream", other)),
     };
     Ok(Line { stream, text: line.text })
 }

@@ -1,4 +1,4 @@
-//! Workers without a vote: the command, their records, and why there is no change.
+//! Encodes the commands, records and refusals for remote workers.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) fn change(change: &MachinesChange) -> pb::MachinesChange {
 }
 
 pub(super) fn change_of(change: pb::MachinesChange) -> Decoded<MachinesChange> {
-    Ok(match change.change.ok_or_else(|| missing("change of the machines"))? {
+    Ok(match change.change.ok_or_else(|| missing("remote worker change"))? {
         Wire::Invite(invite) => {
             let MachineInvitation { hash, labels, uses, expires_at, .. } = invitation_of(invite)?;
             MachinesChange::Invite { hash, labels, uses, expires_at }

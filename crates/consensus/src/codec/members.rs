@@ -1,4 +1,4 @@
-//! Who is to be a replica: the command, invitations, and why there is no change.
+//! Encodes membership commands, invitations and refusals.
 
 use stint_core::{Invitation, Level, MembersChange, MembersRefusal, Taker};
 use stint_proto::log::v1 as pb;
@@ -26,7 +26,7 @@ pub(super) fn change(change: &MembersChange) -> pb::MembersChange {
 }
 
 pub(super) fn change_of(change: pb::MembersChange) -> Decoded<MembersChange> {
-    Ok(match change.change.ok_or_else(|| missing("change of the members"))? {
+    Ok(match change.change.ok_or_else(|| missing("membership change"))? {
         Wire::Invite(invite) => MembersChange::Invite {
             hash: hash_of(&invite.hash)?,
             expires_at: at(invite.expires_at_ms),
@@ -42,9 +42,9 @@ pub(super) fn change_of(change: pb::MembersChange) -> Decoded<MembersChange> {
     })
 }
 
-/// The random number of a disk.
+/// Decodes a disk ID.
 pub(crate) fn disk_of(bytes: &[u8]) -> Decoded<[u8; 16]> {
-    let wrong = |_| Garbled::new("number of a disk", format!("{} bytes, not 16", bytes.len()));
+    let wrong = |_| Garbled::new("disk id", format!("{} bytes, not 16", bytes.len()));
     <[u8; 16]>::try_from(bytes).map_err(wrong)
 }
 
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_new_replica_knows_comes_back_from_the_log_and_from_a_checkpoint() {
+    fn a_joining_replicas_feature_level_round_trips() {
         let (hash, replica) = (TokenHash([5; 32]), WorkerId::new(4).expect("an id"));
         let (disk, knows) = ([9; 16], Level::new(7));
         let join = MembersChange::Join { hash, replica, disk, knows };

@@ -1,4 +1,4 @@
-//! What workers say of their actions.
+//! Encodes the actions that workers offer.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::job::timeout_of;
 use super::placement::{placement, placement_of};
 use super::{Decoded, Garbled, capacity, capacity_of};
 
-/// Actions by name, as two maps: what each run remembers, and what else there is of some.
+/// Actions by name, as two maps: the traits of every action, and further details for those that have any.
 pub(super) type Wire = (BTreeMap<String, pb::ActionTraits>, BTreeMap<String, pb::ActionOffer>);
 
 pub(super) fn offers(actions: &BTreeMap<String, ActionOffer>) -> Wire {
@@ -30,12 +30,12 @@ pub(super) fn offers_of((traits, mut more): Wire) -> Decoded<BTreeMap<String, Ac
         offers.insert(name, offer);
     }
     match more.into_keys().next() {
-        Some(name) => Err(Garbled::new("offers", format!("\"{name}\" is no action"))),
+        Some(name) => Err(Garbled::new("offers", format!("\"{name}\" has details but no traits"))),
         None => Ok(offers),
     }
 }
 
-/// One action by itself: its traits, and what else there is of it.
+/// Encodes one action as its traits and optional further details.
 pub(super) fn whole(offer: &ActionOffer) -> (Option<pb::ActionTraits>, Option<pb::ActionOffer>) {
     let has_more = *offer != ActionOffer::from(offer.traits);
     (Some(traits(offer.traits)), has_more.then(|| to_wire(offer)))
@@ -155,5 +155,5 @@ pub(super) fn traits_of(traits: pb::ActionTraits) -> Decoded<ActionTraits> {
     })
 }
 
-/// The factor of a wait that does not grow, which is not written: there were no others once.
+/// The factor of a constant backoff. It is omitted on the wire, because older versions had no other factor.
 const CONSTANT: u32 = 100;

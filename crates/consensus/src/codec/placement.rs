@@ -1,4 +1,4 @@
-//! Where jobs run.
+//! Encodes job placement constraints.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The types that openraft works with, and what stands for them on disk and on the wire.
+//! The openraft type configuration, and the protobuf encodings of its types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,7 +13,7 @@ use stint_proto::log::v1 as pb;
 use crate::codec::Garbled;
 use crate::config::Member;
 
-/// An encoded proposal: encoded once, by whoever leads, and carried as it is.
+/// An encoded proposal. The leader produces the bytes once, and they are replicated unchanged.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Payload(pub(crate) Bytes);
 
@@ -29,11 +29,11 @@ impl fmt::Display for Payload {
     }
 }
 
-/// What applying an entry answers; nothing for entries that are Raft's own.
+/// The result of applying an entry; `None` for blank and membership entries.
 pub(crate) type Answer = Option<Result<Reply, Refusal>>;
 
 openraft::declare_raft_types!(
-    /// Our choice of types.
+    /// The openraft type configuration.
     pub(crate) Types:
         D = Payload,
         R = Answer,

@@ -1,4 +1,4 @@
-//! Replies and refusals, on their way from the leader to the replica that was asked.
+//! Encodes the replies and refusals that the leader returns to a forwarding replica.
 
 use std::sync::Arc;
 
@@ -73,7 +73,7 @@ fn each_of(answers: pb::FinishAnswers) -> Decoded<Vec<Result<(), Refusal>>> {
 fn batch_of(answers: pb::BatchAnswers) -> Decoded<Vec<Accepted>> {
     let ids = answers.ids.chunks(size_of::<JobId>());
     if ids.len() != answers.is_new.len() {
-        return Err(Garbled::new("answer to a batch", "it has not one id for each job"));
+        return Err(Garbled::new("batch answer", "the id count does not match the job count"));
     }
     ids.zip(answers.is_new).map(|(id, is_new)| Ok(Accepted { id: job_id(id)?, is_new })).collect()
 }
@@ -92,7 +92,7 @@ fn bulk_answer_of(answer: pb::BulkAnswer) -> Decoded<Result<JobId, Refusal>> {
     }
 }
 
-/// A refusal alone, as the audit log keeps it.
+/// Encodes a refusal for the audit log.
 pub(super) fn encode_refusal(no: &Refusal) -> Vec<u8> {
     refusal(no).encode_to_vec()
 }
@@ -105,22 +105,22 @@ fn number(n: usize) -> u64 {
     u64::try_from(n).unwrap_or(u64::MAX)
 }
 
-/// Of what there is no more than so many.
+/// Builds a refusal that carries a limit.
 fn limited(kind: u32, limit: usize) -> pb::Refusal {
     pb::Refusal { kind, a: number(limit), ..pb::Refusal::default() }
 }
 
-/// Of what has this name.
+/// Builds a refusal that carries a name.
 fn about(kind: u32, name: &str) -> pb::Refusal {
     pb::Refusal { kind, text: name.to_owned(), ..pb::Refusal::default() }
 }
 
-/// Of which these two numbers say all.
+/// Builds a refusal that carries two numbers.
 fn numbers(kind: u32, a: u64, b: u64) -> pb::Refusal {
     pb::Refusal { kind, a, b, ..pb::Refusal::default() }
 }
 
-/// What is about this was refused, and why.
+/// Builds the refusal of one change in a declaration, with the nested reason.
 fn one_of_many(of: &str, why: &Refusal) -> pb::Refusal {
     pb::Refusal { why: Some(Box::new(refusal(why))), ..about(321, of) }
 }
@@ -198,13 +198,13 @@ fn refusal(no: &Refusal) -> pb::Refusal {
     }
 }
 
-/// A refusal about a cron, whose name stands behind its action, if it has one.
+/// Builds a refusal that carries a cron's action and optional name.
 fn about_cron(kind: u32, cron: &CronKey) -> pb::Refusal {
     let texts = cron.name.iter().cloned().collect();
     pb::Refusal { kind, text: cron.action.clone(), texts, ..pb::Refusal::default() }
 }
 
-/// The same, with the name of a calendar before that of the cron.
+/// Builds a refusal that carries a calendar name, followed by the cron's name.
 fn about_calendar(kind: u32, calendar: &str, cron: &CronKey) -> pb::Refusal {
     let mut no = about_cron(kind, cron);
     no.texts.insert(0, calendar.to_owned());
@@ -213,7 +213,7 @@ fn about_calendar(kind: u32, calendar: &str, cron: &CronKey) -> pb::Refusal {
 
 fn calendar_of(mut no: pb::Refusal) -> Decoded<(String, CronKey)> {
     if no.texts.is_empty() {
-        return Err(missing("calendar of a refusal"));
+        return Err(missing("refusal calendar"));
     }
     Ok((no.texts.remove(0), cron_of(no)))
 }
@@ -288,7 +288,7 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
         270 => Refusal::BadCronName(no.text),
         320 => Refusal::OtherDeclarations { revision: no.a },
         321 => {
-            let why = no.why.ok_or_else(|| missing("reason of a refusal"))?;
+            let why = no.why.ok_or_else(|| missing("nested refusal"))?;
             Refusal::Change { of: no.text, refusal: Box::new(refusal_of(*why)?) }
         }
         322 => Refusal::BuiltInAction(no.text),
@@ -301,7 +301,7 @@ fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
         501 => Refusal::BadLabels(no.text),
         502 => Refusal::NoWorkerFor(no.text),
         503 => {
-            let why = no.why.ok_or_else(|| missing("reason of a refusal"))?;
+            let why = no.why.ok_or_else(|| missing("nested refusal"))?;
             Refusal::InBatch { index: size(no.a), refusal: Box::new(refusal_of(*why)?) }
         }
         510..=519 => machines::refusal_of(&no)?.into(),

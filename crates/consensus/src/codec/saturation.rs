@@ -50,7 +50,7 @@ fn saturation_of(report: pb::Saturation) -> Decoded<Saturation> {
         1 => Bottleneck::Memory,
         2 => Bottleneck::Io,
         3 => Bottleneck::Renewals,
-        other => return Err(Garbled::new("bottleneck of a worker", other)),
+        other => return Err(Garbled::new("worker bottleneck", other)),
     };
     Ok(Saturation { bottleneck, oversized: report.oversized.into_iter().collect() })
 }

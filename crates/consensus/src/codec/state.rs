@@ -1,4 +1,4 @@
-//! Checkpoints: a header with what is small, and chunks of jobs and of what clients have set.
+//! Encodes checkpoints: a header with the small fields, and chunks with jobs and other collections.
 
 use prost::Message as _;
 use stint_core::{
@@ -22,7 +22,7 @@ use super::{
 };
 use crate::limits::CHUNK_BYTES;
 
-/// The header of a checkpoint taken at `applied` under `membership`.
+/// Encodes the header of a checkpoint taken at `applied` under `membership`.
 pub(crate) fn encode_header(
     parts: &Parts,
     applied: Option<pb::LogId>,
@@ -54,7 +54,7 @@ pub(crate) fn encode_header(
     .encode_to_vec()
 }
 
-/// What a header says: the parts without what is in chunks, and where in the log it stands.
+/// Decodes a header into a partial state without its chunks, the last applied log ID and the membership.
 pub(crate) fn decode_header(
     bytes: &[u8],
 ) -> Decoded<(Restored, Option<pb::LogId>, pb::StoredMembership)> {
@@ -98,12 +98,12 @@ fn decode_header_whole(bytes: &[u8]) -> Decoded<pb::Checkpoint> {
     decode_whole("checkpoint", bytes, |header: &pb::Checkpoint| header.level)
 }
 
-/// The level of the state that a checkpoint is of.
+/// Returns the feature level of a checkpoint.
 pub(crate) fn level_of_header(bytes: &[u8]) -> Decoded<Level> {
     decode_header_whole(bytes).map(|header| Level::new(header.level))
 }
 
-/// The same header for a checkpoint that stands elsewhere in a log, under another membership.
+/// Rewrites a header with a different log position and membership.
 pub(crate) fn move_header(
     bytes: &[u8],
     applied: pb::LogId,
@@ -114,7 +114,7 @@ pub(crate) fn move_header(
     Ok(pb::Checkpoint { applied, membership, ..header }.encode_to_vec())
 }
 
-/// A state that is being put together from the chunks of its checkpoint.
+/// A state that is being rebuilt from checkpoint chunks.
 #[derive(Debug)]
 pub(crate) struct Restored {
     parts: Parts,
@@ -122,12 +122,12 @@ pub(crate) struct Restored {
 }
 
 impl Restored {
-    /// The time of the state.
+    /// Returns the log time of the checkpoint.
     pub(crate) fn now(&self) -> Timestamp {
         self.parts.now
     }
 
-    /// Takes in the next chunk.
+    /// Decodes and adds the next chunk.
     pub(crate) fn add(&mut self, chunk: &[u8]) -> Decoded<()> {
         let chunk: pb::CheckpointChunk = decode_whole("checkpoint chunk", chunk, |_| 0)?;
         for job in chunk.jobs {
@@ -203,13 +203,13 @@ impl Restored {
         self.parts.clone()
     }
 
-    /// The state, if it is one that can be.
+    /// Builds the state, and fails if it violates an invariant.
     pub(crate) fn finish(self) -> Decoded<State> {
         State::from_parts(self.parts).map_err(|violation| Garbled::new("checkpoint", violation))
     }
 }
 
-/// The chunks of a checkpoint, encoded one by one as they are asked for.
+/// Returns an iterator that encodes the chunks of a checkpoint lazily.
 pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Send {
     let mut jobs = parts.jobs.into_iter().map(|job| to_wire(&job));
     let mut ended = parts
@@ -256,7 +256,7 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
         room.fill(&mut chunk.tokens, &mut tokens);
         room.fill(&mut chunk.paused, &mut paused);
         room.fill(&mut chunk.declared, &mut declared);
-        // Before their offers.
+        // Workers must precede the offers that refer to them.
         room.fill(&mut chunk.machines, &mut of_machines);
         room.fill(&mut chunk.declared_offers, &mut looked);
         room.fill(&mut chunk.calendars, &mut calendars);
@@ -273,14 +273,14 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     })
 }
 
-/// How much a chunk has already.
+/// The size of the chunk that is being filled.
 #[derive(Default)]
 struct Room {
     bytes: usize,
 }
 
 impl Room {
-    /// Takes records until the chunk is full or there are no more.
+    /// Moves records into the chunk until it is full or the iterator ends.
     fn fill<T: prost::Message>(
         &mut self,
         into: &mut Vec<T>,
@@ -343,11 +343,11 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             0 => WorkerStatus::Running,
             1 => WorkerStatus::Dead,
             2 => WorkerStatus::Shutdown,
-            other => return Err(Garbled::new("status of a worker", other)),
+            other => return Err(Garbled::new("worker status", other)),
         },
         is_confirmed: worker.is_confirmed,
         actions: offers_of((worker.actions, worker.offers))?.into(),
-        // In a chunk.
+        // Restored later from a chunk.
         declared: None,
         offer_number: worker.offer_number,
         capacity_declared: capacity_of(worker.capacity_declared.unwrap_or_default()),

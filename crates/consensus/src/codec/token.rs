@@ -1,4 +1,4 @@
-//! Who may call: tokens.
+//! Encodes API tokens.
 
 use stint_core::{NewToken, Role, Timestamp, Token, TokenHash, TokenId};
 use stint_proto::log::v1 as pb;
@@ -50,7 +50,7 @@ pub(super) fn token_of(token: pb::Token) -> Decoded<Token> {
 }
 
 pub(super) fn hash_of(bytes: &[u8]) -> Decoded<TokenHash> {
-    let wrong = |_| Garbled::new("hash of a token", format!("{} bytes, not 32", bytes.len()));
+    let wrong = |_| Garbled::new("token hash", format!("{} bytes, not 32", bytes.len()));
     <[u8; 32]>::try_from(bytes).map(TokenHash).map_err(wrong)
 }
 
@@ -62,7 +62,7 @@ pub(super) fn token_id(bytes: &[u8]) -> Decoded<TokenId> {
     uuid("token id", bytes).map(TokenId::from_bytes)
 }
 
-/// No role is 0: a message that lost its role must not be somebody's.
+/// Encodes a role. Numbers start at 1, so that a missing field never grants a role.
 const fn role(role: Role) -> u32 {
     match role {
         Role::Viewer => 1,
@@ -76,7 +76,7 @@ fn role_of(number: u32) -> Decoded<Role> {
         1 => Ok(Role::Viewer),
         2 => Ok(Role::Operator),
         3 => Ok(Role::Admin),
-        other => Err(Garbled::new("role of a token", other)),
+        other => Err(Garbled::new("token role", other)),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The commands of workers.
+//! Encodes the commands that workers send.
 
 use stint_core::{
     Command, Compaction, Epoch, Exit, ExitCause, Finished, Incarnation, JobId, LeaseId, Line,
@@ -212,7 +212,7 @@ fn finished_of(run: pb::Finished) -> Decoded<Finished> {
         3 => ExitCause::Shutdown,
         4 => ExitCause::CouldNotStart(exit.reason),
         5 => ExitCause::LeaseLost,
-        other => return Err(Garbled::new("cause of an exit", other)),
+        other => return Err(Garbled::new("exit cause", other)),
     };
     Ok(Finished {
         job: job_id(&run.job)?,

@@ -1,5 +1,5 @@
-//! What a replica hears from the others, whom it asks every two seconds: the time, how they are, and what they
-//! know of it.
+//! Polls each peer every two seconds for its status: its clock, its health, and what it knows about this
+//! replica.
 
 use std::sync::Arc;
 
@@ -18,28 +18,28 @@ use crate::members::returned::{self, Reminder, Run};
 use crate::peers::Lane;
 use crate::version::Build;
 
-/// What a peer has said, of the time and of this replica.
+/// A peer's response to a status poll.
 pub(crate) struct Answer {
     pub(crate) peer: u64,
     offset: Offset,
-    /// The number of this replica's disk, as the peer knows it.
+    /// The disk ID that the peer has recorded for this replica.
     pub(crate) your_disk: Option<Disk>,
-    /// Whether this replica is none any more.
+    /// Whether this replica was removed from the cluster.
     pub(crate) is_removed: bool,
-    /// The members as the peer knows them, and which entry says so.
+    /// The members according to the peer, as of `membership_index`.
     pub(crate) members: Vec<u64>,
     pub(crate) membership_index: u64,
-    /// What the peer runs.
+    /// The version that the peer runs.
     pub(crate) build: Build,
-    /// How the peer is, if it says so.
+    /// The peer's health, if it reports any.
     pub(crate) condition: Option<Condition>,
-    /// What it knows that this replica may have forgotten.
+    /// The peer's Raft progress, which reveals whether this replica has lost data.
     pub(crate) reminder: Option<Reminder>,
-    /// What its process has drawn when it started.
+    /// The random ID of the peer's process.
     pub(crate) run: Option<Run>,
 }
 
-/// Looks at the clocks of the others until the replica stops.
+/// Polls the other voters until shutdown.
 pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
         let others = others(&inner);
@@ -54,7 +54,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             returned::hear(&inner, answer, false).await;
         }
         inner.past.confirmed.keep(&inner.metrics().clone());
-        // Whom a leader speaks to is the one that the members know.
+        // If a leader reaches this process, it is the one at the registered address and not a copy.
         if inner.leader_contact.heard().is_none_or(|ago| ago > inner.timing.election_max) {
             returned::look_for_another(&inner).await;
         }
@@ -68,19 +68,19 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// The other members that vote, once the log has said who is one.
+/// Returns the other voters, or `None` while the log has no membership.
 pub(crate) fn others(inner: &Inner) -> Option<Vec<(u64, String)>> {
     let metrics = inner.metrics();
     let membership = metrics.membership_config.membership();
     let own = inner.id.get();
     membership.nodes().next()?;
-    // Who does not vote may not even have been started.
+    // Skip learners, which may not have been started yet.
     let voters = membership.voter_ids().filter(|id| *id != own);
     let voters = voters.filter_map(|id| Some((id, membership.get_node(&id)?.peer_address.clone())));
     Some(voters.collect())
 }
 
-/// A peer's clock; it was read half-way between question and answer, as nearly as one can know.
+/// Polls one peer. Its clock is assumed to have been read halfway through the round trip.
 pub(crate) async fn ask(inner: &Arc<Inner>, peer: u64, address: &str) -> Option<Answer> {
     let mut client = inner.peers.client(peer, address, Lane::Control).ok()?;
     let mut request = tonic::Request::new(pb::ClockRequest {
@@ -99,7 +99,7 @@ pub(crate) async fn ask(inner: &Arc<Inner>, peer: u64, address: &str) -> Option<
         && !is_own
         && !*inner.past.admitted.borrow()
     {
-        // Raft, which says it otherwise, does not speak yet.
+        // Raft normally logs unreachable peers, but it sends nothing before admission.
         inner.peers.troubles.note(peer, status);
     }
     let answer = answer.ok()?;
@@ -115,9 +115,9 @@ pub(crate) async fn ask(inner: &Arc<Inner>, peer: u64, address: &str) -> Option<
     let build = Build::of_wire(answer.newest_level, &answer.version);
     let cluster_level = Level::new(answer.cluster_level);
     if cluster_level > Level::NEWEST {
-        // Before an entry comes that means nothing here.
+        // Stop before an entry arrives that this version cannot decode.
         let what =
-            format!("the cluster, as replica {peer:012x} says, which runs {}", build.version);
+            format!("the cluster, according to replica {peer:012x} (version {})", build.version);
         inner.failure.note(Error::TooOld { what, level: cluster_level });
     }
     Some(Answer {

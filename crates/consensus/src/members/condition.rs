@@ -1,4 +1,4 @@
-//! How a replica is, in its own words, which all others ask for.
+//! The health that a replica reports to its peers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,18 +12,18 @@ use crate::limits::{CONDITION_LOOK, RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS
 use crate::members::status::own_warnings;
 use crate::requests::memory::Filling;
 
-/// How a replica is.
+/// The self-reported health of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Condition {
-    /// The last entry of its log.
+    /// The index of its last log entry.
     pub last_log_index: u64,
-    /// What is left of its disk, and what there is in all; `None` if it does not say.
+    /// The free and total bytes of its disk, if reported.
     pub disk: Option<(u64, u64)>,
-    /// What it has taken of its memory; `None` if it does not say.
+    /// Its memory usage, if reported.
     pub memory: Option<Filling>,
-    /// What is wrong with it, in words.
+    /// Its current problems, as messages for the operator.
     pub warnings: Vec<String>,
-    /// By which edition of the rules of time zones it works out schedules; empty if it does not say.
+    /// The version of its time zone database; empty if not reported.
     pub time_zone_rules: String,
 }
 
@@ -39,7 +39,7 @@ impl Condition {
         Self { last_log_index, disk, memory: Some(memory), warnings, time_zone_rules }
     }
 
-    /// What a peer says of itself; a version that says nothing of it is no condition.
+    /// Decodes and sanitizes a peer's condition. Returns `None` for an older version that reports none.
     pub(crate) fn of_wire(answer: &pb::ClockResponse) -> Option<Self> {
         let warning = |text: &String| {
             let shown = text.chars().filter(|c| !c.is_control());
@@ -60,8 +60,7 @@ impl Condition {
     }
 }
 
-/// Looks after this replica's own condition until it stops: whoever tells it to others must not wait for
-/// a disk that hangs.
+/// Refreshes the cached local condition until shutdown, so that status responses never wait for a hung disk.
 pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
         let here = Arc::clone(&inner);
@@ -77,7 +76,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// How long after it was heard last a replica counts as silent, where nobody but its clock speaks.
+/// How long after its last status response a peer counts as unreachable, where no heartbeats show that.
 pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(6);
 
 #[cfg(test)]
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_peer_says_of_itself_is_bounded_and_commands_no_terminal() {
+    fn peer_warnings_are_truncated_and_sanitized() {
         let said = pb::ClockResponse {
             last_log_index: 7,
             disk_free_bytes: 1,
@@ -101,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_version_says_nothing_of_itself() {
+    fn an_older_version_reports_no_condition() {
         assert_eq!(Condition::of_wire(&pb::ClockResponse::default()), None);
     }
 }

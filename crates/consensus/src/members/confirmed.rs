@@ -1,7 +1,7 @@
-//! What other members have confirmed to this replica while it led, for when one of them has forgotten it.
+//! Records what each member acknowledged while this replica was the leader, to detect a disk rollback later.
 //!
-//! It is kept on disk with what is written anyway, and costs no sync. The last moments before a crash may be
-//! missing there; what was committed in them is in the log.
+//! The record is saved with the next log write and needs no sync of its own. A crash may lose its last
+//! updates, but the entries committed in that time are still in the log.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,11 @@ use crate::codec::raft::{
 };
 use crate::error::Error;
 
-/// The name under which the log keeps it.
+/// The record's key in the log's metadata.
 const KEY: &str = "confirmed by others";
 
-/// Whom a replica followed last, and up to which entry. Of one replica it only grows: under one leader the
-/// log that both have does, and who follows the next one follows no earlier one again.
+/// The last leader that a replica followed, and the last entry that it acknowledged. A replica's position
+/// only increases: its matched log grows under one leader, and it never returns to an earlier leader.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
     pub(crate) leader: LeaderId,
@@ -39,7 +39,7 @@ impl Position {
     }
 }
 
-/// How far each other member has come, as it has told this replica.
+/// The highest position that each other member has acknowledged to this replica.
 pub(crate) struct Confirmed {
     log: Log,
     known: Mutex<Known>,
@@ -48,7 +48,7 @@ pub(crate) struct Confirmed {
 #[derive(Default)]
 struct Known {
     members: BTreeMap<u64, Position>,
-    /// Whether the log has it, too.
+    /// Whether `members` has been saved to the log's metadata.
     is_kept: bool,
 }
 
@@ -62,7 +62,7 @@ impl Confirmed {
         Ok(Self { log: log.clone(), known: Mutex::new(known) })
     }
 
-    /// Takes in what Raft knows of the followers, if this replica leads.
+    /// Updates the positions from Raft's replication progress, if this replica is the leader.
     fn learn(&self, metrics: &RaftMetrics<Types>) {
         let leader = metrics.vote.leader_id;
         let leads = metrics.vote.committed && leader.node_id == metrics.id;
@@ -78,7 +78,8 @@ impl Confirmed {
         }
     }
 
-    /// What this replica knows that `replica` has confirmed, to it or to those that have elected it.
+    /// Returns the highest position that `replica` is known to have reached, as a follower or as the elected
+    /// leader.
     pub(crate) fn of(&self, replica: u64, metrics: &RaftMetrics<Types>) -> Option<Position> {
         self.learn(metrics);
         let known = self.known.lock().members.get(&replica).cloned();
@@ -87,7 +88,7 @@ impl Confirmed {
         known.max(led.then_some(Position { leader: vote.leader_id, last: None }))
     }
 
-    /// Has the log keep what is new, and forgets who is no member.
+    /// Drops removed members, and saves the positions if they changed.
     pub(crate) fn keep(&self, metrics: &RaftMetrics<Types>) {
         self.learn(metrics);
         let membership = metrics.membership_config.membership();
@@ -99,7 +100,7 @@ impl Confirmed {
         }
         let members = known.members.iter().map(|(id, position)| position.to_wire(*id)).collect();
         let members = pb::AllConfirmed { members }.encode_to_vec();
-        // A disk that takes nothing is told of elsewhere; it is tried again.
+        // A failing disk is reported elsewhere, and the next call retries.
         known.is_kept = self.log.put(KEY, &members, Durable::Later).is_ok();
     }
 }

@@ -1,9 +1,9 @@
-//! Which disk each replica has: a replica that lost its disk has forgotten what it promised, and must
-//! not vote under its old id as if it knew.
+//! Detects a wiped disk. A replica that lost its disk has forgotten its votes and acknowledgements, so it
+//! must not vote under its old ID.
 //!
-//! A disk has a random number, drawn when a replica first starts on it. Each replica keeps, on its own
-//! disk, which number it has heard of each member first. A replica whose log is empty asks the founders
-//! before it takes part in anything: if one of them knows it with another disk, it stops.
+//! Each data directory gets a random disk ID at its first start, and each replica persists the first disk ID
+//! that it sees for every member. A replica with an empty log polls the initial members before it
+//! participates, and stops if one of them knows it under a different disk ID.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,19 +23,19 @@ use crate::members::ask;
 use crate::peers::{Lane, Peers};
 use crate::raft::found;
 
-/// The random number of a disk.
+/// The random ID of a data directory.
 pub(crate) type Disk = [u8; 16];
 
-/// The names under which the log keeps the number of its disk, those of others, and that an
-/// invitation was accepted.
+/// The log metadata keys for the local disk ID, the peers' disk IDs, and the flag that this replica has
+/// joined with an invitation.
 const OWN: &str = "disk";
 const OTHERS: &str = "disks of others";
 const JOINED: &str = "joined";
 
-/// Bytes of one number of another one's disk: the replica before it.
+/// The size of one stored peer entry: a replica ID followed by a disk ID.
 const ENTRY_BYTES: usize = 8 + 16;
 
-/// The number of the disk that this log is on; drawn if it has none yet.
+/// Returns the local disk ID, and generates it on first use.
 pub(crate) fn own(log: &Log) -> Result<Disk, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Failed(format!("the log: {error}"));
     let kept = log.get(OWN).map_err(|error| failed(&error))?;
@@ -48,7 +48,7 @@ pub(crate) fn own(log: &Log) -> Result<Disk, Error> {
     Ok(disk)
 }
 
-/// Whether a cluster has accepted this replica by an invitation.
+/// Returns whether this replica has joined a cluster with an invitation.
 pub(crate) fn has_joined(log: &Log) -> Result<bool, Error> {
     let joined = log.get(JOINED).map_err(|error| Error::Failed(format!("the log: {error}")))?;
     Ok(joined.is_some())
@@ -58,12 +58,12 @@ pub(crate) fn note_joined(log: &Log) -> Result<(), stint_storage::Error> {
     log.put(JOINED, b"yes", Durable::Now)
 }
 
-/// The numbers of the disks of all replicas, as far as they are known.
+/// The known disk IDs of all replicas.
 pub(crate) struct Disks {
     log: Log,
-    /// That of this replica.
+    /// The local disk ID.
     pub(crate) own: Disk,
-    /// Those of others. Runtime threads take this lock, so it is never held during I/O.
+    /// The peers' disk IDs. Runtime threads take this lock, so it is never held during I/O.
     known: Mutex<BTreeMap<u64, Disk>>,
     /// Serializes writes. Callers wait here as tasks, so a hung disk occupies one blocking thread at most.
     writing: Arc<tokio::sync::Mutex<()>>,
@@ -81,13 +81,13 @@ impl Disks {
         Ok(Self { log: log.clone(), own: own(log)?, known, writing })
     }
 
-    /// The number of its disk, if one is known.
+    /// Returns the recorded disk ID of a peer.
     pub(crate) fn of(&self, replica: u64) -> Option<Disk> {
         self.known.lock().get(&replica).copied()
     }
 
-    /// Keeps the number of a replica's disk, durably, if none is known of it; and forgets those of
-    /// replicas that are not among `members`. Waits for the disk. The caller holds `writing`.
+    /// Durably records a member's disk ID unless one is known, and drops the IDs of non-members. Blocks on
+    /// the disk. The caller holds `writing`.
     fn note(&self, replica: u64, disk: Disk, members: &[u64]) -> Result<(), stint_storage::Error> {
         let mut next = self.known.lock().clone();
         if next.contains_key(&replica) || !members.contains(&replica) {
@@ -121,14 +121,14 @@ impl Inner {
         };
         match blocking(note).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "the disk of a peer cannot be noted"),
-            Err(error) => tracing::warn!(%error, "the disk of a peer was not noted"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot record a peer's disk id"),
+            Err(error) => tracing::warn!(%error, "the task that records a peer's disk id failed"),
         }
     }
 }
 
-/// Lets this replica take part. One whose log is empty asks the other founders first, and then founds
-/// the cluster with them.
+/// Admits a replica with an empty log. Checks its disk ID with a majority of the initial members, then
+/// bootstraps the cluster with them.
 pub(crate) async fn admit(inner: &Arc<Inner>, founders: Founders) {
     let others: Vec<_> = founders.iter().filter(|(id, _)| **id != inner.id).collect();
     let mut tries: u32 = 0;
@@ -142,31 +142,27 @@ pub(crate) async fn admit(inner: &Arc<Inner>, founders: Founders) {
         if let Some(answer) = other_disk {
             return inner.failure.note(Error::Failed(wiped(inner.id, answer.peer)));
         }
-        // A majority of the founders, this one among them.
+        // This replica counts towards the majority.
         if 2 * (heard.len() + 1) > founders.len() {
             break;
         }
         if tries.is_multiple_of(ADMISSION_TOLD) {
             let (heard, founders) = (heard.len() + 1, founders.len());
-            tracing::info!(
-                heard,
-                founders,
-                "a new replica waits until it has heard most founders of the cluster"
-            );
+            tracing::info!(heard, founders, "waiting for a majority of the initial members");
         }
         tries += 1;
         tokio::time::sleep(ADMISSION_PAUSE).await;
     }
     inner.past.admitted.send_replace(true);
-    // Who is new owes nothing.
+    // A new replica cannot have lost entries, so it may campaign immediately.
     inner.raft.runtime_config().elect(true);
     if let Err(error) = found(&inner.raft, &founders).await {
         inner.failure.note(error);
     }
 }
 
-/// Whether a replica may get a data directory: not if a founder that runs knows it with one, or as removed. Who
-/// does not answer knows nothing of it, as far as can be told.
+/// Checks that a data directory may be created for `id`. Fails if a running initial member has a disk ID for
+/// it or knows that it was removed. Unreachable members raise no objection.
 pub async fn may_begin(
     id: WorkerId,
     cluster: [u8; 16],
@@ -192,9 +188,9 @@ pub async fn may_begin(
 
 fn wiped(us: WorkerId, by: u64) -> String {
     format!(
-        "replica {by:012x} knows replica {us} with another disk. This data directory is new and \
-         has none of what replica {us} has promised to the others, so it must not speak for it. \
-         Bring the old disk back; or, if it is lost, remove the replica with `stint cluster remove \
-         {us}`, and join with a new id and a new data directory"
+        "replica {by:012x} knows replica {us} with another disk. This data directory is new and lacks \
+         the votes and entries of replica {us}, so it must not use that id. Restore the old disk, or, \
+         if it is lost, remove the replica with `stint cluster remove {us}` and join with a new id \
+         and a new data directory"
     )
 }

@@ -1,5 +1,5 @@
-//! What a replica answers to another one that asks for its clock, which all do of all every two seconds: the
-//! time, how it is, and what it knows of the one that asks.
+//! Answers the status poll that peers send every two seconds, with this replica's clock, its health, and what
+//! it knows about the caller.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::peer_service::{is_addressed, is_same_cluster};
 use crate::peers::inbound::Sender;
 use crate::version::VERSION;
 
-/// Says what time it is here, and what is known of whoever asks. It need not be a member: a replica
-/// that was removed is told so.
+/// Builds the status response. The caller need not be a member, so that a removed replica learns of its
+/// removal.
 pub(crate) async fn answer(
     inner: &Arc<Inner>,
     sender: Sender,
@@ -29,13 +29,13 @@ pub(crate) async fn answer(
         is_addressed(inner, sender, &request.cluster, request.target)?;
     }
     if asking == Some(inner.id) && request.run != inner.past.run {
-        tracing::warn!("a copy of this replica runs on another machine, and is told to stop");
+        tracing::warn!("a copy of this replica is running on another machine and will stop");
     }
     let other = asking.filter(|id| *id != inner.id);
     if let (Some(id), Ok(disk)) = (other, Disk::try_from(request.disk.as_slice())) {
         inner.note_disk(id.get(), disk).await;
     }
-    // Who has none yet asks before it gets one.
+    // A new replica calls this before it has a disk ID.
     let your_disk = other.and_then(|id| inner.others.disks.of(id.get()));
     let your_disk = your_disk.map(|disk| disk.to_vec()).unwrap_or_default();
     let memory = inner.health.memory.look();

@@ -1,11 +1,12 @@
-//! Which feature levels the members know, and the leader's part in raising that of the cluster.
+//! Tracks the feature levels that members support, and raises the cluster's level from the leader.
 //!
-//! Each replica hears from the others, with their clocks, which version they run. The leader does not
-//! go by that: before it proposes a higher level it asks every member once more, so that one that is
-//! away, or was taken back to an older version, holds the level where it is.
+//! Status polls show which version each peer runs, but the leader does not rely on those cached values. It
+//! polls every member again before proposing a higher level, so a member that is down or was downgraded
+//! blocks the raise.
 //!
-//! An empty log has level 1. The founders of a new cluster hold back reads and proposals until the level that they
-//! share is committed, so clients never see that first level, unless a founder is absent and might not know another.
+//! An empty log has level 1. The initial members of a new cluster hold back reads and proposals until their
+//! common level is committed. Clients therefore see level 1 only if an initial member is absent, since it
+//! might support no other.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,11 +24,10 @@ use crate::limits::{ABSENT_FOUNDER_WAIT, FOUNDING_LOOK, FOUNDING_TIMEOUT, LEVEL_
 use crate::members::ask;
 use crate::version::Build;
 
-/// Refuses a data directory that needs a level which this program does not know, before anything in it
-/// is opened.
+/// Rejects a data directory that needs an unsupported feature level, before any of its databases is opened.
 ///
 /// # Errors
-/// [`Error::TooOld`]; [`Error::Storage`] if it cannot be told.
+/// [`Error::TooOld`], or [`Error::Storage`] if the level cannot be read.
 pub fn check_level(dir: &Path) -> Result<(), Error> {
     let level = Level::new(Store::level_of(dir)?);
     if level > Level::NEWEST {
@@ -36,14 +36,14 @@ pub fn check_level(dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// A member, what it runs if that is known, and whether it is away.
+/// A member's version, if known, and whether it is unreachable.
 pub(crate) struct Known {
     pub(crate) id: WorkerId,
     pub(crate) build: Option<Build>,
     pub(crate) is_away: bool,
 }
 
-/// What is to be said of members that do not all know the same level.
+/// Returns warnings about members that support different feature levels.
 pub(crate) fn warnings(level: Level, members: &[Known]) -> Vec<String> {
     let mut warnings = Vec::new();
     let newest = members.iter().filter_map(|member| member.build.as_ref());
@@ -52,15 +52,15 @@ pub(crate) fn warnings(level: Level, members: &[Known]) -> Vec<String> {
         members.iter().filter_map(|member| in_the_way(member, level, newest)).collect();
     if newest > level && !in_the_way.is_empty() {
         warnings.push(format!(
-            "the feature level stays at {level}, and {newest} is known: {}",
+            "the feature level stays at {level} although {newest} is available: {}",
             in_the_way.join(", ")
         ));
     }
     for Known { id, build, .. } in members {
         if let Some(build) = build.as_ref().filter(|build| build.newest_level < level) {
             warnings.push(format!(
-                "replica {id} runs version {}, which knows feature levels up to {}, and the cluster \
-                 has {level}: it takes no part until it runs a later version",
+                "replica {id} runs version {}, which supports feature levels up to {}, but the cluster \
+                 has {level}: upgrade it so that it can rejoin",
                 build.version, build.newest_level
             ));
         }
@@ -68,23 +68,23 @@ pub(crate) fn warnings(level: Level, members: &[Known]) -> Vec<String> {
     warnings
 }
 
-/// Why a member keeps the cluster from rising above `level`, if it does.
+/// Returns the reason why a member keeps the cluster at `level`, if it does.
 fn in_the_way(member: &Known, level: Level, newest: Level) -> Option<String> {
     let Known { id, build, is_away } = member;
     match build {
         Some(build) if build.newest_level <= level && level < newest => Some(format!(
-            "replica {id} runs version {}, which knows levels up to {}",
+            "replica {id} runs version {}, which supports levels up to {}",
             build.version, build.newest_level
         )),
-        _ if *is_away => Some(format!("replica {id} is away")),
-        None => Some(format!("replica {id} has not said yet which it knows")),
+        _ if *is_away => Some(format!("replica {id} is unreachable")),
+        None => Some(format!("replica {id} has not reported its version yet")),
         Some(_) => None,
     }
 }
 
 impl Inner {
-    /// Refuses what the cluster's level does not have yet. A level that has risen may not be known
-    /// here yet, so that the leader is asked before somebody is told so.
+    /// Rejects a command that needs a higher feature level than the cluster has. This replica may not have
+    /// applied a recent raise, so it runs a read barrier before rejecting.
     pub(crate) async fn is_level_for(&self, command: &Command) -> Result<(), Error> {
         // The barrier also waits for the first level of a new cluster.
         let must_wait = self.is_founding() && !matches!(command, Command::RaiseLevel { .. });
@@ -95,8 +95,8 @@ impl Inner {
         self.level_for(command)
     }
 
-    /// The same, as far as this replica has applied the log. What is refused by a leader that is behind
-    /// can be proposed again; what is let through has the level for ever.
+    /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
+    /// acceptance stays valid because the level never falls.
     pub(crate) fn level_for(&self, command: &Command) -> Result<(), Error> {
         let needs = command.needs_level();
         if needs == Level::FIRST {
@@ -106,7 +106,7 @@ impl Inner {
         if needs <= has { Ok(()) } else { Err(Error::LevelTooLow { needs, has }) }
     }
 
-    /// Returns whether this replica is creating the cluster, and requests must wait for its first level.
+    /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.
     pub(crate) fn is_founding(&self) -> bool {
         self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
     }
@@ -114,7 +114,9 @@ impl Inner {
     /// Explains what a request waits for while [`Self::is_founding`] holds.
     pub(crate) fn why_founding(&self) -> String {
         match self.leader() {
-            Some(_) => "the founders of this new cluster have not agreed on a feature level yet",
+            Some(_) => {
+                "the initial members of this new cluster have not agreed on a feature level yet"
+            }
             None => "none is known",
         }
         .to_owned()
@@ -124,7 +126,7 @@ impl Inner {
         self.applied.read().state.level()
     }
 
-    /// Asks every member now, and returns the newest level that all of them know; `None` if one does not answer.
+    /// Polls every member and returns the highest level that all support, or `None` if one does not answer.
     async fn shared_level(self: &Arc<Self>) -> Option<Level> {
         let others = self.other_nodes();
         let asks = others.iter().map(|(id, address)| ask::ask(self, *id, address));
@@ -135,7 +137,7 @@ impl Inner {
         Some(all)
     }
 
-    /// Proposes the level if this replica leads and the cluster has a lower one.
+    /// Proposes feature level `to` if this replica is the leader and the cluster's level is lower.
     async fn raise_level(&self, to: Level) {
         if !self.raft.is_leader()
             || to <= self.level()
@@ -145,17 +147,19 @@ impl Inner {
         }
         match self.propose(Command::RaiseLevel { to }, None).await {
             Ok(Err(refusal)) => {
-                tracing::warn!(%refusal, level = to.get(), "the feature level stays");
+                tracing::warn!(%refusal, level = to.get(), "cannot raise the feature level");
             }
             Ok(Ok(_)) => {
-                tracing::info!(level = to.get(), "the feature level of the cluster has risen");
+                tracing::info!(level = to.get(), "raised the cluster's feature level");
             }
-            Err(error) => tracing::warn!(%error, level = to.get(), "the feature level stays"),
+            Err(error) => {
+                tracing::warn!(%error, level = to.get(), "cannot raise the feature level")
+            }
         }
     }
 }
 
-/// Raises the level of the cluster, as the leader, until the replica stops.
+/// Raises the cluster's feature level whenever this replica is the leader and all members allow it.
 pub(crate) async fn run(inner: Arc<Inner>) {
     agree_on_first_level(&inner).await;
     inner.awaits_level.store(false, Ordering::Relaxed);
@@ -170,7 +174,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// Returns once a new cluster has the level that its founders share, or has to start without it.
+/// Waits until a new cluster has the level common to its initial members, or gives up after a timeout.
 async fn agree_on_first_level(inner: &Arc<Inner>) {
     let mut elected = None;
     while inner.is_founding() {
@@ -186,7 +190,7 @@ async fn agree_on_first_level(inner: &Arc<Inner>) {
             };
             if elected.elapsed() >= timeout && inner.is_founding() {
                 return tracing::warn!(
-                    "not all founders answer: the cluster has feature level 1 until they do"
+                    "some initial members are unreachable; staying at feature level 1 until they respond"
                 );
             }
         }
@@ -204,17 +208,17 @@ mod tests {
     }
 
     #[test]
-    fn members_that_run_the_same_are_no_news() {
+    fn members_with_the_same_level_cause_no_warning() {
         let two = Level::new(2);
         assert!(
             warnings(two, &[known(1, 2, "0.2.0", false), known(2, 2, "0.2.0", true)]).is_empty()
         );
-        // One that has not been heard of since the start is told elsewhere.
+        // A member that was never reachable gets a separate warning.
         assert!(warnings(two, &[known(1, 2, "0.2.0", false), known(2, 0, "", true)]).is_empty());
     }
 
     #[test]
-    fn whoever_keeps_the_level_where_it_is_is_named_with_the_reason() {
+    fn the_warning_names_each_blocking_member() {
         let members = [
             known(1, 2, "0.2.0", false),
             known(2, 1, "0.1.0", false),
@@ -224,14 +228,14 @@ mod tests {
         let [level] = <[String; 1]>::try_from(warnings(Level::FIRST, &members)).unwrap();
         assert_eq!(
             level,
-            "the feature level stays at 1, and 2 is known: replica 000000000002 runs version 0.1.0, \
-             which knows levels up to 1, replica 000000000003 is away, replica 000000000004 has not \
-             said yet which it knows"
+            "the feature level stays at 1 although 2 is available: replica 000000000002 runs version \
+             0.1.0, which supports levels up to 1, replica 000000000003 is unreachable, replica \
+             000000000004 has not reported its version yet"
         );
     }
 
     #[test]
-    fn a_member_whose_program_is_too_old_is_named() {
+    fn a_member_below_the_cluster_level_is_named() {
         let members = [known(1, 2, "0.2.0", false), known(2, 1, "0.1.0", false)];
         let said = warnings(Level::new(2), &members);
         assert_eq!(said.len(), 1, "{said:?}");

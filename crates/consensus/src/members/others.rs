@@ -1,5 +1,5 @@
-//! What this replica knows of the other members: each is asked with its clock how it is, and remembered until
-//! it says otherwise. So any replica can tell how all of them are, and not only the one that leads.
+//! Caches the latest status of each peer, so that any replica, not only the leader, can report on all
+//! members.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +12,24 @@ use crate::members::disks::Disks;
 use crate::requests::memory::Filling;
 use crate::version::Build;
 
-/// The other members, as far as they are known here.
+/// Everything that this replica knows about its peers.
 pub(crate) struct Others {
-    /// Who founds the cluster, by its configuration; this replica may be one of them.
+    /// The initial members from the configuration, possibly including this replica.
     pub(crate) founders: Vec<u64>,
-    /// Which disk each has, and this replica.
+    /// The disk IDs of this replica and its peers.
     pub(crate) disks: Disks,
-    /// Since when this replica, as the leader, has known members that do not vote.
+    /// When this leader first saw each learner.
     pub(crate) learners: Mutex<BTreeMap<u64, Instant>>,
-    /// The last entry that is known to change the members, and who they are then: this replica's own log may
-    /// not have it yet.
+    /// The newest membership that a peer has reported, with its log index. The local log may not have it yet.
     told: Mutex<(u64, Vec<u64>)>,
     reports: Mutex<BTreeMap<u64, Report>>,
 }
 
-/// What a member has said of itself, and when.
+/// A peer's last reported status, and when it arrived.
 #[derive(Debug, Clone)]
 pub(crate) struct Report {
     pub(crate) build: Build,
-    /// `None` if it does not say.
+    /// `None` if the peer's version reports no condition.
     pub(crate) condition: Option<Condition>,
     pub(crate) at: Instant,
 }
@@ -41,7 +40,7 @@ impl Others {
         Self { founders, disks, learners, told, reports }
     }
 
-    /// Takes in what a member says of itself, and of who is one.
+    /// Records a peer's status and its view of the membership.
     pub(crate) fn hear(&self, answer: &Answer) {
         let (build, condition) = (answer.build.clone(), answer.condition.clone());
         self.reports.lock().insert(answer.peer, Report { build, condition, at: Instant::now() });
@@ -51,13 +50,13 @@ impl Others {
         }
     }
 
-    /// Whether somebody has said that this is a member, by an entry after this one.
+    /// Returns whether a peer has reported `id` as a member in a membership newer than index `after`.
     pub(crate) fn have_named(&self, id: u64, after: u64) -> bool {
         let told = self.told.lock();
         told.0 > after && told.1.contains(&id)
     }
 
-    /// Forgets those who are no members.
+    /// Drops the reports of replicas that are no longer members.
     pub(crate) fn retain(&self, members: &[u64]) {
         self.reports.lock().retain(|peer, _| members.contains(peer));
     }
@@ -66,7 +65,7 @@ impl Others {
         self.reports.lock().get(&peer).cloned()
     }
 
-    /// One that has been heard of lately and has taken so many parts in a hundred of its memory.
+    /// Returns a peer that recently reported using at least `percent` of its memory limit.
     pub(crate) fn with_memory_at(&self, percent: u64) -> Option<(u64, Filling)> {
         self.reports.lock().iter().find_map(|(peer, report)| {
             let filling = report.condition.as_ref()?.memory;

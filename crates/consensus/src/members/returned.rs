@@ -1,19 +1,20 @@
-//! A disk that went back: somebody has put an older copy of it under a replica that has confirmed more since.
+//! Detects a disk rollback: a replica started from an older copy of its data, after acknowledging newer
+//! entries.
 //!
-//! Raft counts on it that what a replica has confirmed stays on its disk. An entry may be committed because
-//! this one and the leader had it; a copy from before has not, and with the vote of a third one, which was
-//! down then, it would elect a leader without the entry. So a replica that starts asks the others before it
-//! takes part in anything, and waits for those who are silent for as long as an election takes. They say
-//! what they know to be committed, and what this one has confirmed to them (`confirmed.rs`).
+//! Raft assumes that acknowledged entries stay on disk. Suppose an entry was committed because the leader and
+//! this replica had it. The older copy lacks it, and together with a third replica that was down at the time
+//! it could elect a leader without that entry. A starting replica therefore polls its peers before it
+//! participates, and waits about one election for those that do not respond. They report their commit index
+//! and what this replica has acknowledged to them (see `confirmed.rs`).
 //!
-//! What it lacks of that it owes. Until a leader has brought it there, it votes for nobody who has less, and
-//! does not stand for election: that is what its disk would have had it do. Who lacks a committed entry is never
-//! elected by replicas that forget nothing, so that this costs those nothing, also when all start at once.
-//! Debts are on disk before it takes part. Its acknowledgements count as ever: they say that it has all
-//! entries up to the one that they name.
+//! If its log ends before that, the replica persists the missing log ID as its vote floor before it
+//! participates. Until a leader has replicated up to the floor, it does not campaign and rejects candidates
+//! whose logs end below the floor, exactly as it would have with its original disk. Healthy replicas never
+//! elect a candidate that lacks a committed entry, so the floor costs them nothing, even when all start at
+//! once. The replica's acknowledgements still count, because each one covers all entries up to its index.
 //!
-//! A copy that runs on another machine, beside the original, is found by the same question: nobody but itself
-//! may answer where the members reach this replica.
+//! The same poll detects a copy that runs on another machine next to the original: no other process may
+//! answer at this replica's registered peer address.
 
 use std::fmt;
 use std::sync::Arc;
@@ -37,20 +38,20 @@ use crate::members::ask::{self, Answer};
 use crate::members::confirmed::{Confirmed, Position};
 use crate::members::disks;
 
-/// The name under which the log keeps what this replica owes.
+/// The vote floor's key in the log's metadata.
 const KEY: &str = "owed";
 
-/// Drawn by a process when it starts.
+/// A random ID that a process generates at startup.
 pub(crate) type Run = [u8; 16];
 
-/// What others may have forgotten, and what this replica has.
+/// State for detecting disk rollbacks, of this replica and of its peers.
 pub(crate) struct Past {
-    /// Drawn by this process.
+    /// The ID of this process.
     pub(crate) run: Run,
-    /// What the others have confirmed to this replica.
+    /// What the peers have acknowledged to this replica.
     pub(crate) confirmed: Confirmed,
     pub(crate) debt: Debt,
-    /// Becomes true when it is sure that this replica may take part under its id.
+    /// Becomes true once the startup checks allow this replica to participate under its ID.
     pub(crate) admitted: watch::Sender<bool>,
 }
 
@@ -63,7 +64,7 @@ impl Past {
     }
 }
 
-/// What another replica knows, and this one may have forgotten.
+/// A peer's view of Raft progress, which this replica may have lost.
 pub(crate) struct Reminder {
     vote: LeaderId,
     committed: Option<LogId>,
@@ -71,7 +72,7 @@ pub(crate) struct Reminder {
 }
 
 impl Reminder {
-    /// A version that knows nothing of it reminds of nothing.
+    /// Decodes the progress from a status response. Returns `None` for an older version that sends none.
     pub(crate) fn of_wire(answer: &ClockResponse) -> Option<Self> {
         Some(Self {
             vote: vote_of(answer.vote.as_ref()?).leader_id,
@@ -81,13 +82,14 @@ impl Reminder {
     }
 }
 
-/// What a replica has to have before it votes for another one that has less, or for itself.
+/// The log ID that a candidate, including this replica, must have reached to get this replica's vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Owed {
     last: LogId,
-    /// Who knows of it.
+    /// The peer that reported the entry.
     by: u64,
-    /// Where its log ended, if it had confirmed more: its disk is an older copy.
+    /// The index at which the local log ended, if this replica had acknowledged more, which proves a
+    /// rollback.
     had: Option<u64>,
 }
 
@@ -97,23 +99,24 @@ impl fmt::Display for Owed {
         match had {
             Some(had) => write!(
                 f,
-                "the disk of this replica went back: its data is an older copy, which ends at entry {had}, and \
-                 entry {} is what replica {by:012x} knows it to have had. It has no vote until a \
-                 leader has brought it up to date, which it does by itself; keep the other replicas running \
-                 until then, {by:012x} above all, and put back no other disk",
+                "the disk of this replica was rolled back: its log ends at entry {had}, but replica \
+                 {by:012x} knows that it had entry {}. It will not vote until a leader has brought it up \
+                 to date, which happens automatically. Until then keep the other replicas running, \
+                 especially {by:012x}, and do not restore any other disk",
                 last.index
             ),
             None => write!(
                 f,
-                "this replica lacks entries up to {}, which are committed, as replica {by:012x} has said, and \
-                 votes for nobody without them: start the replicas that have them, {by:012x} above all",
+                "this replica lacks entries up to {}, which replica {by:012x} reports as committed, and \
+                 will not vote for a candidate without them: start the replicas that have them, \
+                 especially {by:012x}",
                 last.index
             ),
         }
     }
 }
 
-/// What this replica owes, if it does.
+/// The persistent vote floor of this replica, if it has one.
 pub(crate) struct Debt {
     log: Log,
     owed: watch::Sender<Option<Owed>>,
@@ -150,7 +153,7 @@ fn to_wire(owed: &Owed) -> Vec<u8> {
     pb::Owed { last: Some(log_id_to_wire(last)), by: *by, had: *had }.encode_to_vec()
 }
 
-/// Forgets what was owed to a cluster that is given up for what this log has.
+/// Clears the vote floor during a repair, which makes this replica's log authoritative.
 pub(crate) fn forgive(log: &Log) -> Result<(), stint_storage::Error> {
     if log.get(KEY)?.is_some_and(|kept| !kept.is_empty()) {
         log.put(KEY, &[], Durable::Now)?;
@@ -158,8 +161,8 @@ pub(crate) fn forgive(log: &Log) -> Result<(), stint_storage::Error> {
     Ok(())
 }
 
-/// Lets this replica take part when the others have told it what they know, and stand for election whenever
-/// it owes nothing, until it stops. `founders` are there if it is to found the cluster with them.
+/// Admits this replica after polling its peers, then lets it campaign whenever it has no vote floor. Runs
+/// until shutdown. The initial members are given if this replica bootstraps the cluster.
 pub(crate) async fn run(inner: Arc<Inner>, founders: Option<Founders>) {
     match founders {
         Some(founders) => disks::admit(&inner, founders).await,
@@ -185,7 +188,7 @@ pub(crate) async fn run(inner: Arc<Inner>, founders: Option<Founders>) {
         {
             tracing::info!(
                 last = has.map(|id| id.index),
-                "this replica is up to date again, and votes"
+                "this replica has caught up and votes again"
             );
             if let Err(error) = inner.past.debt.set(None).await {
                 return inner.failure.note(error);
@@ -194,7 +197,7 @@ pub(crate) async fn run(inner: Arc<Inner>, founders: Option<Founders>) {
     }
 }
 
-/// Asks all others that vote, and waits for those who are silent for as long as an election takes.
+/// Polls all other voters at startup, and waits about one election for those that do not respond.
 async fn remember(inner: &Arc<Inner>) {
     let end = Instant::now() + 2 * inner.timing.election_max;
     let others = ask::others(inner).unwrap_or_default();
@@ -215,8 +218,9 @@ async fn remember(inner: &Arc<Inner>) {
     drop(join(join_all(asks), alone).await);
 }
 
-/// Compares what a peer knows with what is here. A replica that runs on is behind now and then, and forgets
-/// nothing; one that starts may have forgotten anything.
+/// Compares a peer's view with the local log, and sets the vote floor if entries are missing. At startup
+/// anything may have been lost. A running replica often lags harmlessly, so then only a lost acknowledgement
+/// counts.
 pub(crate) async fn hear(inner: &Inner, answer: &Answer, is_start: bool) {
     let Some(Reminder { vote, committed, confirmed }) = &answer.reminder else { return };
     let confirmed =
@@ -250,25 +254,26 @@ pub(crate) async fn hear(inner: &Inner, answer: &Answer, is_start: bool) {
     }
 }
 
-/// By what Raft says of itself, which may be a moment old.
+/// Compares an acknowledged position with the Raft metrics, which may be slightly stale.
 fn seems_behind(inner: &Inner, confirmed: &Position) -> bool {
     let metrics = inner.metrics();
     let last = confirmed.last.as_ref().map(|id| id.index);
     (metrics.vote.leader_id, metrics.last_log_index) < (confirmed.leader, last)
 }
 
-/// Has Raft take over a vote that others know of, as it would with their next message: this replica may have
-/// given its own in that term, and not remember to whom.
+/// Makes Raft adopt a peer's higher vote, as the peer's next message would. This replica may already have
+/// voted in that term and forgotten for whom.
 async fn catch_up_votes(inner: &Inner, leader_id: LeaderId, last_log_id: Option<LogId>) {
     let vote = Vote { leader_id, committed: false };
-    // It is sure of itself: nobody has to wait until a leader has been silent for long enough.
+    // The leadership transfer flag makes Raft accept the vote without waiting for the leader lease to expire.
     let request = VoteRequest::<Types> { vote, last_log_id, leadership_transfer: true };
     if let Err(error) = inner.raft.vote(request).await {
-        tracing::warn!(%error, "the vote of others was not taken over");
+        tracing::warn!(%error, "cannot adopt a peer's higher vote");
     }
 }
 
-/// Whether somebody else answers where the members reach this replica. Then that is the one, and this a copy.
+/// Stops this replica if another process answers at its registered peer address, since this one is then a
+/// copy.
 pub(crate) async fn look_for_another(inner: &Arc<Inner>) {
     let address = {
         let metrics = inner.metrics();
@@ -281,30 +286,30 @@ pub(crate) async fn look_for_another(inner: &Arc<Inner>) {
         && run != inner.past.run
     {
         inner.failure.note(Error::Failed(format!(
-            "replica {0} runs twice: another process with its id and its data answers at {address}, where the \
-             other replicas reach it. This one is a copy, and must not speak for it: stop it, and remove its \
-             data directory. To have one more replica, have it join with a new id and an empty data \
-             directory: `stint cluster invite`, and there `stint cluster join`",
+            "replica {0} runs twice: another process with the same id and data answers at its peer address \
+             {address}. This process is the copy: stop it and remove its data directory. To add a replica, \
+             run `stint cluster invite`, then `stint cluster join` with a new id and an empty data directory",
             inner.id
         )));
     }
 }
 
 impl Inner {
-    /// Why this replica has no vote, if its disk went back, or if there is no leader because of what it owes.
+    /// Explains the vote floor to the operator, if it is due to a rollback or the cluster has no leader.
     pub(crate) fn why_no_vote(&self) -> Option<String> {
         let owed = self.past.debt.owed()?;
         (owed.had.is_some() || self.silence().is_some()).then(|| owed.to_string())
     }
 
-    /// What this replica lacks at this moment; what a leader has just brought is found out a little later.
+    /// Returns the vote floor if the log is below it right now. The stored floor is cleared only after a
+    /// delay.
     pub(crate) async fn owes(&self) -> Option<Owed> {
         let owed = self.past.debt.owed()?;
         let has = self.log.position().await.ok().and_then(|(_, last)| last);
         (has.as_ref() < Some(&owed.last)).then_some(owed)
     }
 
-    /// The answer to who wants a vote and has less than this replica has to have.
+    /// Returns a rejection if the candidate's log ends below the vote floor.
     pub(crate) fn refuses(&self, request: &VoteRequest<Types>) -> Option<VoteResponse<Types>> {
         let Owed { last, .. } = self.past.debt.owed()?;
         let vote = self.metrics().vote;

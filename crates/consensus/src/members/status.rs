@@ -1,4 +1,4 @@
-//! What a replica knows of its cluster.
+//! Builds the cluster status as one replica sees it.
 
 use std::time::Duration;
 
@@ -14,71 +14,71 @@ use crate::members::level::Known;
 use crate::raft::silence::{self, Silence};
 use crate::version::Build;
 
-/// What a replica knows of its cluster.
+/// One replica's view of its cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterStatus {
-    /// The replica that says so.
+    /// The reporting replica.
     pub id: WorkerId,
-    /// The leader, if it knows one that is still heard of.
+    /// The leader, if one is known and still in contact.
     pub leader: Option<WorkerId>,
-    /// That none has been heard of for longer than an election takes.
+    /// Set if there has been no leader contact for longer than an election takes.
     pub silence: Option<Silence>,
     /// The Raft term.
     pub term: u64,
-    /// The feature level of the cluster, as far as it has applied the log.
+    /// The cluster's feature level, as applied on this replica.
     pub level: Level,
-    /// What is to be said of members that do not all know the same level, in words.
+    /// Warnings about members that support different feature levels.
     pub level_warnings: Vec<String>,
-    /// The last entry of its log.
+    /// The index of the last local log entry.
     pub last_log_index: u64,
-    /// The last entry that it knows to be committed.
+    /// The highest index known to be committed.
     pub committed_index: u64,
-    /// The last entry that it has applied.
+    /// The index of the last applied entry.
     pub applied_index: u64,
-    /// By how much the time of the log is ahead of the cluster's clocks, if that is much: they were set back,
-    /// and whatever waits for a time waits for so much longer.
+    /// How far log time is ahead of cluster time, if significantly. This happens when clocks are set back,
+    /// and delays every timer by that amount.
     pub standstill: Option<Duration>,
-    /// All members, in the order of their ids.
+    /// All members, sorted by ID.
     pub members: Vec<MemberStatus>,
-    /// What is wrong with this replica's own disk or Raft, and what it was told of, in words.
+    /// Warnings about this replica's disk or Raft, and those that other components have set.
     pub warnings: Vec<String>,
-    /// Why it has no vote, where it is one that votes: its disk is an older copy of what it was.
+    /// Why this voter currently withholds its vote, for example because its disk was rolled back.
     pub no_vote: Option<String>,
-    /// The room on its disk; `None` if it cannot be told.
+    /// The disk usage, or `None` if it cannot be read.
     pub disk: Option<Usage>,
 }
 
-/// One member as the answering replica knows it.
+/// One member as the reporting replica sees it.
 #[derive(Debug, Clone)]
 pub struct MemberStatus {
-    /// The member.
+    /// The member's ID.
     pub id: WorkerId,
-    /// Where it is reached.
+    /// The member's addresses.
     pub member: Member,
-    /// Whether it votes, and its vote is as good as that of any other: while votes change hands, that of
-    /// one who gets or loses his is not.
+    /// Whether it is a full voter. During a joint configuration, a member that is gaining or losing its vote
+    /// is not.
     pub is_voter: bool,
-    /// Entries that the leader has and it has not; where another one answers, by what both have said
-    /// about a second ago.
+    /// How many entries it lags behind the leader. A follower computes this from status polls, which are
+    /// about a second old.
     pub lag: Option<u64>,
-    /// Whether it has been heard of lately: on the leader by its acknowledgements, elsewhere by
-    /// the answering replica's own connections; `None` where that is not known.
+    /// Whether it responded recently: to heartbeats on the leader, and to status polls elsewhere. `None` if
+    /// unknown.
     pub is_reachable: Option<bool>,
-    /// How long ago its last acknowledgement was, or elsewhere than on the leader its last answer; of
-    /// those that have given one.
+    /// The time since its last heartbeat acknowledgement on the leader, or since its last status response
+    /// elsewhere. `None` if it has never responded.
     pub heard_ago: Option<Duration>,
-    /// For how long the leader has known it without a vote; known on the leader only.
+    /// How long it has been a learner. Only the leader knows this.
     pub learner_for: Option<Duration>,
-    /// By how many milliseconds its wall clock is ahead of the cluster's time, if that is too much.
+    /// How many milliseconds its wall clock is ahead of cluster time, if the skew exceeds the tolerance.
     pub clock_ahead_ms: Option<i64>,
-    /// What it runs, if it has said so to the answering replica since that started.
+    /// Its version, if it has reported one since the reporting replica started.
     pub build: Option<Build>,
-    /// How it is by its own words, if it has said so to the answering replica since that started.
+    /// Its self-reported health, if it has sent any since the reporting replica started.
     pub condition: Option<Condition>,
 }
 
 impl MemberStatus {
-    /// By which edition of the rules of time zones it works out schedules, if it has said so.
+    /// Returns the version of its time zone database, if reported.
     pub fn time_zone_rules(&self) -> Option<&str> {
         let rules = &self.condition.as_ref()?.time_zone_rules;
         Some(rules.as_str()).filter(|rules| !rules.is_empty())
@@ -90,31 +90,31 @@ impl MemberStatus {
     }
 }
 
-/// See [`ClusterStatus::standstill`]; the log has come to this time.
+/// Computes [`ClusterStatus::standstill`] for the log time `reached`.
 fn standstill(inner: &Inner, reached: Timestamp) -> Option<Duration> {
     let clocks = inner.clock.now().unwrap_or(reached);
     let ahead = Duration::from_millis(reached.as_ms().saturating_sub(clocks.as_ms()));
     (ahead >= STANDSTILL_TOLD).then_some(ahead)
 }
 
-/// The level that all have agreed on, and the time of the log.
+/// Returns the applied feature level and log time.
 fn agreed(inner: &Inner) -> (Level, Timestamp) {
     let view = inner.applied.read();
     (view.state.level(), view.state.now())
 }
 
-/// What this one knows.
+/// Builds the status of the cluster.
 pub(crate) fn of(inner: &Inner) -> ClusterStatus {
-    // These look at what Raft says of itself, too: who holds it while Raft wants to say more, and asks for it
-    // again, waits for ever, and Raft with him.
+    // These calls borrow the Raft metrics too, so they come first. A nested borrow deadlocks if Raft
+    // publishes new metrics in between.
     let disk = inner.applied.store().usage().ok();
     let (warnings, no_vote) = (own_warnings(inner, disk), inner.why_no_vote());
     let metrics = inner.metrics();
     let index = |id: Option<u64>| id.unwrap_or(0);
     let last_log_index = index(metrics.last_log_index);
     let membership = metrics.membership_config.membership();
-    // While votes change hands, both what was and what comes needs its majority: who is in one of them
-    // only does not yet make up for another, or does not any more.
+    // A joint configuration needs a majority of both voter sets, so a member of only one set cannot
+    // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
     let silence = silence::of(inner, &metrics);
@@ -144,7 +144,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
                 Some(report) => (Some(report.build), report.condition),
                 None => (is_us.then(Build::own), is_us.then(own)),
             };
-            // Who does not lead takes what each, and the leader, has said.
+            // A follower derives the lag from the log indexes that the member and the leader reported.
             let lag =
                 lag.or_else(|| Some(newest?.saturating_sub(condition.as_ref()?.last_log_index)));
             Some(MemberStatus {
@@ -182,7 +182,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
     }
 }
 
-/// What is wrong with this replica's own disk or Raft, and what it was told of, in words.
+/// Returns warnings about this replica's disk, memory or Raft, and those that other components have set.
 pub(crate) fn own_warnings(inner: &Inner, disk: Option<Usage>) -> Vec<String> {
     let mut warnings: Vec<String> = inner.failure.seen().iter().map(ToString::to_string).collect();
     warnings.extend(inner.why_no_vote());

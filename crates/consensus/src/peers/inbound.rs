@@ -1,4 +1,4 @@
-//! Connections of peers, from the listener to the peer service: who has called is settled first.
+//! Accepts and authenticates peer connections before they reach the peer service.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,39 +20,39 @@ use crate::limits::{
     ACCEPT_PAUSE, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REASONS_MAX, REFUSAL_LOG_INTERVAL,
 };
 
-/// A connection of a peer.
+/// An accepted peer connection.
 pub(crate) struct Inbound {
     stream: Socket,
     sender: Sender,
 }
 
-/// The replica at the other end, as its certificate names it; `None` in plain text.
+/// The replica ID from the peer's certificate; `None` for plaintext connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sender(pub(crate) Option<u64>);
 
 impl Sender {
-    /// Who has sent this request.
+    /// Returns the sender of a request.
     pub(crate) fn of<T>(request: &Request<T>) -> Self {
         request.extensions().get().copied().unwrap_or(Self(None))
     }
 }
 
-/// What is told of refused connections: whoever reaches the port can cause any number of them.
+/// Rate limits the logging of rejected connections, which anyone who can reach the port can cause.
 #[derive(Default)]
 struct Refusals(BTreeMap<String, Told>);
 
-/// A reason that has been told.
+/// When a rejection reason was last logged.
 struct Told {
     at: Instant,
-    /// How often it has come since.
+    /// The number of occurrences since then.
     untold: u64,
 }
 
 impl Refusals {
-    /// Tells each reason now and then.
+    /// Logs a rejection, at most once per interval for each reason.
     fn note(&mut self, peer: SocketAddr, why: &Refused) {
         if matches!(why, Refused::Closed) {
-            return tracing::debug!(%peer, %why, "a connection was not used");
+            return tracing::debug!(%peer, %why, "a peer connection closed before the handshake");
         }
         let why = why.to_string();
         let untold = match self.0.get_mut(&why) {
@@ -62,14 +62,13 @@ impl Refusals {
         };
         self.0.retain(|_, told| told.at.elapsed() < REFUSAL_LOG_INTERVAL);
         if self.0.len() < REASONS_MAX {
-            tracing::warn!(%peer, why, untold, "a connection to the peer address was refused");
+            tracing::warn!(%peer, why, untold, "rejected a connection to the peer address");
             self.0.insert(why, Told { at: Instant::now(), untold: 0 });
         }
     }
 }
 
-/// Accepts connections, and gives on those whose handshake has succeeded. Ends when nobody takes
-/// them any more.
+/// Accepts connections and sends those that complete the handshake to `opened`, until that channel closes.
 pub(crate) async fn accept(
     listener: Listener,
     tls: Option<stint_tls::Peers>,
@@ -85,7 +84,7 @@ pub(crate) async fn accept(
                     handshakes.spawn(open(stream, peer, tls.clone(), opened.clone()));
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "a connection of a peer could not be accepted");
+                    tracing::warn!(%error, "cannot accept a peer connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -122,7 +121,7 @@ async fn open(
             Inbound { stream: Socket::Right(carrier), sender: Sender(None) }
         }
     };
-    // Nobody takes it if the replica has just been stopped.
+    // The receiver is gone if the replica has just stopped.
     drop(opened.send(Ok(inbound)).await);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Why peers cannot be reached: told once for each reason, not with each of many attempts a second.
+//! Logs why a peer is unreachable once for each reason, since Raft retries many times a second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
@@ -8,12 +8,12 @@ use tonic::Status;
 
 use crate::limits::REASONS_MAX;
 
-/// What has been told of each peer since it last answered.
+/// The failure reasons logged for each peer since it last responded.
 #[derive(Default)]
 pub(crate) struct Troubles(Mutex<BTreeMap<u64, BTreeSet<String>>>);
 
 impl Troubles {
-    /// An attempt has failed.
+    /// Records a failed request.
     pub(crate) fn note(&self, peer: u64, status: &Status) {
         let why = describe(status);
         let mut told = self.0.lock();
@@ -23,26 +23,26 @@ impl Troubles {
         }
     }
 
-    /// It has answered.
+    /// Records a successful request.
     pub(crate) fn end(&self, peer: u64) {
         let mut told = self.0.lock();
         if told.remove(&peer).is_some() {
-            tracing::info!(peer = format!("{peer:012x}"), "the peer answers");
+            tracing::info!(peer = format!("{peer:012x}"), "the peer is reachable again");
         }
     }
 }
 
-/// Why the leader gave no answer, for a client. The words of our transport would read as if they were about
-/// the client's own connection.
+/// Describes a failed request to the leader for a client. Transport errors are hidden, because the client
+/// would mistake them for problems with its own connection.
 pub(crate) fn unanswered(leader: u64, status: &Status) -> String {
     tracing::debug!(why = describe(status), "the leader did not answer");
     if status.source().is_some() || status.code() == tonic::Code::Cancelled {
         return format!("the leader {leader:012x} did not answer this replica");
     }
-    format!("the leader {leader:012x} said: {}", status.message())
+    format!("the leader {leader:012x} returned an error: {}", status.message())
 }
 
-/// The message with its innermost cause, where the operating system and TLS speak.
+/// Returns the status message with its root cause, which is usually the OS or TLS error.
 fn describe(status: &Status) -> String {
     let mut cause = status.source();
     let mut text = status.message().to_owned();

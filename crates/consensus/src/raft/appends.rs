@@ -1,8 +1,7 @@
-//! Entries on their way to one peer, and whether its answers keep up with them.
+//! Detects a follower that stops acknowledging the entries on its replication stream.
 //!
-//! openraft keeps each entry that a follower lacks for as long as its stream is open, and hears of the end
-//! of a stream only as an error. A follower whose disk is full or hangs would keep the leader from ever
-//! purging its log.
+//! openraft retains every entry that a follower lacks while its stream is open, and only notices the end of a
+//! stream through an error. A follower with a full or hung disk would otherwise block log purging forever.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,42 +13,42 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The requests of one stream that are not answered yet. Clones share them.
+/// The unacknowledged requests of one stream. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Unanswered(Arc<Mutex<Sent>>);
 
 #[derive(Default)]
 struct Sent {
-    /// Since when each of them waits, in their order.
+    /// The send time of each pending request, oldest first.
     waiting: VecDeque<Instant>,
-    /// When the last answer came.
+    /// When the last response arrived.
     answered: Option<Instant>,
-    /// There are no more requests: the peer ends the stream because of that.
+    /// Whether the request stream has ended, so that the peer is expected to end the response stream.
     is_whole: bool,
 }
 
 impl Unanswered {
-    /// The same requests, each noted as it is sent.
+    /// Wraps a request stream to record when each request is sent.
     pub(crate) fn noting<S>(&self, requests: S) -> impl Stream<Item = S::Item> + Send + use<S>
     where
         S: Stream<Item: Send> + Send + 'static,
     {
         let (each, end) = (self.clone(), self.clone());
         let requests = requests.inspect(move |_| each.0.lock().waiting.push_back(Instant::now()));
-        // An item that is none: it only notes that this point was reached.
+        // A sentinel that records the end of the stream, and is filtered out.
         let end = stream::once(async move { end.0.lock().is_whole = true });
         requests.map(Some).chain(end.map(|()| None)).filter_map(std::future::ready)
     }
 
-    /// How long the peer has answered nothing although it was asked.
+    /// Returns how long the peer has gone without responding while a request was pending.
     fn stalled_for(&self) -> Duration {
         let sent = self.0.lock();
         let since = sent.waiting.front().copied().max(sent.answered);
         since.filter(|_| !sent.waiting.is_empty()).map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// The next answer; an error if none comes within `patience` after it is due, or if the peer has ended
-    /// the stream by itself. `None` once all is answered.
+    /// Returns the next response, or `None` once all requests are answered. Returns an error if a response is
+    /// overdue or the peer ends the stream early.
     pub(crate) async fn next<T>(
         &self,
         answers: &mut (impl Stream<Item = Result<T, Status>> + Unpin),
@@ -66,16 +65,18 @@ impl Unanswered {
                 }
                 Ok(None) if self.0.lock().is_whole => return None,
                 Ok(None) => {
-                    return Some(Err(Status::unavailable("the peer takes no more entries")));
+                    return Some(Err(Status::unavailable(
+                        "the peer closed the replication stream",
+                    )));
                 }
                 Err(_) if self.stalled_for() >= patience => {
                     let why = format!(
-                        "the peer has taken no entry for {} s: its disk may hang",
+                        "the peer has acknowledged no entry for {} s: its disk may hang",
                         patience.as_secs()
                     );
                     return Some(Err(Status::deadline_exceeded(why)));
                 }
-                // What it waits for was sent meanwhile.
+                // The pending request was sent during the wait, so it is not overdue yet.
                 Err(_) => {}
             }
         }
@@ -129,7 +130,7 @@ mod tests {
 
     type Answers = mpsc::Sender<Result<u32, Status>>;
 
-    /// A stream on which `count` requests were sent, and where its answers come from.
+    /// Returns a tracker with `count` sent requests, and both ends of its response channel.
     async fn stream_of(
         count: u32,
         is_whole: bool,
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_ends_the_stream_by_itself_is_an_error_and_the_end_of_all_is_none() {
+    async fn only_an_early_end_of_the_stream_is_an_error() {
         let patience = Duration::from_hours(1);
         for is_whole in [false, true] {
             let (unanswered, answers, mut received) = stream_of(1, is_whole).await;
@@ -166,8 +167,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_leaves_a_request_unanswered_is_given_up_and_one_that_is_asked_nothing_is_not()
-     {
+    async fn a_peer_times_out_only_with_a_pending_request() {
         let patience = Duration::from_millis(5);
         let (unanswered, answers, mut received) = stream_of(2, false).await;
         answers.send(Ok(0)).await.unwrap();
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_guard_drops_a_stream_that_nobody_polls() {
+    async fn the_guard_drops_an_unpolled_stream() {
         let (sender, receiver) = mpsc::channel::<u32>(1);
         let (guard, mut stream) = StreamGuard::new(ReceiverStream::new(receiver));
         sender.send(7).await.unwrap();

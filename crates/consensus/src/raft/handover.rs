@@ -1,4 +1,4 @@
-//! Leadership given away, rather than lost.
+//! Graceful leadership transfer.
 
 use openraft::async_runtime::WatchReceiver as _;
 use stint_failpoint::failpoint;
@@ -7,8 +7,8 @@ use crate::inner::Inner;
 use crate::limits::HANDOVER_TIMEOUT;
 
 impl Inner {
-    /// Makes the voter that has most of the log the leader, and waits for it, within bounds. Does
-    /// nothing on a replica that does not lead.
+    /// Transfers leadership to the most up-to-date voter, and waits for it with a timeout. Does nothing on a
+    /// follower.
     pub(crate) async fn hand_over(&self) {
         if !self.raft.is_leader() {
             return;
@@ -18,8 +18,8 @@ impl Inner {
         }
     }
 
-    /// Makes this voter the leader, and waits for another one than this replica, within bounds.
-    /// Says who that is.
+    /// Transfers leadership to `next`. Returns the new leader, which may be a different replica, or `None` on
+    /// failure or timeout.
     pub(crate) async fn hand_over_to(&self, next: u64) -> Option<u64> {
         let us = self.id.get();
         failpoint!("consensus::members::hand_over").ok()?;
@@ -40,7 +40,9 @@ impl Inner {
         };
         let leader = tokio::time::timeout(HANDOVER_TIMEOUT, handed_over).await;
         if leader.is_err() {
-            tracing::warn!("leadership was not handed over in time; the others will elect");
+            tracing::warn!(
+                "leadership transfer timed out; the other replicas will hold an election"
+            );
         }
         leader.ok().flatten()
     }
@@ -53,7 +55,7 @@ impl Inner {
         matched.map(|id| id.index) >= index
     }
 
-    /// The other voter that is least behind, as the leader knows.
+    /// Returns the other voter with the highest matched index.
     fn next_leader(&self) -> Option<u64> {
         let us = self.id.get();
         let metrics = self.metrics();

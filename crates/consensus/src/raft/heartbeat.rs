@@ -52,14 +52,14 @@ pub(crate) async fn answer(
     }
 }
 
-/// A stream of heartbeats, of which each is answered before the next is sent.
+/// A heartbeat stream with at most one request in flight.
 pub(crate) struct Session {
     requests: mpsc::Sender<pb::AppendEntriesRequest>,
     answers: Streaming<pb::AppendEntriesResponse>,
 }
 
 impl Session {
-    /// Begins a stream with its first heartbeat.
+    /// Opens a stream and sends its first heartbeat.
     pub(crate) async fn begin(
         mut client: Client,
         first: pb::AppendEntriesRequest,
@@ -74,7 +74,7 @@ impl Session {
         Ok((session, answer))
     }
 
-    /// Sends the next heartbeat. After an error the stream is of no more use.
+    /// Sends the next heartbeat. The stream is unusable after an error.
     pub(crate) async fn ask(
         &mut self,
         request: pb::AppendEntriesRequest,
@@ -89,11 +89,11 @@ impl Session {
     }
 }
 
-/// There is room: the heartbeat before it was answered.
+/// Queues a heartbeat. The channel is never full, because the previous one was answered.
 fn send(
     requests: &mpsc::Sender<pb::AppendEntriesRequest>,
     request: pb::AppendEntriesRequest,
 ) -> Result<(), Status> {
     let sent = requests.try_send(request);
-    sent.map_err(|_| Status::unavailable("the stream of heartbeats has ended"))
+    sent.map_err(|_| Status::unavailable("the heartbeat stream has ended"))
 }

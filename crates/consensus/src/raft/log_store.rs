@@ -1,4 +1,4 @@
-//! openraft's view of the log on disk.
+//! Implements openraft's log storage on top of the on-disk log.
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
@@ -32,28 +32,28 @@ use crate::limits::{CACHE_BYTES_MAX, COMMITTED_MARK_INTERVAL, READ_BYTES_MAX};
 pub(crate) const VOTE: &str = "vote";
 pub(crate) const COMMITTED: &str = "committed";
 
-/// The log, with its last entries in memory. Clones share both.
+/// The on-disk log with a cache of its newest entries. Clones share both.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     log: Log,
     cache: Arc<Mutex<Cache>>,
     waiting: Arc<Mutex<Waiting>>,
-    /// When it was last noted how far entries are committed.
+    /// When the commit index was last saved.
     marked: Arc<Mutex<Option<Instant>>>,
     level: LevelMark,
     failure: Failure,
 }
 
-/// Since when the disk is waited for.
+/// The start times of pending disk writes.
 #[derive(Default)]
 struct Waiting {
-    /// By each append, in their order.
+    /// One for each pending append, oldest first.
     appends: VecDeque<Instant>,
-    /// By a vote, a cut of the log or a rise of the level.
+    /// For a pending vote, truncation, purge or feature level raise.
     write: Option<Instant>,
 }
 
-/// The last entries, decoded: what replication and apply read next.
+/// The newest entries in decoded form, which replication and apply read next.
 #[derive(Default)]
 struct Cache {
     entries: VecDeque<(Entry, usize)>,
@@ -79,7 +79,7 @@ impl Cache {
         }
     }
 
-    /// The entries of `start..end`, if the first of them is here.
+    /// Returns the entries in `start..end`, if the first one is cached.
     fn read(&self, start: u64, end: u64, bytes_max: usize) -> Option<Vec<Entry>> {
         let first = self.entries.front()?.0.index();
         let skip = usize::try_from(start.checked_sub(first)?).ok()?;
@@ -99,13 +99,13 @@ impl Cache {
     }
 }
 
-/// For whom entries are read.
+/// The consumer of a log read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
-    /// For this replica, which needs each of them.
+    /// This replica, for which a missing entry is fatal.
     Replica,
-    /// For a follower. A stream to it that was given up may still be reading while what it reads is purged:
-    /// its follower gets a snapshot, and nobody takes what it sends.
+    /// A follower. An abandoned stream may still be reading while its entries are purged. That is harmless:
+    /// its output is discarded, and the follower gets a snapshot.
     Peer,
 }
 
@@ -115,8 +115,8 @@ impl LogStore {
         Self { log, cache, waiting, marked, level, failure }
     }
 
-    /// Makes sure that this program knows what these entries need, and that one that does not is told
-    /// so before it opens the log.
+    /// Checks that this version supports the entries' feature level, and records that level in the data
+    /// directory, so that an older version refuses to open the log.
     async fn mark_level(&self, entries: &[Entry]) -> Result<(), io::Error> {
         let mut needed = Level::FIRST;
         for entry in entries {
@@ -125,7 +125,7 @@ impl LogStore {
             }
         }
         if needed > Level::NEWEST {
-            let what = "an entry of the log".to_owned();
+            let what = "a log entry".to_owned();
             self.failure.note(Error::TooOld { what, level: needed });
             return Err(io::Error::other(format!("an entry needs feature level {needed}")));
         }
@@ -140,7 +140,7 @@ impl LogStore {
         self.write(move || level.raise(to.get())).await
     }
 
-    /// Does what Raft has to wait for before it goes on, which is one thing at a time.
+    /// Runs a blocking write that Raft awaits. Raft issues these one at a time.
     async fn write(
         &self,
         write: impl FnOnce() -> Result<(), stint_storage::Error> + Send + 'static,
@@ -151,12 +151,12 @@ impl LogStore {
         written.map_err(io::Error::other)?.map_err(|error| self.fail(&error))
     }
 
-    /// How long commits took.
+    /// Returns the distribution of commit latencies.
     pub(crate) fn commits(&self) -> stint_measure::Distribution {
         self.log.commits()
     }
 
-    /// How long the disk has not taken what was written first of what it has not taken yet.
+    /// Returns the age of the oldest pending write.
     pub(crate) fn waits_for(&self) -> Duration {
         let waiting = self.waiting.lock();
         let first = waiting.appends.front().into_iter().chain(&waiting.write).min();
@@ -171,11 +171,12 @@ impl LogStore {
     fn last_log_id(&self) -> Result<Option<LogId>, io::Error> {
         let Some(last) = self.log.last_index() else { return Ok(None) };
         let mut found = self.log.read(last, last + 1, 0).map_err(|error| self.fail(&error))?;
-        let (_, bytes) = found.pop().ok_or_else(|| io::Error::other("the last entry is gone"))?;
+        let (_, bytes) =
+            found.pop().ok_or_else(|| io::Error::other("the last log entry is missing"))?;
         Ok(Some(decode_entry(Bytes::from(bytes))?.log_id))
     }
 
-    /// Which vote it has given last, and its last entry, as they are on disk or on their way there.
+    /// Returns the last vote and the last log ID, including writes that are still pending.
     pub(crate) async fn position(&self) -> Result<(Option<Vote>, Option<LogId>), io::Error> {
         let mut here = self.clone();
         Ok((here.read_vote().await?, here.get_log_state().await?.last_log_id))
@@ -185,7 +186,7 @@ impl LogStore {
         self.failure.report("the log", error)
     }
 
-    /// Entries of `start..end`: at least one if there is one, at most so many bytes.
+    /// Reads entries in `start..end` up to the size limit, but at least one if any exists.
     async fn read(&self, reader: Reader, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let bytes_max = READ_BYTES_MAX;
         if start >= end {
@@ -281,8 +282,8 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(failpoint!("consensus::vote::saved")?)
     }
 
-    /// How far entries are committed is kept so that a replica that starts again need not wait to be told. A
-    /// mark that is a little behind serves that as well, and each makes the next commit larger.
+    /// Saves the commit index, so that a restarted replica can apply entries without waiting for a leader. A
+    /// slightly stale index works as well and each save enlarges the next commit, so saves are rate limited.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         {
             let mut marked = self.marked.lock();
@@ -331,7 +332,7 @@ impl RaftLogStorage<Types> for LogStore {
         let (failure, waiting) = (self.failure.clone(), Arc::clone(&self.waiting));
         waiting.lock().appends.push_back(Instant::now());
         let done = move |outcome: Result<(), stint_storage::Error>| {
-            // They are answered in the order in which they were queued.
+            // Appends complete in the order in which they were queued.
             waiting.lock().appends.pop_front();
             callback.io_completed(outcome.map_err(|error| failure.report("the log", &error)));
         };
@@ -380,25 +381,25 @@ mod tests {
         LogStore::new(store.log.clone(), store.level().clone(), failure)
     }
 
-    /// Whoever promises a vote and forgets it in a crash may promise another one in the same term.
+    /// A replica that loses its vote in a crash could vote twice in one term.
     #[tokio::test]
-    async fn a_vote_is_in_the_file_when_it_counts_as_saved() {
+    async fn a_vote_is_on_disk_when_save_vote_returns() {
         let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let [live, crashed] = dirs.each_ref().map(tempfile::TempDir::path);
         let store = Store::open(live, IDENTITY).unwrap();
         drop(Store::open(crashed, IDENTITY).unwrap());
         let vote = Vote { leader_id: LeaderId::new(3, 7), committed: false };
         log_store(&store).save_vote(&vote).await.unwrap();
-        // The file as a crash finds it, at this moment.
+        // Copy the segment to capture what a crash would leave now.
         let segment = "log/0000000001.seg";
         std::fs::copy(live.join(segment), crashed.join(segment)).unwrap();
         let found = Store::open(crashed, IDENTITY).unwrap();
         assert_eq!(log_store(&found).read_vote().await.unwrap(), Some(vote));
     }
 
-    /// A named pipe is a file that is not opened before somebody reads it, and that cannot be synced.
+    /// Simulates the disk with a named pipe, whose `open` blocks until a reader arrives and whose sync fails.
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_disk_that_hangs_and_fails_while_the_level_rises_is_noticed_and_explained() {
+    async fn a_hung_then_failed_level_write_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), IDENTITY).unwrap();
         let pipe = dir.path().join("format.toml.new");
@@ -411,7 +412,7 @@ mod tests {
         assert!(raise.await.is_err());
         assert!(waited > Duration::ZERO && log.waits_for() == Duration::ZERO, "{waited:?}");
         let said = log.failure.seen().unwrap().to_string();
-        let advice = "(os error 22); restart the replica when the disk is sound";
+        let advice = "(os error 22); fix the disk, then restart the replica";
         assert!(
             said.contains("format.toml.new: cannot write: ") && said.contains(advice),
             "{said}"
@@ -419,7 +420,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_purge_beside_a_read_for_a_follower_does_not_stop_the_leader() {
+    async fn a_purge_during_a_follower_read_is_not_fatal() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), IDENTITY).unwrap();
         let (log, leader) = (log_store(&store), LeaderId::new(3, 7));
@@ -433,7 +434,7 @@ mod tests {
         log.clone().purge(LogId::new(leader, 7)).await.unwrap();
         assert!(reader.limited_get_log_entries(2, 6).await.unwrap().is_empty());
         assert!(log.failure.seen().is_none(), "{:?}", log.failure.seen());
-        // What this replica itself lacks is no small matter.
+        // A purged entry that this replica itself needs is fatal.
         assert!(reader.try_get_log_entries(2..6).await.is_err());
         assert!(log.failure.seen().is_some());
     }

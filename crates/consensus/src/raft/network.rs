@@ -1,4 +1,4 @@
-//! Raft's calls to peers.
+//! Implements openraft's network traits over gRPC.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -34,11 +34,11 @@ use crate::snapshot::outgoing::{Sending, frames};
 type Boxed<'a, T> = futures_util::future::BoxFuture<'a, T>;
 type BoxedStream<'a, T> = futures_util::stream::BoxStream<'a, T>;
 
-/// Makes openraft's ways to peers.
+/// The factory for openraft's peer clients.
 pub(crate) struct Network {
     pub(crate) cluster: Bytes,
     pub(crate) peers: Arc<Peers>,
-    /// How long a follower may leave entries unanswered.
+    /// How long a follower may leave entries unacknowledged.
     pub(crate) patience: Duration,
 }
 
@@ -72,7 +72,7 @@ impl RaftNetworkFactory<Types> for Network {
     }
 }
 
-/// The way to one peer, for one purpose.
+/// A Raft client for one peer and one lane.
 pub(crate) struct Way {
     cluster: Bytes,
     target: u64,
@@ -80,7 +80,7 @@ pub(crate) struct Way {
     peers: Arc<Peers>,
     patience: Duration,
     lane: Lane,
-    /// What the last heartbeat went over, if it was answered.
+    /// The stream of the last heartbeat, if that succeeded.
     session: Option<Session>,
 }
 
@@ -101,7 +101,7 @@ impl Way {
         self.peers.client(self.target, &self.address, lane).map_err(|status| unreachable(&status))
     }
 
-    /// The answer of the peer, with a note of whether there was one.
+    /// Converts a peer's response, and records whether the peer was reachable.
     fn noted<T>(&self, answer: Result<T, Status>) -> Rpc<T> {
         match &answer {
             Ok(_) => self.peers.troubles.end(self.target),
@@ -110,8 +110,8 @@ impl Way {
         answer.map_err(|status| unreachable(&status))
     }
 
-    /// The snapshot at this index, and the frame with which it begins: where it was cut off, if both
-    /// ends still have what is needed for that.
+    /// Returns the transfer of the snapshot at `index`, and the frame to start from. Resumes an interrupted
+    /// transfer if both sides still have its data.
     async fn sending(&self, store: StateStore, index: u64) -> Rpc<(Sending, u32)> {
         if let Some(sending) = self.peers.outgoing.take(self.target, index).await {
             let request = within(
@@ -126,7 +126,7 @@ impl Way {
                 Ok(place) if sending.has(place.get_ref().next_frame) => {
                     let from = place.get_ref().next_frame;
                     let peer = format!("{:012x}", self.target);
-                    tracing::info!(peer, from, "a snapshot goes on where it was cut off");
+                    tracing::info!(peer, from, "resuming an interrupted snapshot transfer");
                     return Ok((sending, from));
                 }
                 Ok(_) => {}
@@ -141,19 +141,19 @@ impl Way {
         let transfer = u64::from_ne_bytes(transfer);
         let begun = blocking(move || Sending::begin(&store, transfer)).await;
         let failed = |error: &dyn std::fmt::Display| {
-            unreachable(&Status::internal(format!("the snapshot: {error}")))
+            unreachable(&Status::internal(format!("cannot open the snapshot: {error}")))
         };
         drawn.map_err(|error| failed(&error))?;
         let sending = begun.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-        Ok((sending.ok_or_else(|| failed(&"there is none"))?, 0))
+        Ok((sending.ok_or_else(|| failed(&"no checkpoint exists"))?, 0))
     }
 
-    /// Asks over the stream of the heartbeat before, or over a new one. What is not answered in time is
-    /// given up together with its stream, so that no later question gets its answer.
+    /// Sends a heartbeat on the existing stream, or on a new one. A timed-out heartbeat drops its stream, so
+    /// that a later heartbeat cannot receive its response.
     async fn beat(&mut self, rpc: &AppendEntriesRequest<Types>) -> Rpc<StreamAppendResult<Types>> {
         let request = append_request(&self.cluster, self.target, rpc);
         if let Some(mut session) = self.session.take() {
-            // The peer may have ended it meanwhile, by itself or with its process.
+            // The peer may have closed the stream or restarted, so fall through to a new stream on an error.
             if let Ok(answer) = session.ask(request.clone()).await {
                 return self.beaten(session, answer);
             }
@@ -163,7 +163,7 @@ impl Way {
         self.beaten(session, answer)
     }
 
-    /// Takes a heartbeat's answer. After any other than a plain one the peer ends the stream.
+    /// Decodes a heartbeat response. Keeps the stream only on success, since the peer closes it otherwise.
     fn beaten(
         &mut self,
         session: Session,
@@ -209,15 +209,15 @@ fn append_answer(answer: pb::AppendEntriesResponse) -> Rpc<StreamAppendResult<Ty
         Some(Wire::Success(_)) => Ok(Ok(log_id)),
         Some(Wire::Conflict(_)) => match log_id {
             Some(id) => Ok(Err(StreamAppendError::Conflict(id))),
-            None => Err(unreachable(&Status::data_loss("a conflict without a place"))),
+            None => Err(unreachable(&Status::data_loss("the conflict response has no log id"))),
         },
         Some(Wire::HigherVote(vote)) => Ok(Err(StreamAppendError::HigherVote(vote_of(&vote)))),
-        None => Err(unreachable(&Status::data_loss("an empty answer to an append"))),
+        None => Err(unreachable(&Status::data_loss("the append response is empty"))),
     }
 }
 
 fn required_vote(vote: Option<&stint_proto::log::v1::Vote>) -> Rpc<Vote> {
-    vote.map(vote_of).ok_or_else(|| unreachable(&Status::data_loss("an answer without a vote")))
+    vote.map(vote_of).ok_or_else(|| unreachable(&Status::data_loss("the response has no vote")))
 }
 
 fn vote_answer(answer: &pb::VoteResponse) -> Rpc<VoteResponse<Types>> {
@@ -246,7 +246,7 @@ impl RaftNetworkV2<Types> for Way {
         };
         let answer = tokio::time::timeout(limit, call)
             .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("an append was not answered")));
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("the append timed out")));
         append_answer(self.noted(answer)?).map(AppendEntriesResponse::from)
     }
 
@@ -267,8 +267,8 @@ impl RaftNetworkV2<Types> for Way {
             return Box::pin(std::future::ready(Ok(beats.boxed())));
         }
         Box::pin(async move {
-            // openraft's pause after a failure is in the stream of requests: to call before the
-            // first of them is there is to call a dead peer without pause.
+            // openraft applies its backoff inside the request stream. Connecting before the first request
+            // arrives would retry a dead peer in a busy loop.
             let Some(first) = input.next().await else {
                 return Ok(futures_util::stream::empty().boxed());
             };
@@ -326,7 +326,7 @@ impl RaftNetworkV2<Types> for Way {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let SnapshotData::Stored(store) = snapshot.snapshot else {
-            let status = Status::internal("a snapshot that is not ours to send");
+            let status = Status::internal("cannot send a snapshot that is not installed");
             return Err(unreachable(&status).into());
         };
         let header = pb::SnapshotHeader {

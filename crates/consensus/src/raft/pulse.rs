@@ -1,9 +1,9 @@
-//! The pace at which Raft looks at its timers.
+//! Drives Raft's timers with few wakeups.
 //!
-//! openraft would look five times in each interval of heartbeats, on every replica, for what is hardly ever
-//! due: that was most of what an idle cluster did. A leader is told here when to send its heartbeats; a
-//! follower's ticks, which begin elections, are stopped while its leader speaks, and go on long before it
-//! may stand for election.
+//! By default openraft ticks five times per heartbeat interval on every replica, which was most of an idle
+//! cluster's work. Instead, this task triggers the leader's heartbeats directly. It disables a follower's
+//! ticks, which start elections, while the leader is in contact, and enables them again well before an
+//! election is due.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,8 +44,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// How long a follower need not think of an election, if a leader has spoken lately: the shortest time
-/// after which it may begin one, whatever it has heard last.
+/// Returns how long a follower's ticks can stay disabled: the rest of the minimum election timeout since the
+/// last leader contact.
 fn quiet(inner: &Inner) -> Option<Duration> {
     let left = inner.timing.election_min.checked_sub(inner.leader_contact.heard()?)?;
     (!left.is_zero()).then_some(left)

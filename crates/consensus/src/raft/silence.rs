@@ -1,8 +1,8 @@
-//! For how long no leader has been heard of.
+//! Detects that contact with the leader was lost.
 //!
-//! Raft names the leader that it last followed, or this replica itself, however long ago that was
-//! true: where elections begin with a vote on whether to have one, a replica that is cut off from most
-//! of the others never begins a term. Whoever asks it is told, after a while, that it knows no leader.
+//! Raft keeps reporting the last known leader, possibly this replica, however stale that is. With pre-vote, a
+//! replica in a minority partition never starts a new term that would clear it. After a timeout, this module
+//! therefore reports that there is no leader.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,10 +19,10 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::SILENCE_ELECTIONS;
 
-/// When this replica last had contact with a leader: one spoke to it, or it began to lead.
+/// When this replica last received a leader's message, or became the leader.
 pub(crate) struct LeaderContact {
     began: Instant,
-    /// Milliseconds from `began` on. A start counts as contact, so that there is time for an election.
+    /// Milliseconds since `began`. Startup counts as contact, to allow time for an election.
     last_ms: AtomicU64,
 }
 
@@ -33,13 +33,13 @@ impl Default for LeaderContact {
 }
 
 impl LeaderContact {
-    /// There is a leader at this moment.
+    /// Records contact with a leader.
     pub(crate) fn note(&self) {
         let now_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.last_ms.fetch_max(now_ms, Ordering::Relaxed);
     }
 
-    /// How long ago a leader spoke, if one has spoken since the start.
+    /// Returns the time since the last contact, or `None` if there was none since startup.
     pub(crate) fn heard(&self) -> Option<Duration> {
         (self.last_ms.load(Ordering::Relaxed) > 0).then(|| self.age())
     }
@@ -50,14 +50,14 @@ impl LeaderContact {
     }
 }
 
-/// That there has been no leader for longer than an election takes, as far as one replica knows.
+/// A period without leader contact that is longer than an election takes, as seen by one replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Silence {
-    /// Who led last, as far as it knows.
+    /// The last known leader.
     pub last: Option<WorkerId>,
-    /// Whether that is the replica itself, which hears of too few others to lead any more.
+    /// Whether this replica was the leader and has lost its quorum.
     pub is_own: bool,
-    /// For how long.
+    /// The time since the last contact.
     pub lasts: Duration,
 }
 
@@ -67,23 +67,23 @@ impl fmt::Display for Silence {
         if self.is_own {
             return write!(
                 f,
-                "this replica led, and has not heard of most of those that vote for {seconds} s"
+                "this replica was the leader, but has had no contact with a majority for {seconds} s"
             );
         }
-        write!(f, "no leader has been heard of for {seconds} s")?;
+        write!(f, "no contact with a leader for {seconds} s")?;
         match self.last {
-            Some(last) => write!(f, "; the last one was replica {last}"),
+            Some(last) => write!(f, "; the last leader was replica {last}"),
             None => Ok(()),
         }
     }
 }
 
-/// How long a leader may be silent before a replica says that it knows none.
+/// Returns how long a replica goes without leader contact before it reports no leader.
 fn limit(timing: &Timing) -> Duration {
     timing.election_max * SILENCE_ELECTIONS
 }
 
-/// The silence, if there is one, by what Raft says of itself.
+/// Returns the current leader outage, if any, according to the Raft metrics.
 pub(crate) fn of(inner: &Inner, metrics: &RaftMetrics<Types>) -> Option<Silence> {
     let us = inner.id.get();
     let is_own = metrics.state.is_leader();
@@ -100,13 +100,13 @@ pub(crate) fn of(inner: &Inner, metrics: &RaftMetrics<Types>) -> Option<Silence>
 }
 
 impl Inner {
-    /// Whether to wait for a leader would be in vain, as far as anybody can know.
+    /// Returns the current leader outage, if any. During one, requests should not wait for a leader.
     pub(crate) fn silence(&self) -> Option<Silence> {
         let metrics = self.metrics();
         of(self, &metrics)
     }
 
-    /// A leader has spoken. It counts whatever becomes of what it says: the disk may be full, or hang.
+    /// Records a message from the current leader. It counts even if a full or hung disk rejects its entries.
     pub(crate) fn note_contact(&self, vote: Option<&pb::Vote>) {
         let term = self.metrics().current_term;
         let is_of_now = |vote: Vote| vote.committed && vote.leader_id.term >= term;
@@ -115,7 +115,7 @@ impl Inner {
         }
     }
 
-    /// An error where to wait for a leader would be in vain.
+    /// Fails immediately during a leader outage.
     pub(crate) fn require_leader(&self) -> Result<(), Error> {
         match self.silence() {
             Some(silence) => Err(Error::NoLeader(silence.to_string())),
@@ -129,17 +129,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silence_says_who_led_and_for_how_long_nobody_has() {
+    fn the_message_names_the_last_leader_and_the_duration() {
         let silence =
             Silence { last: WorkerId::new(7), is_own: false, lasts: Duration::from_millis(12_700) };
         assert_eq!(
             silence.to_string(),
-            "no leader has been heard of for 12 s; the last one was replica 000000000007"
+            "no contact with a leader for 12 s; the last leader was replica 000000000007"
         );
         let own = Silence { is_own: true, ..silence };
         assert_eq!(
             own.to_string(),
-            "this replica led, and has not heard of most of those that vote for 12 s"
+            "this replica was the leader, but has had no contact with a majority for 12 s"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! A new replica joins a cluster that runs: with an invitation, which only an administrator can make.
+//! Joins a new replica to a running cluster, using an invitation from an administrator.
 
 use std::sync::Arc;
 
@@ -22,31 +22,30 @@ use crate::members::disks;
 use crate::peers::{Lane, Peers};
 use crate::version::{Build, VERSION};
 
-/// A replica that wants to be a member.
+/// The parameters for joining a cluster.
 #[derive(Debug)]
 pub struct Joining {
-    /// The new replica's id, which nobody has had before.
+    /// The new replica's ID, which must never have been used.
     pub id: WorkerId,
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster: [u8; 16],
-    /// Where it will be reached.
+    /// The new replica's addresses.
     pub member: Member,
-    /// The secret of the invitation, as text.
+    /// The invitation secret.
     pub secret: String,
-    /// Where members are reached by their peers, by what each is called if that is known: a
-    /// connection is encrypted to the replica that is meant.
+    /// The IDs and peer addresses of existing members. TLS verifies each connection against the ID.
     pub peers: Vec<(WorkerId, String)>,
-    /// How connections to peers are encrypted; in plain text if `None`.
+    /// TLS settings for peer connections; `None` means plaintext.
     pub peer_tls: Option<stint_tls::Peers>,
 }
 
-/// Has the cluster take this replica as a member, and keeps in `store` that it has. It may be asked
-/// again with the same store: one invitation is for one disk. Gives the number of members.
+/// Joins the cluster, records that in `store`, and returns the number of members. It is safe to retry with
+/// the same store, because an invitation is bound to one disk ID.
 pub async fn join(joining: Joining, store: &Store) -> Result<u32, Error> {
     join_over(None, joining, store).await
 }
 
-/// The same over this network, unless that is TCP.
+/// Like [`join`], but over a simulated network if one is given.
 pub async fn join_over(
     network: Option<Arc<dyn Network>>,
     joining: Joining,
@@ -75,7 +74,7 @@ pub async fn join_over(
             }
         }
         if Instant::now() + JOIN_PAUSE >= end {
-            let why = format!("no member took this replica in: {}", whys.join("; "));
+            let why = format!("cannot join through any member: {}", whys.join("; "));
             return Err(Error::Unavailable(why));
         }
         tokio::time::sleep(JOIN_PAUSE).await;
@@ -106,11 +105,11 @@ async fn ask(
     Ok((result, lineage))
 }
 
-/// A replica with an invitation wants to be a member.
+/// Handles a join request from a new replica.
 pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
     let parsed = WorkerId::new(request.replica).zip(disk_of(&request.disk).ok());
     let Some((replica, disk)) = parsed else {
-        return Answer::Refused("the request has no id of a replica or of its disk".to_owned());
+        return Answer::Refused("the request lacks a valid replica id or disk id".to_owned());
     };
     let hash = TokenHash(Sha256::digest(&request.secret).into());
     if let Err(error) = inner.barrier().await {
@@ -119,18 +118,18 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
     let build = Build::of_wire(request.newest_level, &request.version);
     let level = inner.applied.read().state.level();
     if build.newest_level < level {
-        tracing::warn!(%replica, ?build, level = level.get(), "a new replica runs too old a version");
+        tracing::warn!(%replica, ?build, level = level.get(), "rejected a join: the new replica's version is too old");
         return Answer::Refused(format!(
-            "the cluster has feature level {level}, and replica {replica} runs version {}, which knows \
-             levels up to {}: have it run version {VERSION} or a later one, and join again with the \
-             same invitation",
+            "the cluster has feature level {level}, but replica {replica} runs version {}, which supports \
+             levels up to {}: upgrade it to version {VERSION} or later, and join again with the same \
+             invitation",
             build.version, build.newest_level
         ));
     }
     let is_again = inner.applied.read().state.has_taken(hash, replica, disk);
     if inner.members().0.contains(&replica.get()) && !is_again {
         return Answer::Refused(format!(
-            "replica {replica} is a member already. If its disk is lost, remove it with `stint \
+            "replica {replica} is already a member. If its disk is lost, remove it with `stint \
              cluster remove {replica}`, and join with a new id and a new data directory"
         ));
     }

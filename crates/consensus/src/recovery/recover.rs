@@ -1,8 +1,8 @@
-//! A replica whose checkpoint or history is damaged, and whose log is not, gets both from another one.
+//! Replaces a corrupt checkpoint or history with a peer's copy, provided that the log is intact.
 //!
-//! What it has promised to the others is in its log: votes, and entries that it has acknowledged. That
-//! stays as it is, and so it stays the same replica, with its id. What is fetched is what all replicas
-//! have alike, as of an entry that is committed, and no older than what the log still goes on from.
+//! The replica's votes and acknowledged entries are in its log. The log is kept, so the replica keeps its ID.
+//! The fetched data is identical on all replicas, ends at a committed entry, and is recent enough for the
+//! local log to continue from it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -31,37 +31,37 @@ use crate::peers::{Lane, Peers};
 use crate::recovery::restore::unfit;
 use crate::snapshot::outgoing::{Sending, frames};
 
-/// A replica that does not run, and is to get checkpoint and history anew.
+/// The parameters for fetching a stopped replica's checkpoint and history from a peer.
 #[derive(Debug)]
 pub struct Recovering {
-    /// Its data directory.
+    /// The data directory.
     pub dir: PathBuf,
-    /// Whose that is.
+    /// The identity that the directory must have.
     pub identity: Identity,
-    /// Where others are reached by their peers. Those that its log names come on top.
+    /// The peers to ask, in addition to the members listed in the log.
     pub peers: Vec<(WorkerId, String)>,
-    /// How connections to peers are encrypted; in plain text if `None`.
+    /// TLS settings for peer connections; `None` means plaintext.
     pub peer_tls: Option<stint_tls::Peers>,
 }
 
-/// What a replica has got.
+/// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
-    /// From whom.
+    /// The peer that provided the state.
     pub from: WorkerId,
-    /// The last entry that is in it.
+    /// The index of the last entry in the fetched state.
     pub index: u64,
-    /// The last entry of its own log, with which it goes on.
+    /// The index of the last entry in the local log, from which the replica continues.
     pub last: u64,
-    /// The file as it was, unless it was gone.
+    /// The path where the corrupt file was kept, or `None` if it was missing.
     pub kept: Option<PathBuf>,
 }
 
-/// Fetches checkpoint and history from another replica. Nothing in the directory is changed before all
-/// of it has come and was checked.
+/// Fetches the checkpoint and history from a peer. The directory is unchanged until all data has arrived and
+/// was verified.
 ///
 /// # Errors
-/// [`Error::Unfit`] if the log is damaged, too; [`Error::Unavailable`] if no other replica has it.
+/// [`Error::Unfit`] if the log is corrupt too; [`Error::Unavailable`] if no peer provides its state.
 pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
     let Recovering { dir, identity, mut peers, peer_tls } = recovering;
     check_level(&dir)?;
@@ -86,8 +86,8 @@ pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
     peers.retain(|(id, _)| id.get() != identity.replica);
     if peers.is_empty() {
         return Err(unfit(
-            "no other replica is known here: name one by --peer ID=HOST:PORT, its peer address as \
-             `stint cluster status -o json` shows it",
+            "no other replica is known: pass one with --peer ID=HOST:PORT, using the peer address from \
+             `stint cluster status -o json`",
         ));
     }
     let cluster = Bytes::copy_from_slice(&lineage.unwrap_or(identity.cluster));
@@ -107,7 +107,7 @@ pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
         }
     }
     Err(Error::Unavailable(format!(
-        "no other replica gave its state: {}. Nothing was changed",
+        "cannot fetch the state from any replica: {}. Nothing was changed",
         refusals.join("; ")
     )))
 }
@@ -116,7 +116,7 @@ fn ended(error: &dyn std::fmt::Display) -> Error {
     Error::Failed(error.to_string())
 }
 
-/// What the log is not fit for if it is damaged, too, with what is to be done then.
+/// Converts a storage error, and adds recovery instructions if the log is corrupt too.
 fn of_log(error: stint_storage::Error, identity: Identity) -> Error {
     match WorkerId::new(identity.replica) {
         Some(replica) if error.is_damage() && !error.is_of_state() => {
@@ -126,7 +126,7 @@ fn of_log(error: stint_storage::Error, identity: Identity) -> Error {
     }
 }
 
-/// Reads all of the log, and gives the last members that it names.
+/// Verifies the whole log by reading it, and returns its last membership.
 fn read_log(store: &StateAnew, identity: Identity) -> Result<Option<Membership>, Error> {
     let log = &store.log;
     let mut found = None;
@@ -145,7 +145,7 @@ fn read_log(store: &StateAnew, identity: Identity) -> Result<Option<Membership>,
     Ok(found)
 }
 
-/// Receives the state of one peer beside the log.
+/// Downloads one peer's state into a temporary location.
 async fn fetch(
     ways: &Peers,
     address: &str,
@@ -155,10 +155,10 @@ async fn fetch(
     let wanted = request.index;
     let mut client = ways.client(request.target, address, Lane::Bulk)?;
     let frames = client.fetch_snapshot(request).await?.into_inner();
-    let frames = frames
-        .timeout(SNAPSHOT_FRAME_TIMEOUT)
-        .map(|frame| frame.unwrap_or_else(|_| Err(Status::deadline_exceeded("it does not go on"))));
-    // The header says only what was asked for.
+    let frames = frames.timeout(SNAPSHOT_FRAME_TIMEOUT).map(|frame| {
+        frame.unwrap_or_else(|_| Err(Status::deadline_exceeded("the transfer stalled")))
+    });
+    // The header frame only echoes the request.
     let frames = frames.filter(|frame| frame.as_ref().map_or(true, |frame| frame.header.is_none()));
     let judge = |head: &CheckpointHeader| {
         let level = level_of_header(&head.header).map(drop);
@@ -167,21 +167,23 @@ async fn fetch(
     let received = ways.incoming.receive(&store.state, (0, 0), frames, judge).await?;
     let index = received.checkpoint().index;
     if index < wanted {
-        return Err(Status::unavailable(format!("it has entry {index}, and {wanted} is needed")));
+        return Err(Status::unavailable(format!(
+            "its snapshot ends at entry {index}, but {wanted} is needed"
+        )));
     }
     Ok(received)
 }
 
-/// Puts what was received in its place.
+/// Installs the received state.
 async fn finish(store: StateAnew, received: Received, from: WorkerId) -> Result<Recovered, Error> {
     let done = blocking(move || {
         let head = received.checkpoint().clone();
         let (_, applied, _) = decode_header(&head.header)?;
         let applied = applied.as_ref().map(log_id_of);
-        let applied = applied.ok_or_else(|| unfit("the state that came is of no entry"))?;
+        let applied = applied.ok_or_else(|| unfit("the received state has no log id"))?;
         let level: Level = level_of_header(&head.header)?;
         store.level.raise(wire_level(level))?;
-        // Which lines were there was in the file that is damaged; those of other replicas are asked for.
+        // The corrupt file recorded which output exists, so check all output against the peers.
         crate::apply::missing::mark(&store.log)?;
         store.state.install(received)?;
         cut_stale_tail(&store, &applied)?;
@@ -192,8 +194,8 @@ async fn finish(store: StateAnew, received: Received, from: WorkerId) -> Result<
     done.await.map_err(|error| ended(&error))?
 }
 
-/// What another leader's log had in the place of an entry that is committed was never committed, and
-/// neither was what follows it. Raft cuts it where it receives a snapshot while it runs.
+/// Truncates the log if it conflicts with the snapshot's last entry. That entry is committed, so the
+/// conflicting one and its successors never were. Raft does the same when it installs a snapshot online.
 fn cut_stale_tail(store: &StateAnew, applied: &LogId) -> Result<(), Error> {
     let log = &store.log;
     let (Some(first), Some(last)) = (log.first_index(), log.last_index()) else { return Ok(()) };
@@ -209,8 +211,7 @@ fn cut_stale_tail(store: &StateAnew, applied: &LogId) -> Result<(), Error> {
     Ok(())
 }
 
-/// The state of this replica for a member that has lost its own: a checkpoint that has the entry which
-/// that one needs, and the history.
+/// Streams a checkpoint that covers the requested index, and the history, to a member that lost its state.
 pub(crate) async fn give(
     inner: &Arc<Inner>,
     request: &pb::FetchSnapshotRequest,
@@ -223,7 +224,7 @@ pub(crate) async fn give(
     let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
     if applied < request.index {
         return Err(Status::unavailable(format!(
-            "it has entries up to {applied}, and {} is needed",
+            "it has applied entries up to {applied}, but {} is needed",
             request.index
         )));
     }
@@ -231,19 +232,19 @@ pub(crate) async fn give(
     let sending = begin(inner, request.index.max(1), state);
     let sending = timeout(RECOVER_CHECKPOINT_TIMEOUT, sending).await;
     let sending =
-        sending.map_err(|_| Status::unavailable("its checkpoint is not written yet"))??;
-    tracing::info!(%replica, index = sending.index(), "a replica that has lost its state fetches it");
+        sending.map_err(|_| Status::unavailable("timed out while writing a checkpoint"))??;
+    tracing::info!(%replica, index = sending.index(), "sending a snapshot to a replica that lost its state");
     let header = pb::SnapshotHeader {
         cluster: request.cluster.clone(),
         target: request.replica,
         ..pb::SnapshotHeader::default()
     };
-    // Nobody goes on with it where it was cut: it is asked for again.
+    // This transfer is not resumable. The receiver starts again after an interruption.
     let outgoing = Arc::new(inner.peers.outgoing.apart());
     Ok(frames(sending, (request.replica, 0), header, outgoing))
 }
 
-/// A view of a checkpoint that has this entry; one is written if there is none.
+/// Opens a checkpoint that covers `index`, and triggers a new one if necessary.
 async fn begin(inner: &Inner, index: u64, state: StateStore) -> Result<Sending, Status> {
     let mut asked: Option<Instant> = None;
     loop {
@@ -253,7 +254,7 @@ async fn begin(inner: &Inner, index: u64, state: StateStore) -> Result<Sending, 
         if let Some(sending) = begun.filter(|sending| sending.index() >= index) {
             return Ok(sending);
         }
-        // Raft passes over what is asked for while it writes one.
+        // Raft ignores the trigger while it is writing a checkpoint, so repeat it.
         if asked.is_none_or(|at| at.elapsed() >= RECOVER_CHECKPOINT_LOOK * 10) {
             asked = Some(Instant::now());
             let triggered = inner.raft.trigger().snapshot().await;

@@ -1,8 +1,8 @@
-//! After the loss of a majority for good: one replica that is left goes on alone.
+//! Recovers from the permanent loss of a majority by making one surviving replica the only member.
 //!
-//! The log of that replica becomes the truth, to its last entry. What the lost ones had committed
-//! beyond it is lost with them, and nobody can say whether there was anything. So it is done by hand,
-//! and the lost ones, should they come back, are strangers.
+//! That replica's whole log becomes authoritative. Any later entries that the lost replicas had committed are
+//! gone, and there is no way to tell whether any existed. This is why repair is a manual operation, and why
+//! the lost replicas are rejected if they return.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,48 +29,49 @@ use crate::members::returned::forgive;
 use crate::raft::log_store::{COMMITTED, VOTE};
 use crate::recovery::restore::{NOBODY, append, first_half, put_vote, refound, unfit};
 
-/// What a replica that is stopped has in its data directory.
+/// A summary of a stopped replica's data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Survivor {
-    /// Whose directory it is.
+    /// The replica and cluster that own the directory.
     pub identity: Identity,
-    /// The last term that it has heard of.
+    /// The highest term that it has seen.
     pub term: u64,
-    /// The term and the index of its last entry. The replica whose pair is the largest knows most.
+    /// The term and index of its last entry. The replica with the highest pair is the most up to date.
     pub last: (u64, u64),
-    /// When the leader of then stamped the last entry that has a time.
+    /// The timestamp of the last entry that has one.
     pub last_at: Option<Timestamp>,
-    /// Up to here it knows that the entries are committed. Later ones may be.
+    /// The highest index that it knows to be committed. Later entries may be committed too.
     pub committed: u64,
-    /// The members of the cluster, as far as it knows, and whether they vote.
+    /// The last known members, each with whether it is a voter.
     pub members: Vec<(u64, Member, bool)>,
 }
 
 impl Survivor {
-    /// How many voters there are.
+    /// Returns the number of voters.
     pub fn voters(&self) -> usize {
         self.members.iter().filter(|(_, _, is_voter)| *is_voter).count()
     }
 
-    /// Entries that it has, and of which it cannot say whether they are committed.
+    /// Returns the number of entries that are not known to be committed.
     pub fn uncertain(&self) -> u64 {
         self.last.1.saturating_sub(self.committed)
     }
 }
 
-/// Looks through the data directory of a replica that does not run. Every entry of its log is read.
+/// Summarizes the data directory of a stopped replica. Reads every log entry.
 ///
 /// # Errors
-/// [`Error::Unfit`] if it is nobody's, or its log is damaged; [`Error::Storage`] if it is in use, or damaged.
+/// [`Error::Unfit`] if the directory has no identity or a corrupt log; [`Error::Storage`] if it is in use or
+/// otherwise corrupt.
 pub fn examine(dir: &Path) -> Result<Survivor, Error> {
     look(&open(dir)?).map(|(survivor, _)| survivor)
 }
 
-/// Makes a replica the only member of its cluster. What it has in its log is committed by that. `now`
-/// only tells this repair from others.
+/// Makes a replica the only member of its cluster, which commits its whole log. `now` only distinguishes this
+/// repair from others.
 ///
 /// # Errors
-/// As of [`examine`]. Nothing is changed then.
+/// The errors of [`examine`], in which case nothing is changed.
 pub fn repair(dir: &Path, id: WorkerId, alone: &Member, now: Timestamp) -> Result<Survivor, Error> {
     let store = open(dir)?;
     let (survivor, last) = look(&store)?;
@@ -85,11 +86,11 @@ pub fn repair(dir: &Path, id: WorkerId, alone: &Member, now: Timestamp) -> Resul
     let at = |number| LogId::new(leader_id, last.index + number);
     let nodes = BTreeMap::from([(id.get(), alone.clone())]);
     let membership = Membership::new(vec![[id.get()].into()], nodes)
-        .map_err(|error| unfit(format!("the members: {error}")))?;
-    // The time of the log, and not of this machine, whose clock nobody has compared.
+        .map_err(|error| unfit(format!("invalid membership: {error}")))?;
+    // Use log time, because the local clock has not been checked against any other.
     let stamp = survivor.last_at.unwrap_or(Timestamp::from_ms(0));
-    // The peers of before become strangers first: should this be broken off behind it, this replica
-    // is one that nobody answers, and the repair can be done once more.
+    // Change the lineage first. If the repair is interrupted after that, the old peers already reject this
+    // replica, and the repair can be run again.
     store.begin_lineage(lineage(&survivor, now))?;
     put_vote(&store, leader_id)?;
     forgive(&store.log)?;
@@ -110,16 +111,16 @@ fn lineage(survivor: &Survivor, now: Timestamp) -> [u8; 16] {
 fn open(dir: &Path) -> Result<Store, Error> {
     let identity = Store::identity_of(dir)?;
     check_level(dir)?;
-    let nobodys = || unfit(format!("{}: there is no data of a replica", dir.display()));
+    let nobodys = || unfit(format!("{}: not a replica's data directory", dir.display()));
     Store::open(dir, identity.ok_or_else(nobodys)?).map_err(|error| {
         if error.is_damage() && !error.is_of_state() { damaged(&error) } else { error.into() }
     })
 }
 
-/// What there is, and its last entry.
+/// Scans the store, and returns its summary and last log ID.
 fn look(store: &Store) -> Result<(Survivor, LogId), Error> {
     let identity = Store::identity_of(store.dir())?;
-    let identity = identity.ok_or_else(|| unfit("the identity is gone"))?;
+    let identity = identity.ok_or_else(|| unfit("the identity file is missing"))?;
     let checkpoint = store.state.checkpoint()?;
     let (mut last, mut membership, mut last_at) = match &checkpoint {
         Some(header) => {
@@ -166,7 +167,7 @@ fn look(store: &Store) -> Result<(Survivor, LogId), Error> {
 
 fn damaged(error: &stint_storage::Error) -> Error {
     unfit(format!(
-        "{error}. The log of this replica cannot be the truth: repair from another one that is left, \
+        "{error}. A repair cannot use this replica's log: repair from another surviving replica, \
          or restore a backup"
     ))
 }
@@ -174,14 +175,14 @@ fn damaged(error: &stint_storage::Error) -> Error {
 fn stored_id(store: &Store, key: &str) -> Result<Option<LogId>, Error> {
     let bytes = store.log.get(key)?.filter(|bytes| !bytes.is_empty());
     let id = bytes.map(|bytes| pb::LogId::decode(bytes.as_slice())).transpose();
-    let id = id.map_err(|error| unfit(format!("the log is garbled: {error}")))?;
+    let id = id.map_err(|error| unfit(format!("the saved log id is corrupt: {error}")))?;
     Ok(id.as_ref().map(log_id_of))
 }
 
 fn term(store: &Store) -> Result<u64, Error> {
     let bytes = store.log.get(VOTE)?;
     let vote = bytes.map(|bytes| pb::Vote::decode(bytes.as_slice())).transpose();
-    let vote = vote.map_err(|error| unfit(format!("the vote is garbled: {error}")))?;
+    let vote = vote.map_err(|error| unfit(format!("the saved vote is corrupt: {error}")))?;
     Ok(vote.map_or(0, |vote| vote_of(&vote).leader_id.term))
 }
 

@@ -1,4 +1,4 @@
-//! The audit log, read from its end.
+//! Reads the audit log, newest first.
 
 use stint_core::Timestamp;
 use stint_storage::Audited;
@@ -9,29 +9,29 @@ use crate::inner::Inner;
 use crate::limits::{AUDIT_BYTES_MAX, AUDIT_PAGE};
 use crate::replica::Replica;
 
-/// Which records are wanted.
+/// A filter for audit records.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AuditFilter {
-    /// Those of this user.
+    /// Only records of this user.
     pub user: Option<String>,
-    /// Those of then and later.
+    /// Only records at or after this time.
     pub since: Option<Timestamp>,
-    /// Those of entries before this one.
+    /// Only records before this log index.
     pub before: Option<u64>,
 }
 
-/// Some of them, the newest first.
+/// A page of audit records, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AuditPage {
-    /// As many as were asked for, unless they are large, or no more are left.
+    /// The records. There are fewer than requested if they are large or the log ends.
     pub records: Vec<AuditRecord>,
-    /// The entry before which there may be more; `None` if there are none.
+    /// The `before` value for the next page, or `None` on the last page.
     pub rest: Option<u64>,
 }
 
 impl Replica {
-    /// What clients have changed, the newest first, from `start` on, of what the filter wants.
-    /// Linearizable; the oldest is forgotten at some bound.
+    /// Returns the audit records that match `filter`, newest first, skipping the first `start`. The read is
+    /// linearizable. The audit log is bounded and drops its oldest records.
     pub async fn audit(
         &self,
         filter: &AuditFilter,
@@ -55,7 +55,7 @@ impl Replica {
             for stored in &page {
                 let record = AuditRecord::restore(stored)
                     .map_err(|garbled| Error::Failed(garbled.to_string()))?;
-                // Time does not go back in the log: what is older comes after.
+                // Log time is monotonic, so all remaining records are older.
                 if filter.since.is_some_and(|since| record.at < since) {
                     return Ok(AuditPage { records, rest: None });
                 }
@@ -80,8 +80,8 @@ impl Replica {
     }
 }
 
-/// What is on its way to the disk, the newest first. It is looked for before what is there: a record is always
-/// in at least one of the places.
+/// Returns the buffered audit records, newest first. Read these before the disk, so that a record that is
+/// flushed in between is found in at least one place.
 fn unwritten(inner: &Inner, before: Option<u64>) -> Vec<Audited> {
     let view = inner.applied.read();
     let newest = view.audited.iter().rev();

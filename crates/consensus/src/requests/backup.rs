@@ -1,8 +1,7 @@
-//! Backups: all that a cluster keeps, as of one entry of the log, in one stream of bytes.
+//! Streams a backup of all cluster data as of one log entry.
 //!
-//! The state of that moment is held in memory as pointers, history by a view that the disk keeps;
-//! both are taken while no entry is on its way from one to the other. Output follows afterwards, as
-//! far as the records of that moment say that there is some.
+//! The state is captured as shared pointers and history as a read transaction, both while the applier is
+//! paused. Output is read afterwards, up to the line counts in the captured records.
 
 use std::sync::Arc;
 
@@ -27,30 +26,30 @@ use crate::limits::{
 use crate::replica::Replica;
 use crate::version::VERSION;
 
-/// A `BackupAbout`: the first block.
+/// The block kind of the `BackupAbout` message, which comes first.
 pub(crate) const ABOUT: u8 = 1;
-/// A frame of a snapshot.
+/// The block kind of a snapshot frame.
 pub(crate) const SNAPSHOT: u8 = 2;
-/// A `BackupOutput`.
+/// The block kind of a `BackupOutput` message.
 pub(crate) const OUTPUT: u8 = 3;
-/// A `BackupSummary`: the last block before the end.
+/// The block kind of the `BackupSummary` message, which comes last before the end marker.
 pub(crate) const SUMMARY: u8 = 4;
 
-/// A backup on its way. Whoever drops it has ended it.
+/// A backup in progress. Dropping it cancels the backup.
 #[derive(Debug)]
 pub struct Backup {
     pieces: mpsc::Receiver<Result<Bytes, Error>>,
 }
 
 impl Backup {
-    /// The next bytes of the file, at most 4 MiB; `None` after the last ones. After an error there
-    /// are none, and what came before is no backup.
+    /// Returns the next piece of the file, at most 4 MiB, or `None` at the end. An error ends the stream, and
+    /// the bytes received before it are not a valid backup.
     pub async fn next(&mut self) -> Option<Result<Bytes, Error>> {
         self.pieces.recv().await
     }
 }
 
-/// Nobody takes what is made any more.
+/// The reason why a backup ended early.
 enum Stop {
     Gone,
     Failed(Error),
@@ -63,9 +62,9 @@ impl<E: Into<Error>> From<E> for Stop {
 }
 
 impl Replica {
-    /// All that the cluster keeps, as of one entry of the log that is no older than the call: what is
-    /// not over, the history, the audit log and the output. Work goes on meanwhile, and memory stays
-    /// flat; the disk space of what is removed meanwhile comes back when the stream has ended.
+    /// Starts a backup of unfinished jobs, history, the audit log and output, as of an entry no older than
+    /// this call. The cluster keeps working and memory use stays constant. The disk space of data deleted
+    /// during the backup is reclaimed after it ends.
     pub async fn backup(&self) -> Result<Backup, Error> {
         self.barrier().await?;
         let (sender, pieces) = mpsc::channel(BACKUP_AHEAD);
@@ -73,11 +72,11 @@ impl Replica {
         tokio::task::spawn_blocking(move || {
             let writer = Writer { inner, runtime: runtime.clone(), to: sender.clone() };
             match writer.write() {
-                Ok(()) => tracing::info!("a backup was taken"),
-                Err(Stop::Gone) => tracing::warn!("a backup was broken off by its taker"),
+                Ok(()) => tracing::info!("backup completed"),
+                Err(Stop::Gone) => tracing::warn!("backup aborted by the client"),
                 Err(Stop::Failed(error)) => {
-                    tracing::error!(%error, "a backup cannot be taken");
-                    // The taker may be gone as well.
+                    tracing::error!(%error, "backup failed");
+                    // The client may have disconnected too.
                     let last = sender.send_timeout(Err(error), BACKUP_PATIENCE);
                     drop(runtime.block_on(last));
                 }
@@ -87,15 +86,15 @@ impl Replica {
     }
 }
 
-/// One moment of the cluster.
+/// A consistent view of the cluster's data at one entry.
 struct Moment {
     about: pb::BackupAbout,
-    /// Live jobs that have output: the day it is kept under, the job, and how many lines.
+    /// The output ranges of the unfinished jobs.
     live: Vec<Lines>,
     reader: SnapshotReader,
 }
 
-/// Where the output of a job is, and how much of it belongs to the moment.
+/// The location of a job's output, and its line count at the time of the backup.
 struct Lines {
     period: u32,
     job: [u8; 16],
@@ -135,7 +134,7 @@ impl Moment {
     }
 }
 
-/// Makes the blocks, and waits while nobody takes them.
+/// Produces the backup blocks, with backpressure from the client.
 struct Writer {
     inner: Arc<Inner>,
     runtime: Handle,
@@ -175,7 +174,7 @@ impl Writer {
         self.send(encoder.end())
     }
 
-    /// All lines of a job that belong to the moment, and no later ones.
+    /// Writes a job's output up to its captured line count.
     fn lines(
         &self,
         of: &Lines,
@@ -206,7 +205,7 @@ impl Writer {
         Ok(())
     }
 
-    /// What is here from this line on, or else what a peer has, which is here then.
+    /// Reads output batches from line `next`, and fetches them from a peer if they are missing locally.
     fn batches(&self, of: &Lines, next: u64, output: &mut Output) -> Result<Vec<Batch>, Stop> {
         if self.inner.failure.is_stopping() {
             return Err(Error::ShuttingDown.into());
@@ -216,8 +215,7 @@ impl Writer {
         if !batches.is_empty() || output.fetches_failed >= BACKUP_FETCHES_FAILED_MAX {
             return Ok(batches);
         }
-        // Should a job have been deleted since, its lines are nowhere, and what a peer still has
-        // must not come back.
+        // If the job was deleted since the backup started, do not restore its output from a lagging peer.
         let is_gone = !self.is_known(of)?;
         if !is_gone {
             self.runtime.block_on(self.inner.fetch_output(of.period, of.job, next));
@@ -261,7 +259,7 @@ impl Writer {
     }
 }
 
-/// Output that is not in a block yet, and what was.
+/// The output buffered for the next block, and the totals so far.
 #[derive(Default)]
 struct Output {
     batches: Vec<pb::BackupLines>,
@@ -284,7 +282,7 @@ impl Output {
     }
 }
 
-/// A batch without the lines from `end` on, which came later; `None` if none is left.
+/// Drops the lines from `end` on, which were written after the backup started. Returns `None` if none remain.
 fn cut(batch: Batch, end: u64) -> Result<Option<Batch>, Error> {
     let Some(left) = end.checked_sub(batch.first_line).filter(|left| *left > 0) else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! What of the history is to go by a rule: the oldest first, some at a time.
+//! Selects the history records that a retention policy removes, oldest first and in batches.
 
 use stint_core::{JobId, Retention, Timestamp};
 use stint_storage::{Oldest, StateStore};
@@ -7,22 +7,22 @@ use crate::error::Error;
 use crate::replica::Replica;
 use crate::requests::read::decoded;
 
-/// Jobs that are to go.
+/// A batch of jobs to remove from history.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Outdated {
-    /// The jobs, and deleted ones of which a tombstone is left.
+    /// The job IDs, including those of tombstones.
     pub ids: Vec<JobId>,
-    /// How many of them are tombstones.
+    /// The number of tombstones among them.
     pub tombstones: u64,
-    /// The lines that they have.
+    /// The total number of their output lines.
     pub lines: u64,
-    /// The bytes of their records.
+    /// The total size of their records.
     pub bytes: u64,
 }
 
 impl Replica {
-    /// Which jobs are to go from history by this rule, the oldest first, at most `limit`; as this
-    /// replica knows it, which may lag behind. Costs what it answers.
+    /// Returns up to `limit` jobs that the policy removes, oldest first. Reads local data, which may be
+    /// stale. The cost is proportional to the result.
     pub async fn outdated(&self, by: Retention, limit: usize) -> Result<Outdated, Error> {
         let inner = self.inner();
         inner.write_down().await?;
@@ -50,7 +50,7 @@ impl Replica {
     }
 }
 
-/// Of the oldest those that are too many or too old.
+/// Returns the oldest jobs that exceed the count or age limit.
 fn chosen(oldest: &Oldest, by: &Retention, now: Timestamp) -> Vec<[u8; 16]> {
     let surplus = by.to_keep.map_or(0, |keep| oldest.count.saturating_sub(keep));
     let surplus = usize::try_from(surplus).unwrap_or(usize::MAX);
@@ -59,14 +59,14 @@ fn chosen(oldest: &Oldest, by: &Retention, now: Timestamp) -> Vec<[u8; 16]> {
     places.take_while(|(place, end)| goes((*place, end.at))).map(|(_, end)| end.id).collect()
 }
 
-/// The bytes of a record, and the lines of its job.
+/// The size of a record, and the line count of its job.
 type Sizes = (usize, Result<u64, Error>);
 
-/// What goes with each of these: one after the other, since all of them together may be large.
+/// Returns the sizes of these records. Reads one at a time, because together they may be large.
 fn records(state: &StateStore, ids: &[[u8; 16]]) -> Result<Vec<Sizes>, stint_storage::Error> {
     let mut records = Vec::with_capacity(ids.len());
     for id in ids {
-        // One may be compacted by another job meanwhile.
+        // Another compaction job may have removed it concurrently.
         let Some(body) = state.get(id)? else { continue };
         records.push((body.len(), decoded(&body).map(|job| job.line_count)));
     }
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_much_or_too_old_goes() {
+    fn jobs_over_the_count_or_age_limit_are_selected() {
         let ends = [100, 200, 300, 400, 1_000];
         for (count, to_keep, max_age, expected) in [
             (5, None, None, 0),

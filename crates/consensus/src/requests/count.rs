@@ -1,4 +1,4 @@
-//! How many jobs there are, live and over.
+//! Counts unfinished and finished jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use crate::error::Error;
 use crate::replica::Replica;
 
 impl Replica {
-    /// How many jobs there are by status, live and over: all that the cluster keeps but what is deleted.
-    /// Costs what is on its way into history, however many there are. Linearizable. `None` if the disk
-    /// has lost count, until the next start.
+    /// Counts all jobs except deleted ones by status. The read is linearizable, and its cost depends only on
+    /// the number of buffered history records. Returns `None` if the stored counters are invalid, which lasts
+    /// until the next start.
     pub async fn count_jobs(&self) -> Result<Option<BTreeMap<Status, u64>>, Error> {
         let inner = self.inner();
         inner.barrier().await?;
@@ -34,7 +34,7 @@ impl Applied {
         for job in view.leaving.values().filter(|job| job.status != Status::Deleted) {
             *counts.entry(job.status).or_default() += 1;
         }
-        // Of these some are on disk by now, as they are or as they were.
+        // Some of these jobs may already be in history, in this or an earlier version, so exclude them there.
         let leaving: Vec<_> = view.leaving.keys().map(|id| id.to_bytes()).collect();
         drop(view);
         let over = self.store().state.counted()?;

@@ -1,9 +1,9 @@
-//! Gathers what is to be sent while something is under way, and sends it together.
+//! Batches requests that arrive while earlier batches are in flight.
 //!
-//! A message, its entries and their way to disks and back cost much more than one more proposal in it. So
-//! few are under way at a time, and what comes meanwhile makes the next one larger: on an idle replica
-//! nobody waits, and a busy one has less to do. One that takes long, because the leader is far away or
-//! gone, does not hold up the others.
+//! A round trip through the network and the disks costs far more than one extra proposal in a batch. So only
+//! a few batches are in flight, and new requests enlarge the next one. An idle replica adds no delay, and a
+//! busy one does less work. A batch that is slow, because the leader is distant or gone, does not block the
+//! others.
 
 use std::future::Future;
 use std::time::Duration;
@@ -15,23 +15,23 @@ use tokio::time::sleep;
 
 use crate::limits::{FORWARD_AT_ONCE, FORWARD_BATCH_MAX, FORWARD_IN_FLIGHT_MAX, FORWARD_PATIENCE};
 
-/// How much is under way at a time.
+/// The limits on batches in flight.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Pace {
-    /// So many messages,
+    /// The normal limit.
     at_once: usize,
-    /// unless they take longer than this:
+    /// How long to wait at the normal limit before exceeding it.
     patience: Duration,
-    /// then so many.
+    /// The hard limit.
     most: usize,
 }
 
-/// That of proposals.
+/// The limits for proposals.
 pub(crate) const PACE: Pace =
     Pace { at_once: FORWARD_AT_ONCE, patience: FORWARD_PATIENCE, most: FORWARD_IN_FLIGHT_MAX };
 
-/// Runs until the queue is closed. `send` takes from what has gathered what goes into one message, at least
-/// one, and gives what is over when it is answered.
+/// Batches items until the queue closes. `send` removes one non-empty batch from the pending items, and
+/// returns a future that completes with its response.
 pub(crate) async fn gather<T, Sent: Future<Output = ()>>(
     pace: Pace,
     mut queue: mpsc::Receiver<T>,
@@ -74,12 +74,12 @@ mod tests {
 
     use super::*;
 
-    /// No test lasts so long.
+    /// Longer than any test runs.
     const NEVER: Duration = Duration::from_secs(1_000_000);
 
     type Messages = Arc<Mutex<Vec<(Vec<usize>, oneshot::Sender<()>)>>>;
 
-    /// What was sent, each with the way to answer it.
+    /// A running batcher, and the batches that it sent with their response channels.
     struct Sending {
         messages: Messages,
         queue: mpsc::Sender<usize>,
@@ -115,7 +115,7 @@ mod tests {
         async fn wait_until_sent(&self, expected: &[Vec<usize>]) {
             let deadline = Instant::now() + Duration::from_mins(1);
             while self.sent() != expected {
-                assert!(Instant::now() < deadline, "{:?}, and not {expected:?}", self.sent());
+                assert!(Instant::now() < deadline, "sent {:?}, expected {expected:?}", self.sent());
                 sleep(Duration::from_millis(1)).await;
             }
         }
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_while_messages_are_under_way_goes_together() {
+    async fn items_are_batched_while_others_are_in_flight() {
         let sending = Sending::begin(Pace { at_once: 2, patience: NEVER, most: 9 });
         sending.put(0..1).await;
         sending.wait_until_sent(&[vec![0]]).await;
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_that_take_long_do_not_hold_up_others_within_bounds() {
+    async fn slow_batches_block_others_only_at_the_hard_limit() {
         let patience = Duration::from_millis(1);
         let sending = Sending::begin(Pace { at_once: 1, patience, most: 4 });
         for number in 0..4 {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_ends_with_its_queue() {
+    async fn the_batcher_stops_when_its_queue_closes() {
         let Sending { queue, task, .. } = Sending::begin(PACE);
         drop(queue);
         task.await.unwrap();

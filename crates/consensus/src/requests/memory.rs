@@ -1,6 +1,5 @@
-//! How much memory is left for what waits. All that is not over is in the memory of every replica, and a
-//! replica that was ended because it took too much would need as much again at its next start: so new jobs
-//! are refused before.
+//! Rejects new jobs before memory runs out. Every replica holds all unfinished jobs in memory, so a replica
+//! that was killed for using too much would need just as much after a restart.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{MEMORY_FULL, MEMORY_LOOK, MEMORY_SHORT, MEMORY_SPENT};
 
-/// The memory that this process may have, and how to find out what it has.
+/// The memory limit of this process, and a function that measures its usage.
 #[derive(Clone)]
 pub struct Memory {
     limit_bytes: u64,
@@ -20,14 +19,14 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// So much of it, of which `used_bytes` says how much is used.
+    /// Creates a limit of `limit_bytes`. `used_bytes` returns the current usage.
     pub fn new(limit_bytes: u64, used_bytes: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         Self { limit_bytes, used_bytes: Arc::new(used_bytes) }
     }
 }
 
 impl Default for Memory {
-    /// As much as anybody wants.
+    /// Returns an unlimited budget.
     fn default() -> Self {
         Self::new(u64::MAX, || 0)
     }
@@ -39,17 +38,17 @@ impl fmt::Debug for Memory {
     }
 }
 
-/// How much memory a replica has taken of what it may have.
+/// A replica's memory usage and limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Filling {
-    /// What it has.
+    /// The memory in use.
     pub used_bytes: u64,
-    /// What it may have.
+    /// The memory limit.
     pub limit_bytes: u64,
 }
 
 impl Filling {
-    /// Whether it has taken so many parts in a hundred.
+    /// Returns whether usage has reached `percent` of the limit.
     pub(crate) const fn is_at(self, percent: u64) -> bool {
         self.used_bytes >= self.mark(percent)
     }
@@ -65,7 +64,7 @@ impl fmt::Display for Filling {
     }
 }
 
-/// What was seen last, so that not each request looks.
+/// Caches the memory usage, so that it is not measured for every request.
 #[derive(Debug)]
 pub(crate) struct Gauge {
     memory: Memory,
@@ -91,17 +90,17 @@ impl Gauge {
     }
 }
 
-/// Who brings something that stays in memory.
+/// The source of new work that will stay in memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// Clients, who can come again.
+    /// Clients, which can retry later.
     Clients,
-    /// Schedules, whose time passes: they may take some of what is kept for what has begun.
+    /// Schedules, which would miss their ticks. They may use part of the headroom kept for existing jobs.
     Schedules,
 }
 
 impl Inner {
-    /// Whether this replica and those that it hears of have memory for this.
+    /// Checks that this replica and its reachable peers have memory for new work from `source`.
     pub(crate) fn memory_for(&self, source: Source) -> Result<(), Error> {
         let percent = match source {
             Source::Clients => MEMORY_FULL,
@@ -113,25 +112,25 @@ impl Inner {
         let Some((id, filling)) = full else { return Ok(()) };
         let jobs = self.applied.read().state.live_count();
         Err(Error::MemoryFull(format!(
-            "replica {id:012x} has taken {filling}, and {jobs} jobs are not over, which all replicas \
-             have in memory. New ones are taken again when there are fewer, or when the replicas have \
-             more memory"
+            "replica {id:012x} uses {filling}, and every replica holds the {jobs} unfinished jobs in \
+             memory. New jobs are accepted again when there are fewer, or when the replicas have more \
+             memory"
         )))
     }
 
-    /// What to say of memory that is getting short here, or is used up.
+    /// Returns a warning if local memory is low or exhausted.
     pub(crate) fn memory_warning(&self) -> Option<String> {
         let filling = self.health.memory.look();
         let jobs = self.applied.read().state.live_count();
         let what = if filling.is_at(MEMORY_FULL) {
             "new jobs are refused".to_owned()
         } else {
-            format!("from {} MiB on new jobs are refused", filling.mark(MEMORY_FULL) >> 20)
+            format!("new jobs are refused above {} MiB", filling.mark(MEMORY_FULL) >> 20)
         };
         filling.is_at(MEMORY_SHORT).then(|| {
             format!(
-                "this replica has taken {filling}: {what}. {jobs} jobs are not over; find out why they \
-                 wait, or give the replicas more memory"
+                "this replica uses {filling}: {what}. {jobs} jobs are unfinished; find out why they are \
+                 waiting, or give the replicas more memory"
             )
         })
     }
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filling_says_at_which_part_of_the_memory_it_is() {
+    fn usage_is_compared_as_a_percentage_of_the_limit() {
         let filling = Filling { used_bytes: 384 << 20, limit_bytes: 512 << 20 };
         assert!(filling.is_at(75) && !filling.is_at(76));
         assert_eq!(filling.to_string(), "384 of 512 MiB of memory");

@@ -1,8 +1,8 @@
-//! One page of a list: live jobs and history as one, in the order that is asked for.
+//! Builds one page of a job list by merging unfinished jobs with history, in the requested order.
 //!
-//! A filter without an index looks at a bounded number of records and says where the list goes on: no list
-//! holds a core for long, and no job that ends pays for indexes that are seldom used. For the same reason
-//! there are two orders, the two ends of one index.
+//! An unindexed filter scans a bounded number of records and returns a cursor. No list occupies a CPU for
+//! long, and finishing a job does not pay for rarely used indexes. For the same reason there are only two
+//! orders, the two directions of one index.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,38 +15,37 @@ use crate::error::Error;
 use crate::limits::{LIST_BYTES_MAX, LIST_RECORDS_MAX, LIST_STEP, PAGE_STEP_BYTES};
 use crate::requests::read::decoded;
 
-/// Where a page begins.
+/// The cursor at which a page starts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PageStart {
-    /// Behind this job; `None` is the beginning of the list.
+    /// The job to start after; `None` starts at the beginning.
     pub after: Option<ListKey>,
-    /// So many that match are left out first.
+    /// The number of matching jobs to skip first.
     pub skip: usize,
 }
 
-/// Which part of which list.
+/// A query for one page of jobs.
 #[derive(Debug, Clone, Default)]
 pub struct List {
-    /// The jobs that it has.
+    /// The filter that jobs must match.
     pub filter: Filter,
-    /// From which end it is read.
+    /// The sort order.
     pub order: Order,
-    /// Where the page begins.
+    /// The cursor to start from.
     pub from: PageStart,
-    /// At most so many.
+    /// The maximum number of jobs.
     pub limit: usize,
 }
 
-/// A job of the page, as it was found.
+/// A job selected for a page.
 pub(crate) enum Found {
-    /// In the state, or on its way out of it.
+    /// A job in the state or in the history write buffer.
     Live(Arc<Job>),
-    /// In history, under this id.
+    /// The ID of a job in history.
     Over([u8; 16]),
 }
 
-/// A page of a list, of which records are read as they are wanted: those of a thousand jobs may have a
-/// quarter of a gigabyte.
+/// A page of jobs whose records are loaded lazily, since a thousand records can take 250 MB.
 pub struct JobPage {
     state: StateStore,
     left: VecDeque<Found>,
@@ -61,24 +60,24 @@ impl JobPage {
         Self { state, left: found, rest }
     }
 
-    /// Where the list goes on; `None` if nothing is left. A page may be short, or empty, and go on:
-    /// no more than a bounded number of jobs is looked at for one.
+    /// Returns the cursor of the next page, or `None` at the end. The scan is bounded, so even a short or
+    /// empty page may have a successor.
     pub fn rest(&self) -> Option<PageStart> {
         self.rest
     }
 
-    /// Whether all of it has been given.
+    /// Returns whether all jobs of this page have been returned.
     pub fn is_at_end(&self) -> bool {
         self.left.is_empty()
     }
 
-    /// The next jobs of it, which have about as many bytes as are given at a time; none at the end.
+    /// Returns the next size-limited chunk of jobs, which is empty at the end of the page.
     pub async fn next(&mut self) -> Result<Vec<Arc<Job>>, Error> {
         self.next_made(|jobs| jobs).await
     }
 
-    /// What is made of them, on a thread that nobody waits for: of some hundred jobs that is
-    /// milliseconds of work.
+    /// Loads the next chunk and maps it with `make` on a blocking thread, since converting a few hundred jobs
+    /// takes milliseconds.
     pub async fn next_made<T: Send + 'static>(
         &mut self,
         make: impl FnOnce(Vec<Arc<Job>>) -> T + Send + 'static,
@@ -94,20 +93,20 @@ impl JobPage {
     }
 }
 
-/// The records of the first jobs, at least one if any of them is still there.
+/// Loads the next chunk of records, with at least one job if any still exists.
 fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>, Error> {
     let (mut jobs, mut bytes) = (Vec::new(), 0);
     while bytes < PAGE_STEP_BYTES {
         let Some(found) = left.pop_front() else { break };
         let job = match found {
             Found::Live(job) => {
-                // It is in memory as it is; what is bounded is what is made of it.
+                // The job is already in memory, but its size still counts, to bound the rendered response.
                 let parameters = job.spec.parameters.iter().flatten();
                 bytes += parameters.map(|(name, value)| name.len() + value.len()).sum::<usize>();
                 bytes += job.result.as_ref().map_or(0, |result| result.text_bytes());
                 job
             }
-            // It may have been deleted since its key was read.
+            // The job may have been deleted since its key was read.
             Found::Over(id) => {
                 let body = state.get(&id).map_err(|error| failed(&error))?;
                 let Some(body) = body else { continue };
@@ -121,7 +120,7 @@ fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>,
     Ok(jobs)
 }
 
-/// The keys of one list of history, some at a time: what is skipped is never held.
+/// Iterates over history keys in batches, so that skipped keys are not kept in memory.
 struct History<'a> {
     state: &'a StateStore,
     filter: stint_storage::Filter,
@@ -141,11 +140,11 @@ impl<'a> History<'a> {
         };
         let filter = &list.filter;
         let since = filter.since.map_or(0, Timestamp::as_ms);
-        // No run of a job begins before it is due.
+        // A job never starts before its scheduled time, so `started_until` also bounds the index scan.
         let until = [filter.until, filter.started_until].into_iter().flatten().min();
         let until = until.map_or(u64::MAX, Timestamp::as_ms);
         let after = list.from.after.map(key);
-        // The last place before all that may be in it:
+        // Start just outside the time range, unless the cursor is already past that point.
         let after = match list.order {
             Order::NewestFirst => {
                 let beyond = until.checked_add(1).map(|ms| Key { scheduled_at: ms, id: [0; 16] });
@@ -193,7 +192,7 @@ impl<'a> History<'a> {
     }
 }
 
-/// What has been looked into for one page.
+/// The number and size of the records scanned for one page.
 #[derive(Default)]
 struct Look {
     records: usize,
@@ -205,10 +204,10 @@ impl Look {
         self.records >= LIST_RECORDS_MAX || self.bytes >= LIST_BYTES_MAX
     }
 
-    /// Whether the filter has this job of history. Its keys alone say so of a plain one.
+    /// Loads a history record and returns whether it matches. Filters that the index covers do not need this.
     fn matches(&mut self, state: &StateStore, filter: &Filter, id: JobId) -> Result<bool, Error> {
         let body = state.get(&id.to_bytes()).map_err(|error| failed(&error))?;
-        // It may have been removed since its key was read.
+        // The record may have been removed since its key was read.
         let Some(body) = body else { return Ok(false) };
         self.records += 1;
         self.bytes += body.len();
@@ -216,10 +215,10 @@ impl Look {
     }
 }
 
-/// The page of what was found alive (in the order of the list) and history, and where it goes on.
+/// Merges the sorted live jobs with history. Returns the page and the cursor of the next one.
 ///
-/// A job that stands in both is live: history has it already because entries are being applied
-/// again after a restart.
+/// A job that appears in both counts as live. History is then ahead because the log is being replayed after a
+/// restart.
 pub(crate) fn read(
     state: &StateStore,
     list: &List,
@@ -235,7 +234,7 @@ pub(crate) fn read(
     loop {
         let over = history.peek()?.map(place_of);
         let live_place = alive.peek().map(|job| ListKey::of(job));
-        // Behind where the look at the live jobs ended there may be more of them.
+        // Stop where the scan of live jobs stopped, since more of them may follow.
         let places = [live_place, over].into_iter().flatten();
         let next = places
             .min_by(|a, b| list.order.compare(a, b))

@@ -1,4 +1,4 @@
-//! Reads that are never stale.
+//! Linearizable reads.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -21,14 +21,14 @@ use crate::peers::troubles::unanswered;
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, PageStart};
 
-/// What the status says of a damaged disk is about this.
+/// The status topic for warnings about disk corruption.
 const DAMAGE: &str = "damage";
 
-/// One who waits until this replica is current.
+/// A caller that waits for a read index.
 pub(crate) type Waiting = oneshot::Sender<Result<u64, Error>>;
 
 impl Inner {
-    /// Returns once all that was committed anywhere before the call is applied here.
+    /// Waits until this replica has applied everything committed before the call.
     pub(crate) async fn barrier(&self) -> Result<(), Error> {
         let end = Instant::now() + self.timing.request;
         let (waiting, answered) = oneshot::channel();
@@ -36,22 +36,22 @@ impl Inner {
             self.queues.barriers.send(waiting).await.map_err(|_| Error::ShuttingDown)?;
             answered.await.map_err(|_| Error::ShuttingDown)?
         };
-        // The question before this one may have taken most of its own time.
+        // This needs its own timeout, because the request may be queued behind a slow one.
         let index = tokio::time::timeout(self.timing.request, index).await;
-        let index = index.map_err(|_| Error::NoLeader("no answer came in time".to_owned()))??;
+        let index = index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))??;
         let applied = self.wait_applied(index, end).await;
-        // A read has no outcome that could be unknown.
+        // A read has no side effects, so report it as unavailable instead of unknown.
         let Err(Error::Unknown(why)) = applied else { return applied };
-        Err(Error::Unavailable(format!("{why}; ask another one")))
+        Err(Error::Unavailable(format!("{why}; ask another replica")))
     }
 
-    /// Asks for the read index, once for all who wait when the question is sent.
+    /// Requests one read index for all callers that are waiting when the request is sent.
     pub(crate) async fn answer_barriers(self: Arc<Self>, mut queue: mpsc::Receiver<Waiting>) {
         let mut waiting = Vec::new();
         while queue.recv_many(&mut waiting, usize::MAX).await > 0 {
             let index = self.read_index().await;
             for one in waiting.drain(..) {
-                // Whoever asked may have given up.
+                // The caller may have timed out.
                 drop(one.send(index.clone()));
             }
         }
@@ -68,7 +68,7 @@ impl Inner {
             let why = match tokio::time::timeout(left, self.read_index_once()).await {
                 Ok(Ok(index)) => return Ok(index),
                 Ok(Err(why)) => why,
-                Err(_) => "no answer came in time".to_owned(),
+                Err(_) => "the request timed out".to_owned(),
             };
             if Instant::now() + LEADER_PAUSE >= end {
                 return Err(Error::NoLeader(why));
@@ -85,7 +85,9 @@ impl Inner {
             return self.read_index_here().await;
         }
         failpoint!("consensus::read::ask").map_err(|why| why.to_string())?;
-        let Some((leader, address)) = self.leader() else { return Err("none is known".to_owned()) };
+        let Some((leader, address)) = self.leader() else {
+            return Err("none is known".to_owned());
+        };
         let client = self.peers.client(leader, &address, Lane::Request);
         let mut client = client.map_err(|status| unanswered(leader, &status))?;
         let request = pb::ReadIndexRequest { cluster: self.cluster.to_vec() };
@@ -98,15 +100,15 @@ impl Inner {
         }
     }
 
-    /// The read index as the leader knows it, after a round to a majority.
+    /// Returns the read index on the leader, after a majority has confirmed its leadership.
     pub(crate) async fn read_index_here(&self) -> Result<u64, String> {
         failpoint!("consensus::read::index").map_err(|why| why.to_string())?;
         let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
         linearizer.map(|found| found.read_log_id().index()).map_err(|error| error.to_string())
     }
 
-    /// What this replica has lost or never had, from any peer that has it; kept here as well. If none
-    /// has the line, the next one that some peer has.
+    /// Fetches missing output from any peer that has it, and stores it locally. If no peer has line `first`,
+    /// returns the next line number that one has.
     pub(crate) async fn fetch_output(&self, period: u32, job: [u8; 16], first: u64) -> Fetched {
         let mut next: Option<u64> = None;
         for (id, address) in self.other_nodes() {
@@ -125,7 +127,7 @@ impl Inner {
             let answer = match client.fetch_output(request).await {
                 Ok(answer) => answer.into_inner(),
                 Err(status) => {
-                    tracing::debug!(peer = id, %status, "a peer did not give output");
+                    tracing::debug!(peer = id, %status, "cannot fetch output from a peer");
                     continue;
                 }
             };
@@ -141,7 +143,7 @@ impl Inner {
                 })
             });
             if let Err(error) = kept.await {
-                tracing::warn!(%error, "output of a peer could not be kept");
+                tracing::warn!(%error, "cannot store output fetched from a peer");
             }
             let batches = answer.batches.into_iter();
             let batches = batches.map(|batch| (batch.first, batch.batch.to_vec())).collect();
@@ -150,8 +152,8 @@ impl Inner {
         Fetched { batches: Vec::new(), next }
     }
 
-    /// What to answer where the disk has not kept what is asked for. Others have it, so that a client
-    /// goes on there; and it is told from now on.
+    /// Converts a storage read error. Corruption adds a status warning and is reported as unavailable, so
+    /// that the client tries a replica with intact data.
     fn unreadable(&self, error: &stint_storage::Error) -> Error {
         if !error.is_damage() {
             return Error::Failed(error.to_string());
@@ -173,7 +175,7 @@ impl Inner {
 }
 
 impl Replica {
-    /// A job, live or over, linearizable. A deleted one has the status `Deleted`.
+    /// Reads an unfinished or finished job linearizably. A deleted job has the status `Deleted`.
     pub async fn job(&self, id: JobId) -> Result<Option<Arc<Job>>, Error> {
         let inner = self.inner();
         self.barrier().await?;
@@ -188,7 +190,7 @@ impl Replica {
         found.map(|body| decoded(&body)).transpose()
     }
 
-    /// The ids of jobs, live and over, within these: the first of them, at most `limit`. Linearizable.
+    /// Returns the first `limit` IDs of unfinished or finished jobs in a range. The read is linearizable.
     pub async fn job_ids(
         &self,
         within: RangeInclusive<JobId>,
@@ -208,8 +210,8 @@ impl Replica {
         Ok(found.into_iter().take(limit).collect())
     }
 
-    /// A page of the jobs that match, live and over, in the order of the list: which they are is settled,
-    /// and each is read as it is wanted. Linearizable.
+    /// Returns a page of matching unfinished and finished jobs. The selection is linearizable, and the
+    /// records are loaded lazily.
     pub async fn page_jobs(&self, list: &List) -> Result<JobPage, Error> {
         let inner = self.inner();
         self.barrier().await?;
@@ -240,7 +242,7 @@ impl Replica {
         Ok(JobPage::new(state, found))
     }
 
-    /// The same at once, for pages that are small, with where the list goes on.
+    /// Loads a whole page at once, and returns it with the next cursor. Use this only for small pages.
     pub async fn list_jobs(
         &self,
         list: &List,
@@ -253,11 +255,10 @@ impl Replica {
         Ok((all, page.rest()))
     }
 
-    /// Lines of a job's output from `first` on, with the number of the first of them: at least one
-    /// if there are any there, at most `lines_max`, and no more than a bounded number of bytes. The
-    /// number is larger than `first` if no replica that answers has the lines in between.
-    /// What this replica does not have it fetches from a peer. Not a linearizable read by itself:
-    /// `job` says up to which line to read.
+    /// Returns numbered output lines of a job, starting at `first`: at least one if any exist, at most
+    /// `lines_max`, and limited in bytes. Lines that are missing locally are fetched from a peer, and lines
+    /// that no reachable replica has are skipped. This is not a linearizable read itself; `job` determines
+    /// the last line.
     pub async fn lines(
         &self,
         job: &Job,
@@ -295,7 +296,7 @@ impl Replica {
     }
 }
 
-/// The lines from `first` on, up to the first gap.
+/// Decodes consecutive lines from `first` up to the first gap.
 fn unpacked(
     batches: Vec<(u64, Vec<u8>)>,
     first: u64,
@@ -318,11 +319,11 @@ fn unpacked(
     Ok(found)
 }
 
-/// What a peer has of the output of a job.
+/// The output of a job that was fetched from peers.
 pub(crate) struct Fetched {
-    /// Batches with their first lines, from the wanted line on.
+    /// The batches from the requested line on, each with its first line number.
     pub(crate) batches: Vec<(u64, Vec<u8>)>,
-    /// Without batches: the next line that some peer has.
+    /// If there are no batches, the next line number that any peer has.
     pub(crate) next: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! How jobs stand that somebody has heard of, wherever their records are.
+//! Looks up the current status of jobs by ID, in the state or in history.
 
 use stint_core::{Job, JobId, Status};
 
@@ -8,8 +8,8 @@ use crate::replica::Replica;
 use crate::requests::read::decoded;
 
 impl Replica {
-    /// The status of each of these jobs, or of the last that retries it; `None` of those that are not kept.
-    /// As this replica knows it: after [`Self::barrier`] that is linearizable.
+    /// Returns the status of each job or of its latest retry, or `None` for a job that no longer exists. This
+    /// reads local data, and is linearizable after [`Self::barrier`].
     pub async fn standings(&self, jobs: Vec<Option<JobId>>) -> Result<Vec<Option<Status>>, Error> {
         let mut standings = vec![None; jobs.len()];
         let named = (0..).zip(jobs).filter_map(|(of, job)| Some((of, job?)));
@@ -29,8 +29,8 @@ impl Replica {
         Ok(standings)
     }
 
-    /// What `look` says of each of these jobs that is kept, live or over; it is given the number that came
-    /// with the id. One record of history is in memory at a time. After [`Self::barrier`] it is linearizable.
+    /// Maps each existing job, unfinished or finished, with a closure that also gets the number paired with
+    /// its ID. Only one history record is in memory at a time. This is linearizable after [`Self::barrier`].
     pub async fn look_at_jobs<T: Send + 'static>(
         &self,
         jobs: Vec<(usize, JobId)>,

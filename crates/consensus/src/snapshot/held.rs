@@ -1,5 +1,5 @@
-//! What stays in the log for those who are sent a snapshot: all that is written behind it meanwhile. Who has
-//! taken a snapshot and finds that purged needs another one, and so on for ever.
+//! Retains the log entries after a snapshot while a follower receives it. If they were purged, the follower
+//! would need another snapshot, and might never catch up.
 
 use std::collections::BTreeMap;
 
@@ -8,35 +8,35 @@ use tokio::time::Instant;
 
 use crate::limits::{HELD_BYTES_MAX, HELD_PATIENCE};
 
-/// The peers that entries are held for.
+/// The log retention holds, by peer.
 #[derive(Default)]
 pub(crate) struct Held(Mutex<BTreeMap<u64, Hold>>);
 
-/// What one peer needs.
+/// The entries that one peer still needs.
 struct Hold {
-    /// The last entry that it has, or that is in what it is being sent.
+    /// The last index in the peer's log, or in the snapshot that it is receiving.
     has: u64,
-    /// When it was last seen to go on, or a snapshot on its way to it.
+    /// When the peer last made progress.
     seen: Instant,
     /// When the snapshot transfer began, while it is under way.
     sent_since: Option<Instant>,
-    /// The bytes of entries that had been applied when the hold began; unknown until the first look.
+    /// The applied byte count when the hold began; `None` until the first check.
     from_bytes: Option<u64>,
 }
 
-/// How the log and the followers are now.
+/// The current progress of the log and the followers.
 pub(crate) struct Now<'a> {
-    /// The last entry that each follower is known to have.
+    /// The matched index of each follower.
     pub(crate) matched: &'a BTreeMap<u64, u64>,
-    /// A follower that lacks no entry behind this one needs nothing held.
+    /// The index at which a follower counts as caught up and needs no hold.
     pub(crate) near: u64,
-    /// Bytes of all entries that were applied.
+    /// The total size of all applied entries.
     pub(crate) bytes: u64,
-    /// What is free on the disk.
+    /// The free disk space.
     pub(crate) free_bytes: u64,
 }
 
-/// A snapshot is on its way for as long as this is there.
+/// A guard that marks a snapshot transfer as in progress.
 pub(crate) struct Sent<'a>(&'a Held, u64);
 
 impl Drop for Sent<'_> {
@@ -48,7 +48,7 @@ impl Drop for Sent<'_> {
 }
 
 impl Held {
-    /// A peer is sent the snapshot that ends with this entry.
+    /// Starts a hold for a peer that is sent the snapshot ending at `index`.
     pub(crate) fn begin(&self, peer: u64, index: u64) -> Sent<'_> {
         let now = Instant::now();
         let hold = Hold { has: index, seen: now, sent_since: Some(now), from_bytes: None };
@@ -63,8 +63,8 @@ impl Held {
         }
     }
 
-    /// The entry behind which the log has to stay whole. Lets go of what is held for a peer that has caught
-    /// up or does not go on, and of what takes too much room.
+    /// Returns the index after which nothing may be purged. Releases the holds of peers that have caught up
+    /// or stalled, and holds that take too much space.
     pub(crate) fn look(&self, now: &Now<'_>) -> Option<u64> {
         let mut holds = self.0.lock();
         holds.retain(|peer, hold| {
@@ -76,7 +76,11 @@ impl Held {
             let fits = bytes <= HELD_BYTES_MAX.min(now.free_bytes / 2);
             if !fits {
                 let peer = format!("{peer:012x}");
-                tracing::warn!(peer, bytes, "the log keeps no more for a replica that catches up");
+                tracing::warn!(
+                    peer,
+                    bytes,
+                    "no longer retaining log entries for a lagging replica"
+                );
             }
             // Installing a snapshot shows no progress, and may take as long as its transfer did.
             let install = hold.sent_since.map(|since| hold.seen.duration_since(since));
@@ -100,14 +104,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_behind_a_snapshot_stays_until_its_receiver_has_caught_up() {
+    fn entries_are_held_until_the_follower_catches_up() {
         let held = Held::default();
         let sent = held.begin(7, 1_000);
-        assert_eq!(look(&held, 0, 50_000, 0, FREE), Some(1_000), "while it is sent");
+        assert_eq!(look(&held, 0, 50_000, 0, FREE), Some(1_000), "during the transfer");
         drop(sent);
-        assert_eq!(look(&held, 0, 90_000, 1 << 20, FREE), Some(1_000), "when it has come");
-        assert_eq!(look(&held, 40_000, 95_000, 1 << 20, FREE), Some(40_000), "as it goes on");
-        assert_eq!(look(&held, 95_000, 95_000, 1 << 20, FREE), None, "when it is there");
+        assert_eq!(look(&held, 0, 90_000, 1 << 20, FREE), Some(1_000), "after the transfer");
+        assert_eq!(look(&held, 40_000, 95_000, 1 << 20, FREE), Some(40_000), "while catching up");
+        assert_eq!(look(&held, 95_000, 95_000, 1 << 20, FREE), None, "after catching up");
     }
 
     #[test]
@@ -128,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_is_bounded_by_bytes_and_by_what_is_free() {
+    fn a_hold_is_limited_by_size_and_free_space() {
         for (bytes, free) in [(HELD_BYTES_MAX + 1, FREE), (1 << 20, 1 << 20)] {
             let held = Held::default();
             let _sent = held.begin(7, 1_000);

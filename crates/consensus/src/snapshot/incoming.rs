@@ -1,4 +1,4 @@
-//! Snapshots that come in: written beside what is here, and checked as a whole.
+//! Receives a snapshot next to the current state, and verifies it before it is installed.
 
 use futures_util::{Stream, StreamExt as _};
 use parking_lot::Mutex;
@@ -12,16 +12,16 @@ use tonic::Status;
 use crate::blocking::discard;
 use crate::limits::{SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT};
 
-/// The snapshots that come in, of which one does at a time.
+/// The receiver of snapshots, which allows one transfer at a time.
 pub(crate) struct Incoming {
-    /// Held by the one that does.
+    /// Held by the active transfer.
     turn: Semaphore,
-    /// Rung to end the one that does: its connection is dead, or another one is wanted.
+    /// Signals the active transfer to abort, because its connection is dead or a new transfer has arrived.
     interrupts: watch::Sender<u64>,
     partial: Mutex<Option<Partial>>,
 }
 
-/// What has come of a snapshot whose connection was cut.
+/// The received part of an interrupted transfer.
 struct Partial {
     transfer: u64,
     writer: SnapshotWriter,
@@ -37,11 +37,12 @@ impl Incoming {
     async fn turn(&self) -> Result<tokio::sync::SemaphorePermit<'_>, Status> {
         self.interrupts.send_modify(|count| *count += 1);
         let turn = timeout(SNAPSHOT_TURN_TIMEOUT, self.turn.acquire()).await;
-        let turn = turn.map_err(|_| Status::unavailable("another snapshot is coming in"))?;
+        let turn =
+            turn.map_err(|_| Status::unavailable("another snapshot transfer is in progress"))?;
         turn.map_err(|_| Status::unavailable("this replica is shutting down"))
     }
 
-    /// The frame with which this transfer can go on; 0 if it has to begin.
+    /// Returns the frame from which `transfer` can resume, or 0 if it must restart.
     pub(crate) async fn place(&self, transfer: u64) -> Result<u32, Status> {
         let _turn = self.turn().await?;
         let partial = self.partial.lock();
@@ -49,15 +50,15 @@ impl Incoming {
         Ok(partial.map_or(0, |partial| partial.writer.frames()))
     }
 
-    /// Forgets what was kept for too long.
+    /// Discards an interrupted transfer that has expired.
     pub(crate) fn expire(&self) {
         let is_old = |partial: &mut Partial| partial.since.elapsed() >= SNAPSHOT_KEPT;
         let expired = self.partial.lock().take_if(is_old);
         discard(expired);
     }
 
-    /// Writes the frames of a peer's snapshot beside our own state, and checks the whole. What its head
-    /// says is judged before more of it is received.
+    /// Writes a peer's snapshot next to the local state and verifies it. The callback validates the
+    /// checkpoint header before any further frame is read.
     pub(crate) async fn receive(
         &self,
         store: &StateStore,
@@ -72,11 +73,11 @@ impl Incoming {
             Some(former) if from > 0 => {
                 if former.transfer != transfer || former.writer.frames() != from {
                     discard(Some(former));
-                    return Err(Status::aborted("the snapshot cannot go on there"));
+                    return Err(Status::aborted("cannot resume the snapshot at that frame"));
                 }
                 former.writer
             }
-            None if from > 0 => return Err(Status::aborted("nothing of this snapshot is here")),
+            None if from > 0 => return Err(Status::aborted("no partial snapshot to resume")),
             former => {
                 discard(former);
                 let store = store.clone();
@@ -87,7 +88,7 @@ impl Incoming {
         loop {
             let next = tokio::select! {
                 next = frames.next() => next,
-                _ = interrupts.changed() => Some(Err(Status::aborted("another one is wanted"))),
+                _ = interrupts.changed() => Some(Err(Status::aborted("superseded by another transfer"))),
             };
             match next {
                 Some(Ok(frame)) => {
@@ -107,7 +108,9 @@ impl Incoming {
                     let since = Instant::now();
                     *self.partial.lock() = Some(Partial { transfer, writer, since });
                     let why = end.and_then(Result::err);
-                    return Err(why.unwrap_or_else(|| Status::aborted("it is cut short")));
+                    return Err(
+                        why.unwrap_or_else(|| Status::aborted("the snapshot stream ended early"))
+                    );
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Snapshots that leave: read from disk frame by frame, as fast as they may go.
+//! Sends a snapshot from disk frame by frame, with a rate limit.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,21 +19,21 @@ use crate::limits::{
     SNAPSHOT_FRAME_TIMEOUT, SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT, SNAPSHOT_WINDOW_BYTES,
 };
 
-/// A snapshot that is being sent to a peer, or was when the connection was cut.
+/// An active or interrupted snapshot transfer to a peer.
 pub(crate) struct Sending {
-    /// Drawn for it: by this the receiver knows it again.
+    /// The random ID by which the receiver recognizes a resumed transfer.
     pub(crate) transfer: u64,
     reader: SnapshotReader,
-    /// The number of the next frame that is read.
+    /// The number of the next frame to read.
     next: u32,
-    /// The frames before it that may not have arrived.
+    /// The most recent frames, kept for retransmission.
     recent: VecDeque<Bytes>,
     recent_bytes: usize,
 }
 
 impl Sending {
-    /// The snapshot of this replica, from its beginning, under a number drawn for it; `None` if there
-    /// is none.
+    /// Opens the local snapshot for a new transfer with the given ID. Returns `None` if there is no
+    /// checkpoint.
     pub(crate) fn begin(
         store: &StateStore,
         transfer: u64,
@@ -43,24 +43,24 @@ impl Sending {
         Ok(reader.map(|reader| Self { transfer, reader, next: 0, recent, recent_bytes: 0 }))
     }
 
-    /// The checkpoint that it holds.
+    /// Returns the log index of the snapshot's checkpoint.
     pub(crate) fn index(&self) -> u64 {
         self.reader.checkpoint().index
     }
 
-    /// Whether it can go on with this frame.
+    /// Returns whether the transfer can resume at `frame`.
     pub(crate) fn has(&self, frame: u32) -> bool {
         let kept = u32::try_from(self.recent.len()).unwrap_or(u32::MAX);
         frame <= self.next && frame >= self.next - kept
     }
 
-    /// The frames that are kept, from this number on.
+    /// Returns the buffered frames from number `from` on.
     fn again(&self, from: u32) -> Vec<Bytes> {
         let count = usize::try_from(self.next.saturating_sub(from)).unwrap_or(usize::MAX);
         self.recent.iter().skip(self.recent.len().saturating_sub(count)).cloned().collect()
     }
 
-    /// The next frame, which is kept for a while.
+    /// Reads the next frame, and buffers it for retransmission.
     fn read(&mut self) -> Result<Option<Bytes>, stint_storage::Error> {
         failpoint!("consensus::snapshot::send")?;
         let Some(frame) = self.reader.next_frame()? else { return Ok(None) };
@@ -77,12 +77,12 @@ impl Sending {
     }
 }
 
-/// How snapshots leave: how fast, and those whose sending was cut off, by peer.
+/// The rate limit and the interrupted transfers of outgoing snapshots.
 pub(crate) struct Outgoing {
-    /// To one peer, at most.
+    /// The rate limit for each peer.
     bytes_per_second: u64,
     kept: Mutex<BTreeMap<u64, (Instant, Sending)>>,
-    /// Those who send or have sent, by peer: what they were sending is kept when they have ended.
+    /// The latest sender task for each peer. A task stores its transfer in `kept` when it ends.
     senders: Mutex<BTreeMap<u64, JoinHandle<()>>>,
 }
 
@@ -91,13 +91,13 @@ impl Outgoing {
         Self { bytes_per_second, kept: Mutex::default(), senders: Mutex::default() }
     }
 
-    /// As fast, for one that nobody goes on with.
+    /// Returns a separate instance with the same rate limit, for a transfer that is never resumed.
     pub(crate) fn apart(&self) -> Self {
         Self::new(self.bytes_per_second)
     }
 
-    /// What was being sent to this peer, if it is this checkpoint. Whoever was sending it may not have
-    /// heard yet that nobody takes it any more.
+    /// Takes the interrupted transfer to `peer`, if it is for the checkpoint at `index`. First waits for the
+    /// previous sender task, which may not have noticed the interruption yet.
     pub(crate) async fn take(&self, peer: u64, index: u64) -> Option<Sending> {
         let sender = self.senders.lock().remove(&peer);
         if let Some(sender) = sender {
@@ -111,19 +111,19 @@ impl Outgoing {
         None
     }
 
-    /// Keeps what goes on when the peer is reached again.
+    /// Stores a transfer so that it can resume when the peer is reachable again.
     pub(crate) fn keep(&self, peer: u64, sending: Sending) {
         let previous = self.kept.lock().insert(peer, (Instant::now(), sending));
         discard(previous);
     }
 
-    /// It has arrived.
+    /// Discards a completed transfer.
     pub(crate) fn forget(&self, peer: u64) {
         let sent = self.kept.lock().remove(&peer);
         discard(sent);
     }
 
-    /// Forgets what was kept for too long: each holds room on the disk.
+    /// Discards expired transfers, since each one pins disk space.
     pub(crate) fn expire(&self) {
         let is_old =
             |_: &u64, (since, _): &mut (Instant, Sending)| since.elapsed() >= SNAPSHOT_KEPT;
@@ -132,8 +132,8 @@ impl Outgoing {
     }
 }
 
-/// The frames of a snapshot from this number on, each read when the peer has room for it, and not
-/// faster than the bound. What was not sent to the end is kept in `outgoing`.
+/// Streams a snapshot from frame `from`, with backpressure and a rate limit. An unfinished transfer is stored
+/// in `outgoing`.
 pub(crate) fn frames(
     mut sending: Sending,
     (peer, from): (u64, u32),
@@ -152,7 +152,7 @@ pub(crate) fn frames(
             is_going = is_going && send(&sender, pb::SnapshotFrame { header: None, data }).await;
         }
         while is_going {
-            // A stream that ends early lacks its last frame, and the receiver refuses it.
+            // After a read error the stream lacks its final frame, so the receiver rejects it.
             let reading = crate::blocking::blocking(move || {
                 let read = sending.read();
                 (sending, read)
@@ -160,7 +160,7 @@ pub(crate) fn frames(
             let read;
             (sending, read) = match reading.await {
                 Ok(done) => done,
-                Err(error) => return tracing::error!(%error, "the snapshot cannot be read"),
+                Err(error) => return tracing::error!(%error, "cannot read the snapshot"),
             };
             match read {
                 Ok(Some(data)) => {
@@ -171,10 +171,10 @@ pub(crate) fn frames(
                     is_going = send(&sender, pb::SnapshotFrame { header: None, data }).await;
                 }
                 Ok(None) => break,
-                Err(error) => return tracing::error!(%error, "the snapshot cannot be read"),
+                Err(error) => return tracing::error!(%error, "cannot read the snapshot"),
             }
         }
-        // Before the stream ends: whoever hears of its end forgets this again.
+        // Store the transfer before closing the stream, because the caller discards it after the stream ends.
         outgoing.keep(peer, sending);
         drop(sender);
     });
@@ -182,12 +182,12 @@ pub(crate) fn frames(
     tokio_stream::wrappers::ReceiverStream::new(receiver)
 }
 
-/// Whether somebody takes it, in time.
+/// Sends a frame, and returns whether it was accepted in time.
 async fn send(sender: &Sender<pb::SnapshotFrame>, frame: pb::SnapshotFrame) -> bool {
     sender.send_timeout(frame, SNAPSHOT_FRAME_TIMEOUT).await.is_ok()
 }
 
-/// A bound on bytes by time.
+/// A byte rate limiter.
 pub(super) struct Pace {
     began: Instant,
     bytes: u64,
@@ -199,7 +199,7 @@ impl Pace {
         Self { began: Instant::now(), bytes: 0, bytes_per_second }
     }
 
-    /// How long to wait before so many more bytes.
+    /// Returns how long to wait before sending `bytes` more.
     pub(super) fn pause(&mut self, bytes: usize) -> Duration {
         let due_ms = self.bytes.saturating_mul(1_000) / self.bytes_per_second.max(1);
         self.bytes += u64::try_from(bytes).unwrap_or(u64::MAX);

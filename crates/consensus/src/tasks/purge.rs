@@ -1,5 +1,5 @@
-//! The log is cut behind a checkpoint: not sooner than followers can do without, and not later than its
-//! bytes allow, however large its entries are.
+//! Purges the log up to the last checkpoint. It retains enough entries for lagging followers, but bounds
+//! their total size however large they are.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,18 +10,18 @@ use crate::inner::Inner;
 use crate::limits::{BYTES_KEPT_STEPS, PURGE_ENTRIES_MAX};
 use crate::snapshot::held::Now;
 
-/// When to cut the log, and where. openraft would do it by the number of entries alone.
+/// Decides when and where to purge. openraft's own policy would count only entries, not bytes.
 pub(crate) struct Purge {
     keep: Keep,
     cut: Cut,
 }
 
-/// The log as Raft has it, by the indexes of entries.
+/// The log indexes from the Raft metrics.
 struct Marks {
     checkpoint: u64,
     purged: u64,
     last: u64,
-    /// What each follower is known to have.
+    /// The matched index of each follower.
     matched: BTreeMap<u64, u64>,
 }
 
@@ -44,12 +44,12 @@ impl Purge {
         Self { keep, cut: Cut::new(keep.bytes) }
     }
 
-    /// Has Raft forget what a checkpoint contains and nobody is to need.
+    /// Asks Raft to purge the entries that a checkpoint covers and that no follower should need.
     pub(crate) async fn look(&mut self, inner: &Inner) {
         let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
         self.cut.note(applied, inner.applied.bytes());
         let marks = Marks::of(inner);
-        // A test cannot wait for so many bytes.
+        // Tests force a purge with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::purge").is_err();
         let place = if is_wanted { applied } else { self.place(&marks, inner.applied.bytes()) };
         let held = self.held(inner, &marks).unwrap_or(u64::MAX);
@@ -57,20 +57,20 @@ impl Purge {
         if upto > marks.purged
             && let Err(error) = inner.raft.trigger().purge_log(upto).await
         {
-            tracing::debug!(%error, "the log is not cut: Raft has stopped");
+            tracing::debug!(%error, "cannot purge the log: Raft has stopped");
         }
     }
 
-    /// The last entry that need not stay, by the number and by the bytes of those that do.
+    /// Returns the last index that the count and size limits allow to purge.
     fn place(&mut self, marks: &Marks, bytes: u64) -> u64 {
         let by_count = marks.checkpoint.saturating_sub(self.keep.entries);
-        // Cut off in few pieces, but none larger than what is to stay.
+        // Purge in large steps, but no larger than the retained count.
         let step = self.keep.entries.clamp(1, PURGE_ENTRIES_MAX);
         let by_count = Some(by_count).filter(|place| *place >= marks.purged + step);
         by_count.max(self.cut.place(bytes)).unwrap_or(0)
     }
 
-    /// The entry behind which all is held for those who are sent a snapshot.
+    /// Returns the index after which entries are held for followers that receive a snapshot.
     fn held(&self, inner: &Inner, marks: &Marks) -> Option<u64> {
         let now = Now {
             matched: &marks.matched,
@@ -82,10 +82,10 @@ impl Purge {
     }
 }
 
-/// Where the log may be cut so that about so many bytes of entries stay.
+/// Finds the purge index that retains about `keep` bytes of entries.
 struct Cut {
     keep: u64,
-    /// An entry and the bytes applied up to it, some way apart, the oldest first.
+    /// Sampled pairs of an index and the bytes applied up to it, oldest first.
     places: VecDeque<(u64, u64)>,
 }
 
@@ -94,7 +94,7 @@ impl Cut {
         Self { keep, places: VecDeque::new() }
     }
 
-    /// Takes note of how many bytes were applied up to an entry.
+    /// Records the number of bytes applied up to `index`.
     fn note(&mut self, index: u64, bytes: u64) {
         let step = self.keep / BYTES_KEPT_STEPS;
         if self.places.back().is_none_or(|(_, last)| bytes - last >= step.max(1)) {
@@ -102,7 +102,7 @@ impl Cut {
         }
     }
 
-    /// The last entry noted behind which there are enough bytes; forgets those before it.
+    /// Returns the newest sampled index with enough bytes after it, and drops older samples.
     fn place(&mut self, bytes: u64) -> Option<u64> {
         let enough = |at: &(u64, u64)| bytes - at.1 >= self.keep;
         while self.places.get(1).is_some_and(enough) {
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_log_is_cut_where_enough_bytes_stay_and_few_places_are_remembered() {
+    fn purging_retains_enough_bytes_with_few_samples() {
         let mut cut = Cut::new(6_400);
         for index in 0..100_000 {
             let bytes = index * 10;
@@ -127,9 +127,9 @@ mod tests {
                     let stays = (index - place) * 10;
                     assert!((6_400..6_700).contains(&stays), "{stays} bytes stay at {index}");
                 }
-                None => assert!(bytes < 6_400, "no place at {index}"),
+                None => assert!(bytes < 6_400, "no purge index at {index}"),
             }
-            assert!(cut.places.len() <= 70, "{} places", cut.places.len());
+            assert!(cut.places.len() <= 70, "{} samples", cut.places.len());
         }
     }
 }

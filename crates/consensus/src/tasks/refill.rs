@@ -1,8 +1,8 @@
-//! Output that this replica has lost, or never had, is fetched from its peers in the background.
+//! Fetches lost or never received output from peers in the background.
 //!
-//! Missing is: all of a period that storage has reported as lost, and, after a received snapshot
-//! (which brings history but not output), any line of any job; that it is so is noted on disk until
-//! all is here. Until a line is here, a read of it asks the peers too, so nothing waits for this.
+//! Output can be missing for a whole period that storage reports as lost. It can also be missing for any job
+//! after a snapshot install, since snapshots carry history but no output; a persistent flag records that
+//! until all output is back. Reads fetch missing lines from peers on demand, so nothing waits for this task.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::limits::{
 };
 use crate::requests::read::decoded;
 
-/// Which jobs may lack lines.
+/// The jobs that may be missing output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Suspects {
     All,
@@ -41,7 +41,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut has_jumped = match missing::is_marked(&inner.applied.store().log) {
         Ok(is_marked) => is_marked,
         Err(error) => {
-            tracing::warn!(%error, "whether output is to be fetched cannot be read: it may be");
+            tracing::warn!(%error, "cannot read the missing output flag; assuming that it is set");
             true
         }
     };
@@ -61,7 +61,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             continue;
         }
         if has_jumped && let Err(error) = inner.suspect_all().await {
-            tracing::warn!(%error, "lines of jobs that are gone may stay");
+            tracing::warn!(%error, "cannot schedule a sweep of orphaned output");
         }
         let suspects = if has_jumped { Suspects::All } else { Suspects::OfPeriods(lost.clone()) };
         match inner.refill(&suspects).await {
@@ -74,14 +74,14 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                     inner.all_here();
                 }
             }
-            Err(error) => tracing::warn!(%error, "missing output could not be looked for"),
+            Err(error) => tracing::warn!(%error, "cannot scan for missing output"),
         }
         pause = (2 * pause).min(REFILL_INTERVAL_MAX);
     }
 }
 
-/// The next records of history, and the place of the last of them; no place at the end. Records may
-/// be large, so that it is their bytes that bound how many.
+/// Reads the next history records and returns them with the last key, which is `None` at the end. Records can
+/// be large, so the batch is limited in bytes.
 fn records(
     state: &StateStore,
     after: Option<Key>,
@@ -92,7 +92,7 @@ fn records(
             break;
         }
         last = Some(key);
-        // It may have been removed since its key was read.
+        // The record may have been removed since its key was read.
         let Some(body) = state.get(&key.id)? else { continue };
         bytes += body.len();
         bodies.push(body);
@@ -101,7 +101,8 @@ fn records(
 }
 
 impl Inner {
-    /// A received snapshot says which jobs there are, and not of which others lines are here.
+    /// Schedules a sweep of all periods. A snapshot does not list the removed jobs whose output is still
+    /// here.
     async fn suspect_all(&self) -> Result<(), Error> {
         let store = self.applied.store();
         let (state, output) = (store.state.clone(), store.output.clone());
@@ -110,7 +111,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Goes through all jobs, live and over. Answers the periods of those that still lack lines.
+    /// Refills all unfinished and finished jobs. Returns the periods that are still missing lines.
     async fn refill(&self, suspects: &Suspects) -> Result<BTreeSet<u32>, Error> {
         let mut incomplete = BTreeSet::new();
         let live: Vec<Arc<Job>> = {
@@ -138,7 +139,7 @@ impl Inner {
         }
     }
 
-    /// Fetches every line of the job that is not here.
+    /// Fetches every missing line of a job.
     async fn refill_job(&self, job: &Job, incomplete: &mut BTreeSet<u32>) -> Result<(), Error> {
         let (period, id) = (job.created_at.day(), job.id.to_bytes());
         let mut next = 0;
@@ -152,7 +153,7 @@ impl Inner {
                 continue;
             }
             let fetched = self.fetch_output(period, id, next).await;
-            // What was fetched is here now, or could not be kept.
+            // Check whether the fetched lines were stored.
             let output = self.applied.store().output.clone();
             let (is_here, next_here) = self
                 .blocking(move || {
@@ -164,7 +165,7 @@ impl Inner {
                 continue;
             }
             incomplete.insert(period);
-            // Behind what nobody has there may be more.
+            // No replica has this line, but later lines may exist.
             let behind = [next_here, fetched.next].into_iter().flatten().min();
             match behind.filter(|behind| *behind > next) {
                 Some(behind) => next = behind,
@@ -176,14 +177,14 @@ impl Inner {
 
     fn all_here(&self) {
         if let Err(error) = missing::unmark(&self.applied.store().log) {
-            tracing::warn!(%error, "it cannot be noted that all output is here");
+            tracing::warn!(%error, "cannot clear the missing output flag");
         }
     }
 
     fn whole_again(&self, period: u32) {
         match self.applied.store().output.recovered(period) {
-            Ok(()) => tracing::info!(period, "lost output is here again"),
-            Err(error) => tracing::warn!(period, %error, "a loss could not be forgotten"),
+            Ok(()) => tracing::info!(period, "recovered lost output"),
+            Err(error) => tracing::warn!(period, %error, "cannot clear an output loss record"),
         }
     }
 }

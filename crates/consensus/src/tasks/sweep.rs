@@ -1,8 +1,8 @@
-//! What compaction leaves behind is removed in the background, by each replica for itself: lines of
-//! jobs that are gone, and the room of their records.
+//! Reclaims space after compaction: the output of removed jobs, and the free pages of their records. Each
+//! replica does this independently in the background.
 //!
-//! None of it is in the log: a job whose record is gone has no lines for anybody who asks. So a
-//! replica may take its time, and one that crashes in between begins again.
+//! Sweeping is not replicated, because a job's output is unreachable once its record is gone. A replica can
+//! therefore take its time, and starts over after a crash.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
         quiet(&inner.applied).await;
         if let Err(error) = inner.sweep().await {
-            tracing::warn!(%error, "the room of compacted jobs does not come back yet");
+            tracing::warn!(%error, "cannot reclaim the space of compacted jobs");
         }
         tokio::select! {
             () = inner.applied.compacted.notified() => {}
@@ -30,8 +30,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     }
 }
 
-/// Waits until nothing has been compacted for a while: a period is written anew once for all of a
-/// compaction, and not for each of its steps.
+/// Waits for compaction to go idle, so that a period is rewritten once and not after every step.
 async fn quiet(applied: &Applied) {
     let end = Instant::now() + SWEEP_DELAY_MAX;
     loop {
@@ -62,7 +61,7 @@ fn sweep_period(applied: &Applied, gone: Gone) -> Result<(), StorageError> {
     let swept = applied.store().output.sweep(gone, gone.period < today, |jobs| {
         if applied.failure.is_stopping() { Ok(None) } else { are_kept(applied, jobs).map(Some) }
     })?;
-    tracing::info!(period = gone.period, ?swept, "lines of jobs that are gone");
+    tracing::info!(period = gone.period, ?swept, "swept the output of removed jobs");
     let is_anew = match swept {
         Swept::Deleted(_) => false,
         Swept::Anew(_) | Swept::Gone => true,
@@ -71,8 +70,8 @@ fn sweep_period(applied: &Applied, gone: Gone) -> Result<(), StorageError> {
     applied.store().state.swept(gone, is_anew)
 }
 
-/// Which of these jobs are live, on their way into history, or there. In this order: a job is always
-/// in at least one of the places.
+/// Returns which jobs still exist. Checks the state and the write buffer before history, so that a job that
+/// moves in between is found in at least one place.
 fn are_kept(applied: &Applied, jobs: &[[u8; 16]]) -> Result<Vec<bool>, StorageError> {
     let are_live: Vec<_> = {
         let view = applied.read();
@@ -83,7 +82,7 @@ fn are_kept(applied: &Applied, jobs: &[[u8; 16]]) -> Result<Vec<bool>, StorageEr
     Ok(are_live.into_iter().zip(are_listed).map(|(live, listed)| live || listed).collect())
 }
 
-/// Writes the state file anew, if half of it or more is the room of removed records.
+/// Rewrites the state file if removed records account for at least half of it.
 fn shrink(applied: &Applied) -> Result<(), StorageError> {
     let state = &applied.store().state;
     let (kept, free) = state.slack()?;
@@ -91,6 +90,6 @@ fn shrink(applied: &Applied) -> Result<(), StorageError> {
         return Ok(());
     }
     let is_done = state.shrink(|| !applied.failure.is_stopping())?;
-    tracing::info!(kept, free, is_done, "the state file was written anew");
+    tracing::info!(kept, free, is_done, "rewrote the state file");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What only the leader does by itself: the passing of time, ticks of crons, the end of leases.
+//! The leader's timers: advances log time, fires cron ticks and expires leases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,16 +15,16 @@ use crate::limits::{DISCONNECTED_CHECK, DISCONNECTED_CHECK_FOLLOWER, DUE_LOOK, L
 mod crons;
 mod disconnected;
 
-/// The last renewal of each live worker, and when this leader saw it first, on its own clock. By id.
+/// The latest renewal of each live worker, and when this leader first saw it, sorted by worker ID.
 type Seen = Vec<((WorkerId, Epoch, u64), Instant)>;
 
-/// What a leader knows of leases, and when it looks again.
+/// The leader's lease timers.
 struct Leases {
     seen: Seen,
     looked: Instant,
-    /// The last entry that was applied before it looked.
+    /// The applied index at the last check.
     applied: Option<u64>,
-    /// When the first of those that it knows may be over.
+    /// The earliest time at which a known lease can expire.
     end: Option<Instant>,
 }
 
@@ -39,16 +39,15 @@ impl Leases {
         (self.applied, self.end) = (None, None);
     }
 
-    /// When to look: soon after anything was applied, which may be a renewal, and otherwise when a lease
-    /// may be over.
+    /// Returns when to check next: soon after any new entry, which may be a renewal, and otherwise at the
+    /// earliest expiry.
     fn next_look(&self, applied: Option<u64>) -> Option<Instant> {
         if applied == self.applied { self.end } else { Some(self.looked + LEASE_LOOK) }
     }
 }
 
-/// Runs until the replica stops. While this replica does not lead, or hears of too few
-/// others to do so, it forgets what it has seen:
-/// a new leader grants every worker a full lease.
+/// Runs until shutdown. The lease timers are reset while this replica is not a leader with a quorum, so a new
+/// leader grants every worker a full lease.
 pub(crate) async fn run(inner: Arc<Inner>) {
     let mut leases = Leases::new();
     let mut invalid = crons::InvalidSchedules::new();
@@ -86,22 +85,21 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            // What was applied may be due sooner than all that was known.
+            // A new entry may have an earlier deadline.
             changed = progress.changed(), if leads => if changed.is_err() { return },
             changed = server.changed() => if changed.is_err() { return },
         }
     }
 }
 
-/// Proposes that time has passed, if something is due; says how long to look away at most.
+/// Proposes a `Tick` if a deadline has passed. Returns the longest time to sleep.
 async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration {
     let (due, cron_due, reached) = {
         let view = inner.applied.read();
         (view.state.next_deadline(), view.state.next_cron_due(), view.state.now())
     };
     let Some(now) = inner.clock.now() else { return LEASE_LOOK };
-    // Where most clocks went back, the log's time has not: what it has reached is due, and does not
-    // wait for the clocks.
+    // If a majority of clocks went back, log time did not. Deadlines that it has reached are due now.
     let now = now.max(reached);
     let mut most = DUE_LOOK;
     if cron_due.is_some_and(|due| due <= now) {
@@ -116,7 +114,7 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
                 return LEASE_LOOK;
             }
             if let Err(error) = inner.propose(Command::Tick, None).await {
-                tracing::warn!(%error, "time could not be proposed");
+                tracing::warn!(%error, "cannot propose a tick");
                 return LEASE_LOOK;
             }
             Duration::from_millis(1)
@@ -129,7 +127,7 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
     }
 }
 
-/// Proposes the end of leases that are over; when the next of the others may be.
+/// Proposes the expiry of overdue leases. Returns the earliest time at which another can expire.
 async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
     let now = Instant::now();
     let mut over = Vec::new();
@@ -146,14 +144,14 @@ async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
             seen.push((last, since));
             if since + lease <= now {
                 over.push(last);
-                // Unless it is over now, which is worth another try.
+                // Check again soon, in case the proposal fails.
                 ends.push(now + LEASE_LOOK);
             } else {
                 ends.push(since + lease);
             }
         }
     }
-    // A cut network ends hundreds of leases at once, and ticks wait meanwhile.
+    // A partition can expire hundreds of leases at once, and ticks wait meanwhile, so propose concurrently.
     join_all(over.into_iter().map(|lease| end(inner, lease))).await;
     ends.into_iter().min()
 }
@@ -162,10 +160,10 @@ async fn end(inner: &Inner, (worker, epoch, renewal): (WorkerId, Epoch, u64)) {
     if failpoint!("consensus::ticker::expire").is_err() {
         return;
     }
-    tracing::warn!(%worker, %epoch, "no renewal: the worker's lease is over");
+    tracing::warn!(%worker, %epoch, "the worker's lease expired without a renewal");
     match inner.propose(Command::Expire { worker, epoch, renewal }, None).await {
         Ok(Ok(_)) => {}
-        Ok(Err(refusal)) => tracing::info!(%refusal, "an expiry was void"),
-        Err(error) => tracing::warn!(%error, "an expiry could not be proposed"),
+        Ok(Err(refusal)) => tracing::info!(%refusal, "the lease expiry no longer applies"),
+        Err(error) => tracing::warn!(%error, "cannot propose a lease expiry"),
     }
 }

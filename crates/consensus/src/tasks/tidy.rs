@@ -1,4 +1,4 @@
-//! What a replica's files take, and the room that it holds: looked at now and then, in the background.
+//! Periodically measures disk usage and restores the reserve file.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         looks.tick().await;
         let applied = Arc::clone(&inner.applied);
         if let Err(error) = inner.blocking(move || tidy(&applied)).await {
-            tracing::warn!(%error, "the room on the disk is not looked after");
+            tracing::warn!(%error, "cannot measure disk usage or reserve space");
         }
     }
 }

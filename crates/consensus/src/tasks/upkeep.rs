@@ -1,4 +1,5 @@
-//! A replica looks after its disk: a leader without room gives way, and what is not needed goes.
+//! Disk maintenance: transfers leadership away from a full or slow disk, triggers checkpoints and purges the
+//! log.
 
 use std::sync::Arc;
 
@@ -32,41 +33,41 @@ pub(crate) async fn run(inner: Arc<Inner>, keep: Keep) {
         if let Some(slow) = &is_slow
             && !is_recent
         {
-            tracing::warn!(slow, "what is written waits");
+            tracing::warn!(slow, "log writes are stalled");
         }
         // Another leader helps only if its disk is faster. Replicas may share a disk, or the same load.
         slow_at = is_slow.map(|_| slow_at.unwrap_or_else(|| inner.metrics().last_log_index));
         let is_slowest = slow_at.is_some_and(|index| inner.next_leader_has(index));
         if !is_recent && inner.raft.is_leader() && (is_full || is_slowest) {
-            tracing::warn!(is_full, "the disk does not keep up: another replica shall lead");
+            tracing::warn!(is_full, "transferring leadership: the disk is full or slow");
             inner.hand_over().await;
             handed_over = Some(Instant::now());
         }
-        // A test cannot wait for so many bytes.
+        // Tests force a checkpoint with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::checkpoint").is_err();
         if (is_wanted || inner.applied.bytes_since_checkpoint() >= keep.checkpoint_bytes)
             && let Err(error) = inner.raft.trigger().snapshot().await
         {
-            tracing::debug!(%error, "no checkpoint: Raft has stopped");
+            tracing::debug!(%error, "cannot trigger a checkpoint: Raft has stopped");
         }
         purge.look(&inner).await;
     }
 }
 
-/// What to say of a disk that hangs, or takes very long.
+/// Returns a warning if the disk is hung or very slow.
 pub(crate) fn slowness(inner: &Inner) -> Option<String> {
     let waits = inner.log.waits_for();
     let dir = inner.applied.store().dir().display();
     (waits >= DISK_SLOW).then(|| {
         format!(
-            "{dir}: the disk has not taken what was written {} s ago; it hangs or is overloaded. If that \
-             stays so, stop this replica: the others go on without it",
+            "{dir}: a write has been pending for {} s; the disk hangs or is overloaded. If this persists, \
+             stop this replica: the others continue without it",
             waits.as_secs()
         )
     })
 }
 
-/// What to say of a disk that is nearly full.
+/// Returns a warning if the disk is nearly full.
 pub(crate) fn shortage(inner: &Inner, disk: Usage) -> Option<String> {
     let Usage { free_bytes, total_bytes, .. } = disk;
     let is_short =
@@ -74,8 +75,8 @@ pub(crate) fn shortage(inner: &Inner, disk: Usage) -> Option<String> {
     is_short.then(|| {
         let dir = inner.applied.store().dir().display();
         format!(
-            "{dir}: the disk is nearly full: {} MiB of {} MiB are free. Free some space: with less \
-             than {} MiB new work is refused",
+            "{dir}: the disk is nearly full: {} MiB of {} MiB are free. Free some space: below {} MiB, \
+             new work is refused",
             free_bytes >> 20,
             total_bytes >> 20,
             stint_storage::ROOM_BYTES >> 20

@@ -1,4 +1,4 @@
-//! What a certificate lets a peer say: its own messages, if it is a member.
+//! Tests that a peer's certificate only authorizes its own messages, and only if it is a member.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +19,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::harness::{CLUSTER, id, listen, timing, until};
 use crate::strangers::raft_messages;
 
-/// The replica that listens; 1 and 3 are its peers.
+/// The replica under test. Its peers are 1 and 3.
 const US: u64 = 2;
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
@@ -33,7 +33,7 @@ fn authority(dir: &Path) -> Authority {
     authority
 }
 
-/// What the replica of this number has to show.
+/// Issues a certificate for `replica`, and returns its TLS settings.
 fn peers(authority: &Authority, dir: &Path, replica: u64) -> Peers {
     let me = PeerName { replica, cluster: CLUSTER };
     let key = KeyPair::generate().expect("a key");
@@ -48,7 +48,7 @@ fn peers(authority: &Authority, dir: &Path, replica: u64) -> Peers {
     Peers::load(me, PeerFiles { own, ca: dir.join("ca.pem") }).expect("certificates")
 }
 
-/// A client with the certificate of a replica.
+/// Connects a client with a replica's certificate.
 async fn client(address: &str, peers: Peers) -> PeerClient<Channel> {
     let to = address.to_owned();
     let connector = tower::service_fn(move |_| {
@@ -64,7 +64,7 @@ async fn client(address: &str, peers: Peers) -> PeerClient<Channel> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_speaks_for_itself_and_only_if_it_is_a_member() {
+async fn impersonators_and_non_members_are_rejected() {
     let dir = TempDir::new().expect("a temporary directory");
     let authority = authority(dir.path());
     let listeners = [(1, listen()), (US, listen())];
@@ -73,7 +73,7 @@ async fn a_peer_speaks_for_itself_and_only_if_it_is_a_member() {
     }));
     let address = addresses[&US].clone();
     let member = |number: u64| Member {
-        // The third one listens nowhere.
+        // The third member is never started.
         peer_address: addresses.get(&number).cloned().unwrap_or("127.0.0.1:3".to_owned()),
         client_address: format!("127.0.0.1:1{number}"),
     };
@@ -99,11 +99,11 @@ async fn a_peer_speaks_for_itself_and_only_if_it_is_a_member() {
     let replica = &replicas[1];
     until("a leader", async || replica.status().leader.is_some()).await;
 
-    for (speaker, why) in [(3, "speaks as replica 000000000001"), (9, "is not a member")] {
+    for (speaker, why) in [(3, "claims to be replica 000000000001"), (9, "is not a member")] {
         let mut client = client(&address, peers(&authority, dir.path(), speaker)).await;
         for (what, answer) in raft_messages(&mut client, CLUSTER, id(US)).await {
             let status = answer.expect_err(what);
-            // A stream of entries just ends.
+            // A rejected append stream may just end.
             if what != "append" {
                 assert_eq!(status.code(), Code::PermissionDenied, "{what}: {status:?}");
                 assert!(status.message().contains(why), "{what}: {status:?}");
@@ -112,7 +112,7 @@ async fn a_peer_speaks_for_itself_and_only_if_it_is_a_member() {
     }
     let mut stranger = client(&address, peers(&authority, dir.path(), 9)).await;
     let read = pb::ReadIndexRequest { cluster: CLUSTER.to_vec() };
-    let status = stranger.read_index(read).await.expect_err("a stranger reads");
+    let status = stranger.read_index(read).await.expect_err("a non-member cannot read");
     assert_eq!(status.code(), Code::PermissionDenied, "{status:?}");
     assert!(replica.status().term < 1_000_000, "{:?}", replica.status());
 
@@ -121,11 +121,11 @@ async fn a_peer_speaks_for_itself_and_only_if_it_is_a_member() {
     let (what, answer) = answers.get(1).expect("an answer");
     assert!(answer.is_ok(), "{what}: {answer:?}");
     for replica in &replicas {
-        replica.shutdown().await.expect("a clean end");
+        replica.shutdown().await.expect("a clean shutdown");
     }
 }
 
-/// Writes a key for its owner alone: replicas take no other.
+/// Writes a key with mode 0600, since replicas reject keys that others can read.
 fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 

@@ -1,4 +1,4 @@
-//! Time in the log never goes back, though clocks do.
+//! Tests that log time stays monotonic when clocks go back.
 
 use std::time::Duration;
 
@@ -35,10 +35,10 @@ fn cron(anchor: Timestamp) -> NewCron {
     }
 }
 
-/// It waited until the clocks were there again, though the log said that it was due: seeds 15 and 40 of the
-/// simulation, whose clocks all jumped, and back before all ticks were caught up with.
+/// Regression test for simulation seeds 15 and 40, where all clocks jumped ahead and came back before the
+/// cron had caught up. The tick waited for the clocks although it was due in log time.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_tick_that_the_log_has_reached_comes_though_all_clocks_went_back() {
+async fn a_tick_due_in_log_time_fires_after_clocks_go_back() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     let replica = cluster.replica(cluster.leader().await);
     Puppet::register(replica, LONG).await;
@@ -59,9 +59,9 @@ async fn a_tick_that_the_log_has_reached_comes_though_all_clocks_went_back() {
         next.is_some_and(|next| next > due)
     })
     .await;
-    // The next one does wait, and whoever looks after the cluster is told for how long.
+    // The next tick does wait, and the status reports for how long.
     let is_told = || replica.status().standstill.is_some_and(|ahead| ahead > HOUR / 2);
-    until("the status to say that time stands still", async || is_told()).await;
+    until("the status to report stalled log time", async || is_told()).await;
     cluster.set_clocks_ahead(HOUR);
-    until("the status to say nothing of it", async || replica.status().standstill.is_none()).await;
+    until("the warning to clear", async || replica.status().standstill.is_none()).await;
 }

@@ -1,4 +1,4 @@
-//! Compacted history is the same everywhere, whatever happens to a replica meanwhile.
+//! Tests that compacted history stays identical on all replicas across restarts and snapshots.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use crate::harness::{Cluster, SHORT, timing, until};
 use crate::history::are_counted;
 use crate::puppet::{LONG, Puppet, has_all_lines, propose, read, submit};
 
-/// A worker whose job compacts.
+/// A worker that runs a compaction job.
 struct Compactor {
     puppet: Puppet,
     run: (JobId, LeaseId),
 }
 
 impl Compactor {
-    /// Has so many jobs kept from now on.
+    /// Sets retention to `count` jobs, and starts the compaction job.
     async fn keeping(replica: &Replica, puppet: Puppet, count: u64) -> Self {
         let change = SettingsChange {
             job_history_compaction_enabled: Change::To(true),
@@ -29,10 +29,12 @@ impl Compactor {
         Self { puppet, run: (job, puppet.claim(replica, job).await) }
     }
 
-    /// Removes at most so many jobs; how many there were.
+    /// Removes up to `limit` jobs, and returns how many.
     async fn step(&self, replica: &Replica, limit: usize) -> usize {
-        let by = replica.with_state(|state| state.settings().retention()).expect("it is enabled");
-        let jobs = replica.outdated(by, limit).await.expect("its disk").ids;
+        let by = replica
+            .with_state(|state| state.settings().retention())
+            .expect("compaction is enabled");
+        let jobs = replica.outdated(by, limit).await.expect("storage works").ids;
         let count = jobs.len();
         if count > 0 {
             let Puppet { id: worker, epoch } = self.puppet;
@@ -61,16 +63,16 @@ async fn list(replica: &Replica) -> Vec<Arc<Job>> {
     replica.list_jobs(&all).await.expect("a list").0
 }
 
-/// All of history as it lies on a disk: the order of ends, and the bytes of the records.
+/// Returns all stored history records, ordered by end time.
 fn history(state: &StateStore) -> Vec<(Vec<u8>, bool)> {
     let ends = |ends: stint_storage::Oldest, is_listed| {
         assert_eq!(usize::try_from(ends.count), Ok(ends.first.len()));
         ends.first.into_iter().map(move |end| (end.id, is_listed))
     };
-    let listed = ends(state.oldest(usize::MAX).expect("its disk"), true);
-    let tombstones = ends(state.oldest_tombstones(usize::MAX).expect("its disk"), false);
+    let listed = ends(state.oldest(usize::MAX).expect("storage works"), true);
+    let tombstones = ends(state.oldest_tombstones(usize::MAX).expect("storage works"), false);
     let body = |(id, is_listed)| {
-        let body = state.get(&id).expect("its disk").expect("what is in an order is there");
+        let body = state.get(&id).expect("storage works").expect("an indexed record exists");
         (body, is_listed)
     };
     listed.chain(tombstones).map(body).collect()
@@ -100,7 +102,7 @@ async fn are_alike(cluster: &Cluster, what: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_was_away_has_the_same_history_and_no_lines_of_what_is_gone() {
+async fn a_snapshot_propagates_compaction_to_a_follower() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let away = cluster.follower().await;
     let here = (away + 1) % 3;
@@ -116,11 +118,11 @@ async fn one_that_was_away_has_the_same_history_and_no_lines_of_what_is_gone() {
 
     let replica = cluster.replica(here);
     let kept = run(replica, puppet, 5).await;
-    // Tombstones count for themselves, and so this one stays for now.
+    // Tombstones have their own count, so this one is retained.
     let compactor = Compactor::keeping(replica, puppet, 5).await;
     compactor.compact(replica).await;
     assert_eq!(read(replica, tombstone).await.status, stint_core::Status::Deleted);
-    // Until what was done is out of the log.
+    // Write until the compaction entries are purged from the log.
     while cluster.node(here).log.purged().is_none_or(|(purged, _)| purged <= last + 50) {
         let job = submit(replica).await;
         let lease = puppet.claim(replica, job).await;
@@ -132,7 +134,7 @@ async fn one_that_was_away_has_the_same_history_and_no_lines_of_what_is_gone() {
         assert_eq!(replica.job(job.id).await.expect("an answer"), None, "{}", job.id);
     }
     for number in 0..3 {
-        until("the lines of what is gone to go", async || {
+        until("the output of removed jobs to be swept", async || {
             old.iter().all(|job| cluster.lines_here(number, job) == 0)
         })
         .await;
@@ -148,7 +150,7 @@ async fn one_that_was_away_has_the_same_history_and_no_lines_of_what_is_gone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn replicas_that_restart_in_the_middle_of_it_replay_to_the_same_history() {
+async fn a_restart_during_compaction_replays_the_same_history() {
     for keep in [Keep::default(), SHORT] {
         let mut cluster = Cluster::start(timing(), keep).await;
         let puppet = Puppet::register(cluster.replica(0), LONG).await;
@@ -157,7 +159,7 @@ async fn replicas_that_restart_in_the_middle_of_it_replay_to_the_same_history() 
         for _ in 0..3 {
             assert_eq!(compactor.step(cluster.replica(0), 3).await, 3);
         }
-        // What has ended since must not count when the steps are replayed.
+        // Jobs that finish later must not affect the replay of those steps.
         let young = run(cluster.replica(0), puppet, 8).await;
         let before = list(cluster.replica(0)).await;
         cluster.stop_all().await;
@@ -172,7 +174,7 @@ async fn replicas_that_restart_in_the_middle_of_it_replay_to_the_same_history() 
         are_alike(&cluster, "at the end").await;
         let left = without_compactor(list(cluster.replica(2)).await);
         assert_eq!(left.len(), 5);
-        assert!(left.iter().all(|job| young.contains(job)), "the newest stay");
+        assert!(left.iter().all(|job| young.contains(job)), "the newest jobs are retained");
         for job in &left {
             has_all_lines(cluster.replica(2), job).await;
         }

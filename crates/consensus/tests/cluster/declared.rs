@@ -1,11 +1,11 @@
-//! Texts of declarations are the largest entries that there are: they reach each replica and its checkpoints.
+//! Tests that declarations, the largest kind of entry, reach every replica and its checkpoints.
 
 use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Refusal, Reply};
 
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::propose;
 
-/// An entry of about 12 MB, many times larger than any other.
+/// Returns a declaration of about 12 MB.
 fn large(revision: u64) -> Command {
     let put = |n: usize| DeclaredChange::PutAction {
         name: format!("report-{n}"),
@@ -17,7 +17,7 @@ fn large(revision: u64) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_largest_declaration_reaches_all_replicas_and_outlives_their_restart() {
+async fn the_largest_declaration_replicates_and_survives_restart() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let has = |cluster: &Cluster, number: usize| {
         cluster.replica(number).with_state(|state| state.declared_actions().len())
@@ -31,20 +31,20 @@ async fn the_largest_declaration_reaches_all_replicas_and_outlives_their_restart
     cluster.stop(away).await;
     let command = large(cluster.replica(asked).with_state(stint_core::State::revision));
     let answer = cluster.replica(asked).propose(command).await.expect("an answer");
-    // After an election it is sent again, and then finds itself done.
+    // After an election the command is retried, and then refused because it was already applied.
     let is_done = matches!(answer, Ok(Reply::Ok) | Err(Refusal::OtherDeclarations { revision: 1 }));
     assert!(is_done, "{answer:?}");
-    assert_eq!(has(&cluster, asked), 60, "whoever was asked knows it");
+    assert_eq!(has(&cluster, asked), 60, "the proposing replica has applied it");
     cluster.start_one(away).await;
     for number in 0..3 {
         until("all actions", async || has(&cluster, number) == 60).await;
     }
-    // The next checkpoint has them, and the log forgets the entry.
+    // Write until a checkpoint covers the entry and the log purges it.
     for _ in 0..80 {
         propose(cluster.replica(asked), Command::Tick).await;
     }
     for number in 0..3 {
-        until("the log to be cut", async || cluster.node(number).log.purged().is_some()).await;
+        until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
     cluster.stop_all().await;
     cluster.start_all().await;

@@ -1,4 +1,4 @@
-//! A planned stop: leadership goes on at once, and the directory is free.
+//! Tests of graceful shutdown: leadership is transferred and the data directory is released.
 
 use std::time::{Duration, Instant};
 
@@ -7,24 +7,24 @@ use stint_consensus::{Keep, Timing};
 use crate::harness::{Cluster, soon, timing};
 use crate::puppet::{LONG, Puppet, read, submit};
 
-/// Far longer than this test may take.
+/// Returns election timeouts far longer than the test may take.
 fn hardly_ever() -> Timing {
     let (election_min, election_max) = (Duration::from_mins(1), Duration::from_mins(2));
     Timing { election_min, election_max, ..timing() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_stopped_hands_over_far_sooner_than_others_would_elect() {
+async fn a_stopping_leader_transfers_without_an_election_timeout() {
     let mut cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     let first = cluster.leader().await;
-    // The followers start anew with patience; a leader that speaks keeps them followers.
+    // Restart the followers with long election timeouts. Heartbeats keep them followers.
     cluster.timing = hardly_ever();
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     for number in &others {
         cluster.stop(*number).await;
         cluster.start_one(*number).await;
-        assert_eq!(cluster.leader().await, first, "nobody else leads meanwhile");
+        assert_eq!(cluster.leader().await, first, "the leader is unchanged");
     }
     let id = submit(cluster.replica(others[0])).await;
 
@@ -39,7 +39,7 @@ async fn a_leader_that_is_stopped_hands_over_far_sooner_than_others_would_elect(
     }
     assert_ne!(second, first);
 
-    // The one that comes back is known to the new leader at once, and leads after it.
+    // The restarted replica reconnects immediately, so the next transfer is fast too.
     cluster.start_one(first).await;
     read(cluster.replica(first), id).await;
     let asked = Instant::now();
@@ -50,7 +50,7 @@ async fn a_leader_that_is_stopped_hands_over_far_sooner_than_others_would_elect(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_directory_of_a_replica_that_was_shut_down_can_be_opened_at_once() {
+async fn shutdown_releases_the_data_directory() {
     let mut cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     for round in 0..2 {
@@ -67,7 +67,7 @@ async fn the_directory_of_a_replica_that_was_shut_down_can_be_opened_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whoever_follows_a_replica_is_told_that_it_has_stopped() {
+async fn shutdown_ends_event_subscriptions() {
     let mut cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     let stopped = cluster.follower().await;

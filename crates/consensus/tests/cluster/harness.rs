@@ -1,4 +1,4 @@
-//! Replicas in temporary directories, started, stopped, cut off and looked at.
+//! Starts, stops, partitions and inspects replicas in temporary directories.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, TcpListener};
@@ -15,12 +15,12 @@ use tempfile::TempDir;
 
 use crate::relay::Relay;
 
-/// Long enough for the slowest machine; a test that works waits for a small part of it.
+/// The timeout for every wait, long enough for the slowest machine. Passing tests use a fraction of it.
 pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
 
 pub(crate) const CLUSTER: [u8; 16] = [5; 16];
 
-/// Checkpoints soon, and a log that is soon forgotten.
+/// Retention settings with frequent checkpoints and a short log.
 pub(crate) const SHORT: Keep =
     Keep { checkpoint_entries: 50, checkpoint_bytes: 1 << 30, entries: 10, bytes: 1 << 30 };
 
@@ -28,7 +28,7 @@ pub(crate) fn id(number: u64) -> WorkerId {
     WorkerId::new(number).expect("a small number")
 }
 
-/// The pace of most tests: calm enough for a slow machine.
+/// Returns the default test timing, which tolerates a slow machine.
 pub(crate) fn timing() -> Timing {
     Timing {
         heartbeat: Duration::from_millis(100),
@@ -40,17 +40,17 @@ pub(crate) fn timing() -> Timing {
     }
 }
 
-/// What stays of a replica when it is stopped.
+/// The parts of a replica that survive a restart.
 struct Site {
     dir: TempDir,
     disk: Disk,
     address: String,
     founders: BTreeMap<WorkerId, Member>,
-    /// Held for the replica until it starts.
+    /// Reserves the port until the first start.
     listener: Option<TcpListener>,
 }
 
-/// A replica that runs, and its disk.
+/// A running replica and its storage.
 pub(crate) struct Node {
     pub(crate) replica: Replica,
     pub(crate) output: Output,
@@ -59,32 +59,32 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// The last entry that it has had: all of its log may be in a snapshot.
+    /// Returns the last log index, which is the purged index if the log is empty.
     fn last(&self) -> Option<u64> {
         self.log.last_index().or_else(|| Some(self.log.purged()?.0))
     }
 }
 
-/// Three replicas, numbered 0 to 2, of which some run.
+/// Three replicas, numbered 0 to 2, each running or stopped.
 pub(crate) struct Cluster {
     pub(crate) timing: Timing,
     pub(crate) keep: Keep,
     sites: Vec<Site>,
     nodes: Vec<Option<Node>>,
     relays: BTreeMap<(usize, usize), Relay>,
-    /// How far the wall clocks of all are ahead of this machine's.
+    /// How far all replicas' wall clocks are ahead of the host's.
     ahead_ms: Arc<AtomicU64>,
 }
 
 impl Cluster {
-    /// Three replicas that run and have a leader.
+    /// Starts three replicas and waits for a leader.
     pub(crate) async fn start(timing: Timing, keep: Keep) -> Self {
         let mut cluster = Self::prepare(timing, keep);
         cluster.start_all().await;
         cluster
     }
 
-    /// The same, with a relay on each way from one to another.
+    /// Like [`Self::start`], with a relay in each direction between every pair of replicas.
     pub(crate) async fn with_relays(timing: Timing, keep: Keep) -> Self {
         let mut cluster = Self::prepare(timing, keep);
         for from in 0..3 {
@@ -92,7 +92,7 @@ impl Cluster {
                 let target = cluster.sites[to].address.parse().expect("an address");
                 let relay = Relay::to(target).await;
                 let founders = &mut cluster.sites[from].founders;
-                let member = founders.get_mut(&Self::id(to)).expect("a founder");
+                let member = founders.get_mut(&Self::id(to)).expect("an initial member");
                 member.peer_address.clone_from(&relay.address);
                 cluster.relays.insert((from, to), relay);
             }
@@ -102,7 +102,7 @@ impl Cluster {
         cluster
     }
 
-    /// Three replicas whose log ends with these sets of voters, each of which needs its majority.
+    /// Starts three replicas whose logs end with a joint configuration of these voter sets.
     pub(crate) async fn with_voters(sets: &[&[usize]]) -> Self {
         let mut cluster = Self::prepare(timing(), Keep::default());
         (0..3).for_each(|number| cluster.found(number, sets));
@@ -110,8 +110,8 @@ impl Cluster {
         cluster
     }
 
-    /// Writes the first entry of the log for a replica. Its log id is the same on all, so that
-    /// nobody's is overwritten, and each keeps its own ways to the others.
+    /// Writes a replica's first log entry. The log ID is the same on all replicas, so the entry is never
+    /// overwritten and each replica keeps its own peer addresses.
     fn found(&self, number: usize, sets: &[&[usize]]) {
         let nodes = self.sites[number].founders.iter().map(|(id, member)| {
             let Member { peer_address, client_address } = member.clone();
@@ -129,9 +129,9 @@ impl Cluster {
         let store = self.open(number).expect("a store");
         let (written, is_written) = std::sync::mpsc::channel();
         store.log.append(vec![(0, entry.encode_to_vec())], move |outcome| {
-            written.send(outcome).expect("the test waits");
+            written.send(outcome).expect("the receiver is alive");
         });
-        is_written.recv().expect("an outcome").expect("its disk");
+        is_written.recv().expect("an outcome").expect("storage works");
     }
 
     fn prepare(timing: Timing, keep: Keep) -> Self {
@@ -169,7 +169,7 @@ impl Cluster {
         &self.node(number).replica
     }
 
-    /// The replicas that run.
+    /// Returns the running replicas.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = &Replica> {
         self.nodes.iter().flatten().map(|node| &node.replica)
     }
@@ -186,13 +186,13 @@ impl Cluster {
         self.sites[0].founders.clone()
     }
 
-    /// Opens the data directory of a replica that does not run.
+    /// Opens the data directory of a stopped replica.
     pub(crate) fn open(&self, number: usize) -> Result<Store, stint_storage::Error> {
         let identity = Identity { replica: Self::id(number).get(), cluster: CLUSTER };
         Store::open_on(self.dir(number), identity, &self.sites[number].disk)
     }
 
-    /// Puts this between a replica and its disk, from its next start on.
+    /// Sets the disk hooks that a replica uses from its next start.
     pub(crate) fn set_disk(&mut self, number: usize, disk: Disk) {
         self.sites[number].disk = disk;
     }
@@ -227,18 +227,18 @@ impl Cluster {
             self.start_one(number).await;
         }
         self.leader().await;
-        // A new one may know who leads before it has an entry.
+        // A new replica may learn the leader before it has any entry.
         until("entries", async || self.nodes.iter().flatten().all(|node| node.last().is_some()))
             .await;
     }
 
-    /// Stops a replica; when this returns, its directory is free.
+    /// Stops a replica, and releases its data directory.
     pub(crate) async fn stop(&mut self, number: usize) {
         let node = self.nodes[number].take().expect("the replica runs");
-        soon("a replica to stop", node.replica.shutdown()).await.expect("a clean end");
+        soon("a replica to stop", node.replica.shutdown()).await.expect("a clean shutdown");
     }
 
-    /// Stops all, the leader last, so that leadership is not handed round.
+    /// Stops all replicas, the leader last to avoid leadership transfers.
     pub(crate) async fn stop_all(&mut self) {
         let leader = self.leader().await;
         for number in (0..3).filter(|number| *number != leader).chain([leader]) {
@@ -246,12 +246,12 @@ impl Cluster {
         }
     }
 
-    /// The replica that leads, once one does that all replicas which run have heard of.
+    /// Waits until all running replicas agree on a leader, and returns it.
     pub(crate) async fn leader(&self) -> usize {
         self.leader_among(&[0, 1, 2]).await
     }
 
-    /// The same, as those of these replicas say that run.
+    /// Waits until the running replicas among `numbers` agree on one of them as the leader.
     pub(crate) async fn leader_among(&self, numbers: &[usize]) -> usize {
         let what = || {
             let runs = self.replicas().map(|replica| format!("\n{:?}", replica.status()));
@@ -269,18 +269,18 @@ impl Cluster {
         .await
     }
 
-    /// Some replica that does not lead.
+    /// Returns a replica that is not the leader.
     pub(crate) async fn follower(&self) -> usize {
         (self.leader().await + 1) % 3
     }
 
-    /// From now on the wall clocks of all are so far ahead of this machine's.
+    /// Sets all replicas' wall clocks ahead of the host's.
     pub(crate) fn set_clocks_ahead(&self, by: Duration) {
-        let ms = u64::try_from(by.as_millis()).expect("not so far");
+        let ms = u64::try_from(by.as_millis()).expect("the offset fits u64");
         self.ahead_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// Cuts a replica off from the others, both ways.
+    /// Partitions a replica from the others in both directions.
     pub(crate) fn cut_off(&self, number: usize) {
         self.relays_of(number).for_each(Relay::cut);
     }
@@ -289,12 +289,12 @@ impl Cluster {
         self.relays_of(number).for_each(Relay::heal);
     }
 
-    /// Breaks the connections that others have made to a replica. They may connect again at once.
+    /// Closes a replica's inbound connections. Peers may reconnect immediately.
     pub(crate) fn sever(&self, number: usize) {
         self.relays_to(number).for_each(Relay::sever);
     }
 
-    /// The bytes that others have sent to a replica.
+    /// Returns the number of bytes that peers have sent to a replica.
     pub(crate) fn passed_to(&self, number: usize) -> u64 {
         self.relays_to(number).map(Relay::passed).sum()
     }
@@ -309,15 +309,15 @@ impl Cluster {
         self.relays.iter().filter(move |(way, _)| is_of(way)).map(|(_, relay)| relay)
     }
 
-    /// How many of the job's lines stand on the replica's own disk, from the first on.
+    /// Counts the job's consecutive lines, from the first, on the replica's own disk.
     pub(crate) fn lines_here(&self, number: usize, job: &Job) -> u64 {
         let (day, id) = (job.created_at.day(), job.id.to_bytes());
-        let batches = self.node(number).output.read(day, &id, 0, 1 << 20).expect("its disk");
+        let batches = self.node(number).output.read(day, &id, 0, 1 << 20).expect("storage works");
         batches.iter().map(|batch| u64::from(batch.line_count)).sum()
     }
 }
 
-/// Waits for something to be there.
+/// Polls until the closure returns a value.
 pub(crate) async fn eventually<T>(
     what: impl Fn() -> String,
     mut look: impl AsyncFnMut() -> Option<T>,
@@ -327,8 +327,7 @@ pub(crate) async fn eventually<T>(
         if let Some(found) = look().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited in vain for {}", what());
-        // Between two looks; the deadline above bounds them.
+        assert!(Instant::now() < deadline, "timed out waiting for {}", what());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
@@ -338,20 +337,20 @@ pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     eventually(|| what.to_owned(), async || is_so().await.then_some(())).await;
 }
 
-/// Waits for a future, but not for ever.
+/// Awaits a future with a timeout.
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     let outcome = tokio::time::timeout(PATIENCE, future).await;
-    outcome.unwrap_or_else(|_| panic!("waited in vain for {what}"))
+    outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
-/// At a loopback address of its own: no other test can be given the port while a replica is stopped.
+/// Binds a unique loopback address, so that no other test can take the port while a replica is stopped.
 pub(crate) fn listen() -> TcpListener {
     static NEXT: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
     let host = Ipv4Addr::from_bits(NEXT.fetch_add(1, Ordering::Relaxed));
     TcpListener::bind((host, 0)).expect("a port")
 }
 
-/// The connections of a replica that has stopped do not keep its address from it.
+/// Binds a stopped replica's address again. Its lingering connections do not prevent that.
 fn listen_again(address: &str) -> TcpListener {
     TcpListener::bind(address).unwrap_or_else(|error| panic!("{address}: {error}"))
 }

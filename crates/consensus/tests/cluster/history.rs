@@ -1,4 +1,4 @@
-//! What has ended is found at once and once, whether it is written down yet or not.
+//! Tests that finished jobs are visible exactly once, whether or not they are flushed to history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use stint_core::{Command, Exit, ExitCause, Finished, JobId, Order, Status};
 use crate::harness::{Cluster, timing};
 use crate::puppet::{LONG, Puppet, new_job, propose, read};
 
-/// More than are written down at a time, and some that wait for it.
+/// More jobs than one history batch, so that some are flushed and some are buffered.
 const JOBS: usize = 300;
 
 fn origin() -> Origin {
@@ -21,7 +21,7 @@ fn origin() -> Origin {
     }
 }
 
-/// So many jobs that are done, asked for by somebody.
+/// Submits `count` audited jobs and runs them to completion.
 async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
     let submissions = futures_util::stream::iter(0..count).map(|_| async {
         let (id, command) = new_job(replica);
@@ -46,7 +46,7 @@ async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
     }
 }
 
-/// All jobs that a replica lists, page by page.
+/// Returns the IDs of all jobs that a replica lists, page by page.
 async fn listed(replica: &Replica) -> Vec<JobId> {
     let (mut all, mut from) = (Vec::new(), Some(PageStart::default()));
     while let Some(place) = from {
@@ -58,7 +58,7 @@ async fn listed(replica: &Replica) -> Vec<JobId> {
     all
 }
 
-/// The counts of jobs are what a walk over all of them finds, also from the other end.
+/// Asserts that the job counts match a full listing, in both orders.
 pub(crate) async fn are_counted(replica: &Replica, what: &str) {
     let mut walks = Vec::new();
     for order in [Order::NewestFirst, Order::OldestFirst] {
@@ -96,7 +96,7 @@ async fn audited(replica: &Replica) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_have_just_ended_are_listed_once_everywhere_and_deleted_ones_are_gone() {
+async fn finished_jobs_are_listed_exactly_once() {
     let mut cluster = Cluster::start(timing(), Keep::default()).await;
     let puppet = Puppet::register(cluster.replica(0), LONG).await;
     let mut expected = BTreeSet::new();
@@ -114,7 +114,7 @@ async fn jobs_that_have_just_ended_are_listed_once_everywhere_and_deleted_ones_a
             }
         }
     }
-    // One that is only in memory yet, and one that is written down.
+    // Delete one buffered job and one flushed job.
     let gone = [expected.last().copied(), expected.first().copied()].map(|id| id.expect("a job"));
     for id in gone {
         propose(cluster.replica(1), Command::Delete { job: id }).await;

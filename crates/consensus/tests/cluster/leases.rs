@@ -1,4 +1,4 @@
-//! A lease is over when the leader has not heard of its worker for ttl + margin, and not before.
+//! Tests that a lease expires after its TTL plus the margin without a renewal, and not before.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use crate::puppet::{Puppet, read, submit};
 
 const TTL: Span = Span::from_ms(3_000);
 
-/// The time of a lease as the leader grants it.
+/// Returns the lease duration including the leader's margin.
 fn lease(timing: &Timing) -> Duration {
     Duration::from_millis(TTL.as_ms()) + timing.lease_margin
 }
 
-/// Waits until the worker is dead on this replica. What is dead here was expired before.
+/// Waits until this replica sees the worker as dead. The expiry happened before the returned time.
 async fn dead(replica: &Replica, worker: WorkerId) -> Instant {
     let status = || replica.with_state(|s| s.worker(worker).map(|worker| worker.status));
     until("the lease to expire", async || status() == Some(WorkerStatus::Dead)).await;
@@ -23,19 +23,19 @@ async fn dead(replica: &Replica, worker: WorkerId) -> Instant {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lease_is_expired_after_ttl_and_margin_from_its_last_renewal_and_not_before() {
+async fn a_lease_expires_only_after_ttl_and_margin() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     let replica = cluster.replica(cluster.follower().await);
     let puppet = Puppet::register(replica, TTL).await;
     let id = submit(replica).await;
     puppet.claim(replica, id).await;
-    // It lives for longer than one lease by renewing it.
+    // Renew for longer than one lease.
     let born = Instant::now();
     let mut renewed = born;
     while born.elapsed() < lease(&cluster.timing) + Duration::from_secs(1) {
         renewed = Instant::now();
         puppet.heartbeat(replica).await;
-        // Passing time is what this is about: it renews as a worker does, well within its ttl.
+        // The test is about elapsed time, so renew at a worker's pace, well within the TTL.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let died = dead(replica, puppet.id).await;

@@ -1,4 +1,4 @@
-//! Three real replicas, with real disks and real connections, and what they promise.
+//! Integration tests with three real replicas, disks and connections.
 #![cfg(test)]
 
 mod certificates;

@@ -1,4 +1,4 @@
-//! What one replica lacks it gets from its peers, without being asked.
+//! Tests that a replica fetches missing output from its peers.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use stint_core::Job;
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::{LONG, Puppet, has_all_lines, line, read, submit};
 
-/// Jobs that are done while a replica is away, more entries than the log keeps.
+/// Runs enough jobs to exceed the retained log, and leaves one running.
 async fn go_on_without(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
     let replica = cluster.replica(here);
     let puppet = Puppet::register(replica, LONG).await;
@@ -22,8 +22,8 @@ async fn go_on_without(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
     jobs
 }
 
-/// Stops a follower until its log is behind what the others have kept. Gives the follower, one of
-/// the others, and what has happened.
+/// Stops a follower until the others have purged the entries that it needs. Returns that follower, a running
+/// replica, and the jobs.
 async fn lag(cluster: &mut Cluster) -> (usize, usize, Vec<Arc<Job>>) {
     let away = cluster.follower().await;
     let last = cluster.last_index(away);
@@ -32,24 +32,26 @@ async fn lag(cluster: &mut Cluster) -> (usize, usize, Vec<Arc<Job>>) {
     let jobs = go_on_without(cluster, here).await;
     for number in (0..3).filter(|number| *number != away) {
         let log = &cluster.node(number).log;
-        until("the log to be cut", async || log.purged().is_some_and(|(purged, _)| purged > last))
-            .await;
+        until("the log to be purged", async || {
+            log.purged().is_some_and(|(purged, _)| purged > last)
+        })
+        .await;
     }
     (away, here, jobs)
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_was_away_for_too_long_gets_a_snapshot_with_history_and_then_the_output() {
+async fn output_is_refilled_after_a_snapshot() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let (away, here, jobs) = lag(&mut cluster).await;
     cluster.start_one(away).await;
     for job in &jobs {
         assert_eq!(*read(cluster.replica(away), job.id).await, **job);
-        // Until they are here, a peer gives them.
+        // Reads fetch from a peer until the refill completes.
         has_all_lines(cluster.replica(away), job).await;
     }
     let first = cluster.node(away).log.first_index();
-    let (purged, _) = cluster.node(away).log.purged().expect("it had a snapshot");
+    let (purged, _) = cluster.node(away).log.purged().expect("a snapshot was installed");
     assert!(first.is_none_or(|first| first > purged), "{first:?} after {purged}");
     until("the output to be fetched", async || {
         jobs.iter().all(|job| cluster.lines_here(away, job) == job.line_count)
@@ -64,13 +66,13 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot_with_history_and_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn output_that_a_snapshot_left_to_fetch_is_fetched_after_the_next_start() {
+async fn an_unfinished_refill_resumes_after_a_restart() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let (away, here, jobs) = lag(&mut cluster).await;
     let job = Arc::clone(&jobs[0]);
     let (day, id) = (job.created_at.day(), job.id.to_bytes());
-    // For now, no peer has the lines of this one.
-    let kept = cluster.node(here).output.read(day, &id, 0, 1 << 20).expect("its disk");
+    // Make this job's output unavailable on every peer for now.
+    let kept = cluster.node(here).output.read(day, &id, 0, 1 << 20).expect("storage works");
     for number in (0..3).filter(|number| *number != away) {
         cluster.node(number).output.delete(day, &id).expect("a deletion");
     }
@@ -84,7 +86,7 @@ async fn output_that_a_snapshot_left_to_fetch_is_fetched_after_the_next_start() 
         let output = &cluster.node(here).output;
         output
             .append(day, &id, batch.first_line, batch.line_count, &batch.bytes)
-            .expect("its disk");
+            .expect("storage works");
     }
     cluster.start_one(away).await;
     until("the lines to be fetched", async || cluster.lines_here(away, &job) == job.line_count)
@@ -92,11 +94,11 @@ async fn output_that_a_snapshot_left_to_fetch_is_fetched_after_the_next_start() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn output_that_was_lost_is_reported_until_it_was_fetched_again() {
+async fn lost_output_is_reported_until_it_is_refilled() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let jobs = go_on_without(&cluster, 0).await;
     for number in 0..3 {
-        until("the log to be cut", async || cluster.node(number).log.purged().is_some()).await;
+        until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
     let harmed = 2;
     cluster.stop_all().await;
@@ -107,7 +109,7 @@ async fn output_that_was_lost_is_reported_until_it_was_fetched_again() {
     let warnings = || cluster.replica(harmed).status().warnings;
     let about = format!("output of day {day} was lost");
     let warned = warnings();
-    assert!(warned.iter().any(|warning| warning.starts_with(&about)), "it says {warned:?}");
+    assert!(warned.iter().any(|warning| warning.starts_with(&about)), "warnings: {warned:?}");
     cluster.start_one(0).await;
     cluster.start_one(1).await;
     cluster.leader().await;
@@ -121,8 +123,8 @@ async fn output_that_was_lost_is_reported_until_it_was_fetched_again() {
     }
 }
 
-/// A job with a hundred lines in batches of ten, of which replica `n` has on its disk those that begin
-/// with one of `kept[n]`, and no others.
+/// Creates a job with 100 lines in batches of ten. Replica `n` keeps only the batches that start at a line in
+/// `kept[n]`.
 async fn torn(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
     let replica = cluster.replica(0);
     let puppet = Puppet::register(replica, LONG).await;
@@ -137,17 +139,17 @@ async fn torn(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
     for (number, kept) in kept.into_iter().enumerate() {
         until("the lines to be here", async || cluster.lines_here(number, &record) == 100).await;
         let output = &cluster.node(number).output;
-        let batches = output.read(day, &id, 0, 1 << 20).expect("its disk");
+        let batches = output.read(day, &id, 0, 1 << 20).expect("storage works");
         output.delete(day, &id).expect("a deletion");
         for batch in batches.iter().filter(|batch| kept.contains(&batch.first_line)) {
             let (first, count) = (batch.first_line, batch.line_count);
-            output.append(day, &id, first, count, &batch.bytes).expect("its disk");
+            output.append(day, &id, first, count, &batch.bytes).expect("storage works");
         }
     }
     record
 }
 
-/// The numbers of all lines that a replica gives, asked as those ask who read on behind each gap.
+/// Returns the numbers of all lines that a replica serves, continuing after each gap as clients do.
 async fn numbers(cluster: &Cluster, number: usize, job: &Job) -> Vec<u64> {
     let mut numbers = Vec::new();
     let mut next = 0;
@@ -163,28 +165,28 @@ async fn numbers(cluster: &Cluster, number: usize, job: &Job) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lines_are_found_at_whichever_peer_has_them_and_behind_gaps_that_nobody_fills() {
+async fn reads_combine_peers_and_skip_lost_lines() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    // Nobody has 30 to 49 and 90 to 99. 10 to 19 only a follower of the asked one has, 60 to 79 only
-    // the other; and the next after the gap is at a peer, although the asked one has later ones.
+    // Lines 30-49 and 90-99 are lost everywhere. Only replica 1 has 10-19, and only replica 2 has 60-79. The
+    // first line after the gap is on a peer, although replica 0 has later ones.
     let kept: [&[u64]; 3] = [&[0, 20, 80], &[10, 50, 80], &[50, 60, 70]];
     let job = torn(&cluster, kept).await;
     let there: Vec<_> = (0..30).chain(50..90).collect();
     assert_eq!(numbers(&cluster, 0, &job).await, there);
-    assert_eq!(cluster.lines_here(0, &job), 30, "it keeps what it was given, up to the gap");
-    // Each of the others finds the same, on its own or now at the first.
+    assert_eq!(cluster.lines_here(0, &job), 30, "fetched lines are stored up to the gap");
+    // The other replicas find the same lines, locally or on replica 0.
     for number in [2, 1] {
         assert_eq!(numbers(&cluster, number, &job).await, there, "replica {number}");
     }
-    // What all have by now, one has without the others.
+    // Replica 0 has stored what it fetched, so it no longer needs the others.
     cluster.stop(1).await;
     cluster.stop(2).await;
-    let alone = cluster.replica(0).lines(&job, 20, 1_000).await.expect("its own lines");
+    let alone = cluster.replica(0).lines(&job, 20, 1_000).await.expect("local lines");
     assert_eq!(
         alone.iter().map(|(number, _)| *number).collect::<Vec<_>>(),
         (20..30).collect::<Vec<_>>()
     );
-    let behind = cluster.replica(0).lines(&job, 50, 1_000).await.expect("its own lines");
+    let behind = cluster.replica(0).lines(&job, 50, 1_000).await.expect("local lines");
     assert_eq!(
         behind.iter().map(|(number, _)| *number).collect::<Vec<_>>(),
         (50..90).collect::<Vec<_>>()
@@ -192,12 +194,12 @@ async fn lines_are_found_at_whichever_peer_has_them_and_behind_gaps_that_nobody_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gap_that_only_a_peer_fills_that_is_cut_off_is_passed_over_until_it_is_back() {
+async fn lines_on_a_partitioned_peer_are_skipped_until_it_heals() {
     let cluster = Cluster::with_relays(timing(), SHORT).await;
     let job = torn(&cluster, [&[0, 90], &[0, 10, 20, 90], &[0, 90]]).await;
     cluster.cut_off(1);
     let there: Vec<_> = (0..10).chain(90..100).collect();
-    assert_eq!(numbers(&cluster, 0, &job).await, there, "as far as those who answer know");
+    assert_eq!(numbers(&cluster, 0, &job).await, there, "only reachable replicas count");
     cluster.heal(1);
     cluster.leader().await;
     let there: Vec<_> = (0..30).chain(90..100).collect();

@@ -1,4 +1,4 @@
-//! A client, and a worker that does what a test says.
+//! A scripted client and worker for tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use stint_core::{
     LeaseId, Line, NewJob, Policy, Registration, Reply, Span, State, Stream, WorkerId,
 };
 
-/// The lease of a worker that no test waits for.
+/// A lease TTL that never expires during a test.
 pub(crate) const LONG: Span = Span::from_ms(600_000);
 
 /// A worker that offers the action `say`.
@@ -43,7 +43,7 @@ impl Puppet {
         propose(replica, Command::Heartbeat { worker: self.id, epoch: self.epoch }).await;
     }
 
-    /// Claims what can be claimed. The job must be among it.
+    /// Claims all available jobs, which must include `job`.
     pub(crate) async fn claim(self, replica: &Replica, job: JobId) -> LeaseId {
         let (worker, epoch) = (self.id, self.epoch);
         propose(replica, Command::Claim { worker, epoch, max: 100 }).await;
@@ -51,7 +51,7 @@ impl Puppet {
         lease.expect("the job runs")
     }
 
-    /// Hands in lines that say their number.
+    /// Appends numbered output lines.
     pub(crate) async fn print(self, replica: &Replica, job: (JobId, LeaseId), first: u64, to: u64) {
         let lines = (first..to).map(line).collect();
         let (worker, epoch, (job, lease)) = (self.id, self.epoch, job);
@@ -65,7 +65,7 @@ impl Puppet {
         propose(replica, Command::Finish { worker: self.id, epoch: self.epoch, runs }).await;
     }
 
-    /// A job that is done, with so many lines of output.
+    /// Runs a job with `lines` lines of output to completion.
     pub(crate) async fn run(self, replica: &Replica, lines: u64) -> Arc<Job> {
         let id = submit(replica).await;
         let job = (id, self.claim(replica, id).await);
@@ -86,7 +86,7 @@ pub(crate) async fn propose(replica: &Replica, command: Command) -> Reply {
     outcome.unwrap_or_else(|refusal| panic!("{shown}: {refusal}"))
 }
 
-/// A new job as a client would submit it.
+/// Builds a job submission as a client would.
 pub(crate) fn new_job(replica: &Replica) -> (JobId, Command) {
     static LAST: AtomicU64 = AtomicU64::new(1);
     let number = LAST.fetch_add(1, Ordering::Relaxed);
@@ -120,7 +120,7 @@ pub(crate) async fn submit(replica: &Replica) -> JobId {
     id
 }
 
-/// A linearizable read of a job that must be there.
+/// Reads a job linearizably, and panics if it does not exist.
 pub(crate) async fn read(replica: &Replica, id: JobId) -> Arc<Job> {
     replica
         .job(id)
@@ -129,7 +129,7 @@ pub(crate) async fn read(replica: &Replica, id: JobId) -> Arc<Job> {
         .unwrap_or_else(|| panic!("no job {id} on {replica:?}"))
 }
 
-/// Checks that a replica gives all lines of a job.
+/// Asserts that a replica serves all lines of a job.
 pub(crate) async fn has_all_lines(replica: &Replica, job: &Job) {
     let found = replica.lines(job, 0, 10_000).await.expect("lines");
     let expected: Vec<_> = (0..job.line_count).map(|number| (number, line(number))).collect();

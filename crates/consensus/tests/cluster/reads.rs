@@ -1,4 +1,4 @@
-//! Reads are never stale.
+//! Tests that reads are linearizable.
 
 use std::time::{Duration, Instant};
 
@@ -8,11 +8,11 @@ use stint_core::{Command, Job, JobId, Status};
 use crate::harness::{Cluster, timing, until};
 use crate::puppet::{LONG, Puppet, propose, read, submit};
 
-/// What a slow machine may add to a limit.
+/// The extra time allowed on a slow machine.
 const SLACK: Duration = Duration::from_secs(1);
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_answered_on_one_replica_is_read_on_every_replica_at_once() {
+async fn a_write_is_immediately_visible_on_every_replica() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     let puppet = Puppet::register(cluster.replica(0), LONG).await;
     for round in 0..12 {
@@ -40,14 +40,14 @@ async fn everywhere(cluster: &Cluster, id: JobId, is_so: impl Fn(&Job) -> bool) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_is_cut_off_never_answers_a_stale_read_and_catches_up_when_healed() {
+async fn a_partitioned_leader_serves_no_stale_read() {
     let cluster = Cluster::with_relays(brisk(), Keep::default()).await;
     let leader = cluster.leader().await;
     cut_off(cluster, leader).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_is_cut_off_never_answers_a_stale_read_and_catches_up_when_healed() {
+async fn a_partitioned_follower_serves_no_stale_read() {
     let cluster = Cluster::with_relays(brisk(), Keep::default()).await;
     let follower = cluster.follower().await;
     cut_off(cluster, follower).await;
@@ -60,7 +60,7 @@ fn brisk() -> Timing {
 async fn cut_off(cluster: Cluster, alone: usize) {
     Puppet::register(cluster.replica(alone), LONG).await;
     let id = submit(cluster.replica(alone)).await;
-    // Readers ask without pause, from before the cut on, and at different moments.
+    // Concurrent readers poll continuously, starting before the partition.
     let readers: Vec<_> = (0..4)
         .map(|_| tokio::spawn(read_until_it_fails_twice(cluster.replica(alone).clone(), id)))
         .collect();
@@ -73,7 +73,7 @@ async fn cut_off(cluster: Cluster, alone: usize) {
     let late = cluster.replica(alone).job(id).await;
     assert!(
         matches!(late, Err(Error::NoLeader(_) | Error::Unavailable(_))),
-        "cut off, it says {late:?}"
+        "the partitioned replica returned {late:?}"
     );
     assert!(canceled.elapsed() < request + SLACK, "it took {:?}", canceled.elapsed());
     for reader in readers {
@@ -86,11 +86,11 @@ async fn cut_off(cluster: Cluster, alone: usize) {
     let asked = Instant::now();
     let (_, command) = crate::puppet::new_job(cluster.replica(alone));
     let refused = cluster.replica(alone).propose(command).await;
-    assert!(refused.is_err(), "cut off, it carries out: {refused:?}");
+    assert!(refused.is_err(), "the partitioned replica accepted: {refused:?}");
     assert!(asked.elapsed() < request + SLACK, "a proposal took {:?}", asked.elapsed());
 
-    // After a while there is no leader for it any more, and nobody has to wait.
-    until("it to say that it hears of no leader", async || {
+    // Once the replica reports no leader, requests fail without waiting.
+    until("the replica to report no leader", async || {
         cluster.replica(alone).status().silence.is_some()
     })
     .await;
@@ -103,7 +103,7 @@ async fn cut_off(cluster: Cluster, alone: usize) {
     ];
     assert!(matches!(answers, [Err(Error::NoLeader(_)), Err(Error::NoLeader(_))]), "{answers:?}");
     assert!(asked.elapsed() < request, "they took {:?}", asked.elapsed());
-    assert_eq!(cluster.replica(leader).status().silence, None, "most of them have a leader");
+    assert_eq!(cluster.replica(leader).status().silence, None, "the majority has a leader");
 
     cluster.heal(alone);
     until("the replica to be back", async || {
@@ -111,14 +111,14 @@ async fn cut_off(cluster: Cluster, alone: usize) {
         found.is_ok_and(|job| job.is_some_and(|job| job.status == Status::Cancel))
     })
     .await;
-    until("what it answers to be taken", async || {
+    until("the replica to accept proposals", async || {
         let (_, command) = crate::puppet::new_job(cluster.replica(alone));
         cluster.replica(alone).propose(command).await.is_ok()
     })
     .await;
 }
 
-/// When each read began, how long it took, and what it showed.
+/// The start time, duration and result of each read.
 type Seen = Vec<(Instant, Duration, Option<Status>)>;
 
 async fn read_until_it_fails_twice(replica: Replica, id: JobId) -> Seen {

@@ -1,4 +1,4 @@
-//! A replica whose state is damaged gets it from another one, and is the same as before.
+//! Tests that a replica recovers a corrupt state file from a peer.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use crate::harness::{CLUSTER, Cluster, SHORT, soon, timing, until};
 use crate::puppet::{has_all_lines, read, submit};
 use crate::restart::live;
 
-/// All but the head of a file, whose pages say where the others are.
+/// Overwrites a file except for its first pages, which point to the rest.
 fn garble(path: &Path) {
     let mut bytes = fs::read(path).expect("the file");
     bytes[1 << 13..].fill(0xa5);
@@ -26,7 +26,7 @@ async fn recovered(cluster: &Cluster, number: usize) -> Result<Recovered, Error>
         peers: founders.map(|(id, member)| (id, member.peer_address)).collect(),
         peer_tls: None,
     };
-    soon("the state of another one", recover(recovering)).await
+    soon("the recovery", recover(recovering)).await
 }
 
 fn names(dir: &Path) -> Vec<PathBuf> {
@@ -37,18 +37,18 @@ fn names(dir: &Path) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_state_is_fetched_from_another_replica_and_the_log_goes_on_from_there() {
+async fn a_corrupt_state_is_fetched_from_a_peer() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let jobs = live(&cluster, 25).await;
     for number in 0..3 {
-        until("the log to be cut", async || cluster.node(number).log.purged().is_some()).await;
+        until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
     for is_missing in [false, true] {
         let number = cluster.follower().await;
         cluster.stop(number).await;
         let store = cluster.open(number).expect("a store");
-        let (last, vote) = (store.log.last_index(), store.log.get("vote").expect("its disk"));
-        let purged = store.log.purged().expect("a place").0;
+        let (last, vote) = (store.log.last_index(), store.log.get("vote").expect("storage works"));
+        let purged = store.log.purged().expect("the log was purged").0;
         drop(store);
         let state = cluster.dir(number).join("state.redb");
         if is_missing {
@@ -56,16 +56,16 @@ async fn a_damaged_state_is_fetched_from_another_replica_and_the_log_goes_on_fro
         } else {
             garble(&state);
         }
-        let refused = cluster.open(number).err().expect("it is refused");
+        let refused = cluster.open(number).err().expect("the store fails to open");
         assert!(refused.is_of_state(), "{refused}");
         let meanwhile = submit(cluster.replica((number + 1) % 3)).await;
 
         let got = recovered(&cluster, number).await.expect("a state");
         assert!(got.index >= purged, "{got:?} does not reach {purged}");
         assert_eq!(got.kept.is_some(), !is_missing, "{got:?}");
-        let store = cluster.open(number).expect("it is whole again");
+        let store = cluster.open(number).expect("the recovered store opens");
         assert_eq!(
-            (store.log.last_index(), store.log.get("vote").expect("its disk")),
+            (store.log.last_index(), store.log.get("vote").expect("storage works")),
             (last, vote)
         );
         drop(store);
@@ -88,7 +88,7 @@ async fn a_damaged_state_is_fetched_from_another_replica_and_the_log_goes_on_fro
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn where_the_log_is_damaged_too_or_nobody_answers_nothing_is_changed() {
+async fn a_failed_recovery_changes_nothing() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     live(&cluster, 3).await;
     let number = cluster.follower().await;
@@ -100,8 +100,8 @@ async fn where_the_log_is_damaged_too_or_nobody_answers_nothing_is_changed() {
     for other in &others {
         cluster.stop(*other).await;
     }
-    let alone = recovered(&cluster, number).await.expect_err("nobody is there");
-    assert!(alone.to_string().contains("no other replica gave its state"), "{alone}");
+    let alone = recovered(&cluster, number).await.expect_err("no peer is running");
+    assert!(alone.to_string().contains("cannot fetch the state from any replica"), "{alone}");
     assert_eq!(fs::read(dir.join("state.redb")).expect("the file"), damaged, "{:?}", names(&dir));
 
     for other in &others {

@@ -1,4 +1,4 @@
-//! The way from one replica to another, which can be cut like a cable.
+//! A TCP proxy between two replicas that can simulate a partition.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// Passes bytes on, both ways, for the connections that one replica makes to another. While it is
-/// cut, bytes are held back and nothing is closed, as when packets are lost; they arrive late.
+/// Forwards the connections from one replica to another. While cut, it holds bytes back without closing
+/// anything, like packet loss, and delivers them later.
 pub(crate) struct Relay {
     pub(crate) address: String,
     way: Way,
     _serving: JoinSet<()>,
 }
 
-/// What all connections of a relay share.
+/// The state shared by all connections of a relay.
 #[derive(Clone)]
 struct Way {
     target: SocketAddr,
     is_open: Arc<watch::Sender<bool>>,
-    /// Counts how often all connections were broken.
+    /// Incremented to close all connections.
     breaks: Arc<watch::Sender<u64>>,
-    /// Bytes that went there.
+    /// The number of bytes forwarded to the target.
     passed: Arc<AtomicU64>,
 }
 
@@ -52,12 +52,12 @@ impl Relay {
         self.way.is_open.send_replace(true);
     }
 
-    /// Closes the connections that there are.
+    /// Closes all current connections.
     pub(crate) fn sever(&self) {
         self.way.breaks.send_modify(|breaks| *breaks += 1);
     }
 
-    /// The bytes that went there so far.
+    /// Returns the number of bytes forwarded to the target.
     pub(crate) fn passed(&self) -> u64 {
         self.way.passed.load(Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! What is on disk is all there is, and it is enough.
+//! Tests that a full cluster restart recovers everything from disk.
 
 use stint_consensus::Keep;
 use stint_core::{Command, Job, Status};
@@ -7,27 +7,27 @@ use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::{LONG, Puppet, has_all_lines, propose, read, submit};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_replicas_restart_from_their_logs_and_have_everything() {
+async fn the_cluster_restarts_from_its_logs() {
     let mut cluster = Cluster::start(timing(), Keep::default()).await;
     let jobs = live(&cluster, 3).await;
     for number in 0..3 {
-        let checkpoint = cluster.node(number).state.checkpoint().expect("its disk");
+        let checkpoint = cluster.node(number).state.checkpoint().expect("storage works");
         assert!(checkpoint.is_none(), "replica {number} has a checkpoint");
     }
     restart(&mut cluster, &jobs).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_replicas_restart_from_a_checkpoint_and_have_everything() {
+async fn the_cluster_restarts_from_checkpoints() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let jobs = live(&cluster, 25).await;
     for number in 0..3 {
-        until("the log to be cut", async || cluster.node(number).log.purged().is_some()).await;
+        until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
     restart(&mut cluster, &jobs).await;
 }
 
-/// Has jobs end in every way, and leaves some that wait and one that runs.
+/// Creates done, canceled, deleted, waiting and running jobs.
 pub(crate) async fn live(cluster: &Cluster, count: usize) -> Vec<Job> {
     let puppet = Puppet::register(cluster.replica(0), LONG).await;
     let mut ids = Vec::new();

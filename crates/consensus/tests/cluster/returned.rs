@@ -1,4 +1,4 @@
-//! A replica whose disk went back, and has not got again yet what it had.
+//! Tests a replica whose disk was rolled back and that has not caught up yet.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use stint_core::Command;
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::{LONG, Puppet, new_job, propose, read};
 
-/// Bytes of the parameters of a job, and of snapshots in a second: what is lost takes long to send again.
+/// Large jobs and a low snapshot rate make the catch-up slow.
 const JOB_BYTES: usize = 100 * 1024;
 const JOBS: usize = 80;
 const BYTES_PER_SECOND: u64 = 512 * 1024;
@@ -27,9 +27,10 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Replicas without what was accepted are a majority, and one of them has had it.
+/// The two replicas that lack the committed entries form a majority, and one of them had acknowledged those
+/// entries.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_has_forgotten_entries_elects_nobody_without_them() {
+async fn a_rolled_back_replica_elects_no_stale_leader() {
     let timing = Timing { snapshot_bytes_per_second: BYTES_PER_SECOND, ..timing() };
     let mut cluster = Cluster::start(timing, SHORT).await;
     let leader = cluster.leader().await;
@@ -50,7 +51,7 @@ async fn a_replica_that_has_forgotten_entries_elects_nobody_without_them() {
         jobs.push(id);
     }
     let last = cluster.last_index(leader);
-    until("the log to be cut", async || {
+    until("the log to be purged", async || {
         puppet.heartbeat(cluster.replica(leader)).await;
         cluster.node(leader).log.purged().is_some_and(|(purged, _)| purged > last)
     })
@@ -60,26 +61,32 @@ async fn a_replica_that_has_forgotten_entries_elects_nobody_without_them() {
     fs::remove_dir_all(cluster.dir(victim)).expect("a directory can be removed");
     copy(yesterday.path(), cluster.dir(victim));
     cluster.start_one(victim).await;
-    until("the replica to know what it has forgotten", async || {
+    until("the replica to detect the rollback", async || {
         let why = cluster.replica(victim).status().no_vote;
-        why.is_some_and(|why| why.contains("the disk of this replica went back"))
+        why.is_some_and(|why| why.contains("the disk of this replica was rolled back"))
     })
     .await;
     cluster.stop(leader).await;
     cluster.start_one(away).await;
     for number in [victim, away] {
-        // Several elections pass.
+        // This takes several election timeouts.
         until("no leader", async || cluster.replica(number).status().silence.is_some()).await;
     }
-    // It has not forgotten that it has forgotten.
+    // The vote floor survives a restart.
     cluster.stop(victim).await;
     cluster.start_one(victim).await;
     until("no leader", async || cluster.replica(victim).status().silence.is_some()).await;
 
     cluster.start_one(leader).await;
-    assert_eq!(cluster.leader_among(&[leader, away]).await, leader, "only it has all of them");
-    until("the others to have it, too", async || cluster.replica(away).barrier().await.is_ok())
-        .await;
+    assert_eq!(
+        cluster.leader_among(&[leader, away]).await,
+        leader,
+        "only the old leader has all entries"
+    );
+    until("the lagging replica to catch up", async || {
+        cluster.replica(away).barrier().await.is_ok()
+    })
+    .await;
     for job in jobs {
         assert_eq!(read(cluster.replica(away), job).await.id, job);
     }

@@ -1,4 +1,4 @@
-//! A snapshot whose connection breaks on the way, between real replicas.
+//! Tests snapshot transfers between real replicas, with broken connections and concurrent writes.
 
 use std::time::{Duration, Instant};
 
@@ -8,24 +8,24 @@ use stint_core::{Command, JobId};
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::{LONG, Puppet, new_job, propose, read};
 
-/// Bytes of the parameters of a job, of which so many are over.
+/// The size of each finished job's parameters.
 const JOB_BYTES: usize = 200 * 1024;
 const JOBS: usize = 80;
 
-/// The history is sent for some seconds, in which its connection breaks twice.
+/// Makes the transfer take a few seconds, during which the connection breaks twice.
 const BYTES_PER_SECOND: u64 = 4 * 1024 * 1024;
 const BREAKS_AFTER: u64 = 5 * 1024 * 1024;
 
-/// The largest frame of a snapshot.
+/// The maximum size of a snapshot frame.
 const FRAME_BYTES: u64 = 256 * 1024;
 
-/// What may come twice after each break: frames that were on their way.
+/// The allowance for frames that are retransmitted after each break.
 const TWICE_MAX: u64 = 2 * 1024 * 1024;
 
 async fn large_job(replica: &Replica, puppet: Puppet) -> JobId {
     let (id, command) = new_job(replica);
     let Command::Submit(mut new) = command else { panic!("a new job is submitted") };
-    // One alone would be more than a process can be given.
+    // A single parameter of this size would exceed the limit for a process.
     let half = || "x".repeat(JOB_BYTES / 2);
     new.spec.parameters = Some([("one".to_owned(), half()), ("other".to_owned(), half())].into());
     propose(replica, Command::Submit(new)).await;
@@ -35,7 +35,7 @@ async fn large_job(replica: &Replica, puppet: Puppet) -> JobId {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_snapshot_whose_connection_breaks_twice_goes_on_where_it_was() {
+async fn a_snapshot_resumes_after_broken_connections() {
     let timing = Timing { snapshot_bytes_per_second: BYTES_PER_SECOND, ..timing() };
     let mut cluster = Cluster::with_relays(timing, SHORT).await;
     let away = cluster.follower().await;
@@ -46,9 +46,9 @@ async fn a_snapshot_whose_connection_breaks_twice_goes_on_where_it_was() {
     for _ in 0..JOBS {
         jobs.push(large_job(cluster.replica(here), puppet).await);
     }
-    // No large entry is left in the log: the snapshot has all of it.
+    // Purge all large entries, so that they can only arrive in the snapshot.
     let last = cluster.last_index(here);
-    until("the log to be cut", async || {
+    until("the log to be purged", async || {
         puppet.heartbeat(cluster.replica(here)).await;
         let mut others = (0..3).filter(|number| *number != away);
         others.all(|number| {
@@ -63,14 +63,17 @@ async fn a_snapshot_whose_connection_breaks_twice_goes_on_where_it_was() {
         let enough = begun + breaks * BREAKS_AFTER;
         until("a part of the snapshot", async || cluster.passed_to(away) > enough).await;
         let state = &cluster.node(away).state;
-        let count = state.count().expect("its disk");
-        assert!(count < u64::try_from(JOBS).expect("few"), "it has come before it was cut");
+        let count = state.count().expect("storage works");
+        assert!(
+            count < u64::try_from(JOBS).expect("a small number"),
+            "the transfer finished too early"
+        );
         cluster.sever(away);
     }
     let last = jobs.last().copied().expect("a job");
     assert_eq!(read(cluster.replica(away), last).await.id, last);
-    let whole = u64::try_from(JOBS * JOB_BYTES).expect("few");
-    // Each of its three beginnings is a frame for which nothing is waited.
+    let whole = u64::try_from(JOBS * JOB_BYTES).expect("a small number");
+    // The rate limiter does not delay the first frame of each of the three connections.
     let quickest = Duration::from_millis((whole - 3 * FRAME_BYTES) * 1_000 / BYTES_PER_SECOND);
     assert!(start.elapsed() >= quickest, "{:?} for {whole} bytes", start.elapsed());
     let passed = cluster.passed_to(away) - begun;
@@ -78,12 +81,11 @@ async fn a_snapshot_whose_connection_breaks_twice_goes_on_where_it_was() {
     assert!(passed < whole + 2 * TWICE_MAX, "{passed} bytes came for a history of {whole}");
 }
 
-/// Entries that are written between two looks: far more than the log keeps in the time of a snapshot.
+/// The entries written between two polls. During a transfer they add up to far more than the log retains.
 const WRITTEN: usize = 20;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_needs_a_snapshot_catches_up_though_more_is_written_meanwhile_than_is_kept()
-{
+async fn a_follower_catches_up_despite_writes_during_a_snapshot() {
     let timing = Timing { snapshot_bytes_per_second: BYTES_PER_SECOND, ..timing() };
     let mut cluster = Cluster::start(timing, SHORT).await;
     let away = cluster.follower().await;
@@ -99,7 +101,7 @@ async fn a_replica_that_needs_a_snapshot_catches_up_though_more_is_written_meanw
             puppet.heartbeat(cluster.replica(here)).await;
         }
     };
-    until("the log to be cut", async || {
+    until("the log to be purged", async || {
         write(&cluster).await;
         let others = (0..3).filter(|number| *number != away);
         others
@@ -117,9 +119,9 @@ async fn a_replica_that_needs_a_snapshot_catches_up_though_more_is_written_meanw
             .is_some_and(|at| at + SHORT.entries >= cluster.last_index(here))
     })
     .await;
-    // And then nothing is held for it any more.
+    // The hold is released after the catch-up.
     let had = cluster.last_index(here);
-    until("the log to be cut again", async || {
+    until("the log to be purged again", async || {
         write(&cluster).await;
         cluster.node(here).log.purged().is_some_and(|(purged, _)| purged > had)
     })

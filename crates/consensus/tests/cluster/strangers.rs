@@ -1,4 +1,4 @@
-//! What comes to the peer port and is not from a peer, or is not what a peer would send.
+//! Tests of foreign and malformed requests on the peer port.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ async fn client(cluster: &Cluster, number: usize) -> PeerClient<Channel> {
     PeerClient::connect(address).await.expect("a connection")
 }
 
-/// A vote that everybody would have to give way to.
+/// Returns a vote that would supersede every real one.
 fn high_vote() -> log::Vote {
     let leader = log::LeaderId { term: 1_000_000, replica: 1 };
     log::Vote { leader: Some(leader), is_committed: true }
@@ -38,7 +38,7 @@ fn vote(cluster: [u8; 16], target: WorkerId) -> pb::VoteRequest {
     }
 }
 
-/// Sends every message of Raft, in the name of replica 1. Gives what is said to each.
+/// Sends each kind of Raft message as replica 1, and returns the results.
 pub(crate) async fn raft_messages(
     client: &mut PeerClient<Channel>,
     cluster: [u8; 16],
@@ -55,7 +55,7 @@ pub(crate) async fn raft_messages(
     let appended = async {
         let requests = tokio_stream::iter([append]);
         let answer = client.clone().append_entries(requests).await?.into_inner().message().await?;
-        // The stream ends without an answer.
+        // Treat a stream that ends without a response as a rejection.
         answer.map(drop).ok_or_else(|| Status::failed_precondition("no answer"))
     };
     let header = pb::SnapshotHeader {
@@ -91,7 +91,7 @@ fn all_refused(answers: Vec<(&'static str, Result<(), Status>)>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_for_another_replica_or_another_cluster_are_refused() {
+async fn messages_for_another_replica_or_cluster_are_rejected() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     let before = cluster.replica(0).status().term;
@@ -114,11 +114,11 @@ async fn messages_for_another_replica_or_another_cluster_are_refused() {
     let id = submit(cluster.replica(1)).await;
     read(cluster.replica(2), id).await;
     let after = cluster.replica(0).status().term;
-    assert!(after < 1_000_000, "a stranger's term was taken over: {before}, then {after}");
+    assert!(after < 1_000_000, "a foreign term was adopted: {before}, then {after}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replica_of_another_cluster_finds_no_leader_and_disturbs_nobody() {
+async fn a_replica_of_another_cluster_cannot_participate() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -142,14 +142,14 @@ async fn a_replica_of_another_cluster_finds_no_leader_and_disturbs_nobody() {
     let stranger = Replica::start(config, store.expect("a store")).await.expect("a replica");
     let (_, command) = crate::puppet::new_job(cluster.replica(0));
     let answer = stranger.propose(command).await;
-    assert!(answer.is_err(), "a stranger found a leader: {answer:?}");
+    assert!(answer.is_err(), "a foreign replica found a leader: {answer:?}");
     assert_eq!(stranger.status().leader, None);
-    stranger.shutdown().await.expect("a clean end");
+    stranger.shutdown().await.expect("a clean shutdown");
     let id = submit(cluster.replica(1)).await;
     read(cluster.replica(2), id).await;
 }
 
-/// Proposals that no replica would send, by what is wrong with them.
+/// Returns invalid proposals, each with a description.
 fn bad_proposals() -> Vec<(&'static str, Vec<u8>)> {
     let encoded = |at_ms: u64, command: Option<log::proposal::Command>| {
         prost::Message::encode_to_vec(&log::Proposal { origin: None, at_ms, command, level: 0 })
@@ -159,7 +159,7 @@ fn bad_proposals() -> Vec<(&'static str, Vec<u8>)> {
     let line = log::Line { stream: 0, text: "x".repeat(2 << 20) };
     let lines = log::AppendLines { lines: vec![line], ..log::AppendLines::default() };
     let job = log::AppendLines { job: vec![1; 16], ..lines };
-    // Field 1, at_ms, spelled out as zero: it would come after the leader's time, and win.
+    // An explicit zero in field 1 (`at_ms`) would override the leader's timestamp.
     let zero_time = [encoded(0, tick()), vec![0x08, 0x00]].concat();
     vec![
         ("nothing", Vec::new()),
@@ -167,7 +167,7 @@ fn bad_proposals() -> Vec<(&'static str, Vec<u8>)> {
         ("half a message", vec![0x1a, 0x7f, 0x00]),
         ("no command", encoded(0, None)),
         ("a short job id", encoded(0, cancel(vec![1; 15]))),
-        ("a time of its own", encoded(1_000, tick())),
+        ("a timestamp", encoded(1_000, tick())),
         ("the largest time", encoded(u64::MAX, tick())),
         ("a time of zero", zero_time),
         ("too large", encoded(0, Some(log::proposal::Command::AppendLines(job)))),
@@ -175,13 +175,13 @@ fn bad_proposals() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_bad_proposal_of_a_peer_is_refused_and_all_replicas_go_on() {
+async fn invalid_forwarded_proposals_never_enter_the_log() {
     let cluster = Cluster::start(timing(), Keep::default()).await;
     Puppet::register(cluster.replica(0), LONG).await;
     let leader = cluster.leader().await;
     let mut client = client(&cluster, leader).await.max_encoding_message_size(32 << 20);
     let replica = cluster.replica(leader);
-    // Its rise is a command, too.
+    // Raising the feature level is a command too, so wait for it first.
     until("the level", async || replica.with_state(State::level) == Level::NEWEST).await;
     let before = replica.with_state(State::sequence);
     for (what, proposal) in bad_proposals() {
@@ -201,7 +201,7 @@ async fn a_bad_proposal_of_a_peer_is_refused_and_all_replicas_go_on() {
         let id = submit(cluster.replica(number)).await;
         read(cluster.replica((number + 1) % 3), id).await;
     }
-    until("all to have applied all", async || {
+    until("all replicas to catch up", async || {
         cluster.replicas().all(|replica| {
             let status = replica.status();
             status.applied_index == status.last_log_index && status.warnings.is_empty()

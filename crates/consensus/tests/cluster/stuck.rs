@@ -1,5 +1,5 @@
-//! A follower that takes no entries, since its disk is full or hangs, and a leader that must not keep its log for
-//! it until its own disk is full.
+//! Tests that a follower with a full or hung disk does not make the leader retain its log until the leader's
+//! disk fills too.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ use stint_storage::{Disk, Room, Tap};
 use crate::harness::{Cluster, SHORT, timing, until};
 use crate::puppet::{LONG, Puppet, read, submit};
 
-/// A disk that is full, or hangs, while a test wants it to.
+/// A disk that a test can make full or hung.
 #[derive(Debug, Default)]
 struct Bad {
     is_full: AtomicBool,
@@ -21,7 +21,7 @@ struct Bad {
 
 impl Bad {
     fn set_hanging(&self, hangs: bool) {
-        *self.hangs.lock().expect("nobody panics with it") = hangs;
+        *self.hangs.lock().expect("the lock is not poisoned") = hangs;
         self.goes_on.notify_all();
     }
 }
@@ -42,14 +42,14 @@ impl Tap for Bad {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let hangs = self.hangs.lock().expect("nobody panics with it");
-        drop(self.goes_on.wait_while(hangs, |hangs| *hangs).expect("nobody panics with it"));
+        let hangs = self.hangs.lock().expect("the lock is not poisoned");
+        drop(self.goes_on.wait_while(hangs, |hangs| *hangs).expect("the lock is not poisoned"));
         Ok(())
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_takes_no_entries_does_not_keep_the_log_of_its_leader_from_being_purged() {
+async fn a_stalled_follower_does_not_block_log_purging() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
     let stuck = cluster.follower().await;
     let bad = Arc::new(Bad::default());
@@ -59,11 +59,11 @@ async fn a_follower_that_takes_no_entries_does_not_keep_the_log_of_its_leader_fr
     cluster.set_disk(stuck, Disk { tap: Some(tap), room: Some(room), ..Disk::default() });
     cluster.start_one(stuck).await;
     let leader = cluster.leader().await;
-    assert_ne!(leader, stuck, "it was away");
+    assert_ne!(leader, stuck, "the restarted replica is a follower");
     Puppet::register(cluster.replica(leader), LONG).await;
     let is_there = async |replica: &Replica| {
         let job = submit(cluster.replica(leader)).await;
-        until("the follower to have all", async || {
+        until("the follower to catch up", async || {
             replica.with_state(|state| state.job(job).is_some())
         })
         .await;
@@ -76,7 +76,7 @@ async fn a_follower_that_takes_no_entries_does_not_keep_the_log_of_its_leader_fr
             _ => bad.set_hanging(true),
         }
         let last = cluster.last_index(leader);
-        until(&format!("the log to be purged though a disk is bad: {what}"), async || {
+        until(&format!("the log to be purged despite a faulty disk: {what}"), async || {
             submit(cluster.replica(leader)).await;
             cluster.node(leader).log.purged().is_some_and(|(purged, _)| purged > last + 20)
         })

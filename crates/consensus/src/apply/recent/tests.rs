@@ -1,4 +1,4 @@
-//! The ring keeps the latest entries whole, within its bounds.
+//! Tests that the event buffer keeps whole entries and respects its limits.
 
 use stint_core::{
     Command, Incarnation, JobId, JobSpec, Line, NewJob, Policy, Registration, Span, State, Stream,
@@ -11,7 +11,7 @@ fn at(index: u64) -> Mark {
     Mark { index, at: Timestamp::from_ms(1_000 + index) }
 }
 
-/// The event of a job that was created with so many bytes of parameters.
+/// Returns the submission event of a job with `bytes` bytes of parameters.
 fn submitted(bytes: usize) -> Event {
     let spec = JobSpec {
         action: "noop".to_owned(),
@@ -34,17 +34,17 @@ fn submitted(bytes: usize) -> Event {
     };
     let outcome = State::default().apply(Timestamp::from_ms(1_000), Command::Submit(new));
     let is_submission = |event: &Event| matches!(event, Event::Submitted(_));
-    outcome.events.into_iter().find(is_submission).expect("the job is taken")
+    outcome.events.into_iter().find(is_submission).expect("the job is accepted")
 }
 
-/// Output of this job, of which there are so many lines.
+/// Returns an output event with `lines` lines for the job of `event`.
 fn output(event: &Event, lines: usize) -> Event {
     let job = Arc::clone(event.job().unwrap());
     let line = Line { stream: Stream::Out, text: "x".repeat(100) };
     Event::LinesAppended { job, first: 0, lines: vec![line; lines] }
 }
 
-/// What is found from this index on, by its index.
+/// Returns the entry indexes of the batch that starts at `from`.
 fn indexes(recent: &Recent, from: u64, has_output: bool) -> Vec<u64> {
     let (batch, _) = recent.from(from, has_output).unwrap();
     batch.iter().map(|happening| happening.index).collect()
@@ -55,12 +55,12 @@ fn deleted() -> Event {
 }
 
 #[test]
-fn what_happened_is_given_from_any_index_on_and_then_nothing() {
+fn events_can_be_read_from_any_retained_index() {
     let mut recent = Recent::after(Some(at(10)));
     recent.add(at(11), vec![deleted()]);
     assert_eq!(recent.ends(), (12, 11));
     recent.add(at(12), vec![]);
-    assert_eq!(recent.ends(), (12, 11), "nobody is woken for nothing");
+    assert_eq!(recent.ends(), (12, 11), "an entry without events wakes no subscriber");
     recent.add(at(13), vec![deleted(), deleted()]);
     assert_eq!(indexes(&recent, 11, false), [11, 13]);
     let (batch, next) = recent.from(12, false).unwrap();
@@ -77,7 +77,7 @@ fn the_log_begins_with_entry_0() {
 }
 
 #[test]
-fn an_index_in_the_future_stays_where_it_is() {
+fn a_cursor_in_the_future_does_not_move() {
     let mut recent = Recent::after(Some(at(10)));
     recent.add(at(11), vec![deleted()]);
     let (batch, next) = recent.from(100, true).unwrap();
@@ -85,14 +85,14 @@ fn an_index_in_the_future_stays_where_it_is() {
 }
 
 #[test]
-fn what_was_before_the_beginning_or_a_jump_is_too_old() {
+fn reading_before_the_first_entry_is_too_old() {
     let recent = Recent::after(Some(at(10)));
     assert_eq!(recent.from(10, true).unwrap_err(), TooOld { oldest: 11 });
     assert_eq!(recent.from(11, true).unwrap().1, 11);
 }
 
 #[test]
-fn output_is_given_in_its_place_to_who_wants_it_and_pushes_out_nothing_else() {
+fn output_events_do_not_evict_other_events() {
     let mut recent = Recent::after(None);
     let job = submitted(0);
     recent.add(at(1), vec![job.clone()]);
@@ -100,7 +100,7 @@ fn output_is_given_in_its_place_to_who_wants_it_and_pushes_out_nothing_else() {
         let event = if index % 100 == 0 { deleted() } else { output(&job, 3) };
         recent.add(at(index), vec![event]);
     }
-    assert_eq!(recent.changes.kept.len(), 1_000, "all but output");
+    assert_eq!(recent.changes.kept.len(), 1_000, "all non-output events are retained");
     let TooOld { oldest } = recent.from(1, true).unwrap_err();
     assert!((50_000..98_900).contains(&oldest), "output is kept from {oldest} on");
     let found = indexes(&recent, 98_990, true);
@@ -108,11 +108,11 @@ fn output_is_given_in_its_place_to_who_wants_it_and_pushes_out_nothing_else() {
     assert!(found.contains(&99_000), "{found:?}");
     let (batch, _) = recent.from(oldest, true).unwrap();
     let Event::LinesAppended { lines, .. } = &batch[0].events[0] else { panic!("{batch:?}") };
-    assert!(lines.is_empty(), "the lines are on the disk");
+    assert!(lines.is_empty(), "events do not retain lines");
 }
 
 #[test]
-fn a_batch_counts_each_job_once_and_is_heard_of_however_large_it_is() {
+fn an_oversized_entry_is_still_delivered() {
     let mut recent = Recent::after(None);
     let jobs = (0..100).map(|_| submitted(EVENTS_BYTES_MAX / 100));
     recent.add(at(0), jobs.flat_map(|job| [job.clone(), job]).collect());
@@ -121,7 +121,7 @@ fn a_batch_counts_each_job_once_and_is_heard_of_however_large_it_is() {
 }
 
 #[test]
-fn large_jobs_push_out_others_by_their_bytes_but_not_what_has_just_happened() {
+fn large_events_are_evicted_by_size() {
     let mut recent = Recent::after(None);
     let large = submitted(200 * 1024);
     for index in 1..=200 {
@@ -140,7 +140,7 @@ fn large_jobs_push_out_others_by_their_bytes_but_not_what_has_just_happened() {
 }
 
 #[test]
-fn a_batch_has_whole_entries_and_goes_on_where_it_ended() {
+fn a_batch_contains_only_whole_entries() {
     let mut recent = Recent::after(None);
     let large = submitted(200 * 1024);
     for index in 1..=5 {
@@ -157,7 +157,7 @@ fn a_batch_has_whole_entries_and_goes_on_where_it_ended() {
 }
 
 #[test]
-fn the_bytes_of_a_worker_grow_with_what_it_says_of_itself() {
+fn a_workers_event_size_grows_with_its_registration() {
     let bytes = |capacities: usize| {
         let registration = Registration {
             previous: stint_core::Previous::default(),

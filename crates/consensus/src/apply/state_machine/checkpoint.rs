@@ -1,4 +1,4 @@
-//! Checkpoints, written beside the one who applies.
+//! Writes checkpoints concurrently with the applier.
 
 use std::io;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::codec::raft::{
 use crate::codec::{decode_header, encode_chunks, encode_header};
 use crate::snapshot::SnapshotData;
 
-/// The last checkpoint, as a snapshot.
+/// Returns the last checkpoint as an openraft snapshot.
 pub(super) fn current(
     applied: &Applied,
 ) -> Result<Option<SnapshotOf<Types, SnapshotData>>, io::Error> {
@@ -33,7 +33,7 @@ pub(super) fn current(
     Ok(Some(SnapshotOf::<Types, SnapshotData> { meta, snapshot }))
 }
 
-/// Writes checkpoints, beside the one who applies.
+/// The openraft snapshot builder, which writes a checkpoint.
 pub(crate) struct Checkpointer(pub(super) Arc<Applied>);
 
 impl RaftSnapshotBuilder<Types> for Checkpointer {
@@ -53,14 +53,14 @@ impl RaftSnapshotBuilder<Types> for Checkpointer {
             let index = last.as_ref().map_or(0, |id| id.index);
             let last = last.as_ref().map(log_id_to_wire);
             let header = encode_header(&parts, last, stored_membership_to_wire(&membership));
-            // What the log is about to forget must be on disk: lines first, then the checkpoint,
-            // which takes along the history before it.
+            // The log may be purged after this, so everything must be durable. Sync output first; the
+            // checkpoint's commit also syncs all earlier history writes.
             applied.insist("output", || applied.store.output.sync())?;
             applied.insist("the checkpoint", || {
                 applied.store.state.write_checkpoint(index, &header, encode_chunks(parts.clone()))
             })?;
             applied.bytes_checkpointed.store(bytes, Ordering::Relaxed);
-            current(&applied)?.ok_or_else(|| io::Error::other("the checkpoint is gone"))
+            current(&applied)?.ok_or_else(|| io::Error::other("the new checkpoint is missing"))
         });
         build.await.map_err(io::Error::other)?
     }

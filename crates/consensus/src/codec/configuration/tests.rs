@@ -1,4 +1,4 @@
-//! What is set comes back from its bytes, and bytes that nobody wrote are refused.
+//! Round-trip and validation tests for crons, action configs and settings.
 
 use prost::Message as _;
 use stint_core::{
@@ -90,14 +90,14 @@ fn commands() -> Vec<Command> {
 }
 
 #[test]
-fn each_command_comes_back_as_it_was_proposed() {
+fn configuration_commands_round_trip() {
     for command in commands() {
         let entry = stamp(at(5), &encode_command(&command));
         assert_eq!(decode_proposal(&entry), Ok((at(5), command)));
     }
 }
 
-/// A state that has all that can be set, and a job with a parameter of a config.
+/// Returns a state with crons, action configs and settings, and a job that inherits a config parameter.
 fn state() -> State {
     let mut state = State::default();
     let worker = WorkerId::new(1).unwrap();
@@ -145,9 +145,9 @@ fn restored(header: &[u8], chunks: impl Iterator<Item = Vec<u8>>) -> Decoded<Sta
 }
 
 #[test]
-fn a_checkpoint_brings_back_all_that_was_set() {
+fn a_checkpoint_restores_all_configuration() {
     let mut state = state();
-    // One has fired and skipped, its schedule has ended, and it is paused.
+    // Give one cron fired and skipped ticks, an exhausted schedule and a pause.
     let generation = state.cron("scan").unwrap().generation;
     let passed = Some(Passed { last: at(3_000), count: 2 });
     let (cron, mark, ticks) = ("scan".into(), at(2_000), vec![at(4_000)]);
@@ -183,7 +183,7 @@ fn a_checkpoint_brings_back_all_that_was_set() {
 }
 
 #[test]
-fn a_checkpoint_from_before_anything_could_be_set_is_still_one() {
+fn a_checkpoint_without_settings_still_loads() {
     let mut parts = State::default().parts();
     parts.sequence = 7;
     let header = encode_header(&parts, None, pb::StoredMembership::default());
@@ -195,7 +195,7 @@ fn a_checkpoint_from_before_anything_could_be_set_is_still_one() {
     assert_eq!(state.parts(), parts);
 }
 
-/// Two crons, each large enough to close a chunk.
+/// Uses two crons that each fill a chunk.
 #[test]
 fn large_crons_are_spread_over_chunks() {
     let mut parts = state().parts();
@@ -205,18 +205,18 @@ fn large_crons_are_spread_over_chunks() {
             Some(Parameters::from([(name.to_owned(), value)]));
     }
     let chunks: Vec<_> = encode_chunks(parts.clone()).collect();
-    assert_eq!(chunks.len(), 3, "the first cron beside the job, the second, the config");
+    assert_eq!(chunks.len(), 3, "job and first cron, second cron, config");
     let header = encode_header(&parts, None, pb::StoredMembership::default());
     assert_eq!(restored(&header, chunks.into_iter()).unwrap().parts(), parts);
 }
 
-/// A proposal of this command.
+/// Encodes a proposal that contains `command`.
 fn proposal(command: pb::proposal::Command) -> Vec<u8> {
     pb::Proposal { at_ms: 1, command: Some(command), origin: None, level: 0 }.encode_to_vec()
 }
 
 #[test]
-fn what_no_encoder_wrote_is_garbled_and_says_where() {
+fn decode_errors_name_the_invalid_field() {
     use pb::proposal::Command as Wire;
     let good = new_cron(&some_cron(spec_with(None, None), None));
     let config = action_config(&some_config(None));
@@ -239,7 +239,7 @@ fn what_no_encoder_wrote_is_garbled_and_says_where() {
 }
 
 #[test]
-fn names_of_parameters_out_of_order_are_garbled() {
+fn unsorted_parameter_names_are_rejected() {
     let parts = state().parts();
     let bytes = encode_job(&parts.jobs[0]);
     assert_eq!(decode_job(&bytes).as_ref(), Ok(parts.jobs[0].as_ref()));
@@ -247,6 +247,6 @@ fn names_of_parameters_out_of_order_are_garbled() {
         let mut wire = pb::Job::decode(bytes.as_slice()).unwrap();
         wire.from_config = names.map(str::to_owned).to_vec();
         let error = decode_job(&wire.encode_to_vec()).unwrap_err().to_string();
-        assert!(error.contains("in order"), "{error}");
+        assert!(error.contains("not sorted"), "{error}");
     }
 }

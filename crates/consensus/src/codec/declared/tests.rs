@@ -1,4 +1,4 @@
-//! Declarations as bytes: in the log, in checkpoints, and what the audit log has of them.
+//! Tests of declarations in the log, in checkpoints and in the audit log.
 
 use prost::Message as _;
 use stint_core::{
@@ -15,7 +15,7 @@ use crate::codec::{
 use crate::limits::DECLARATIONS_BYTES_MAX;
 
 #[test]
-fn declarations_come_back_as_they_were_and_need_the_third_level() {
+fn declarations_round_trip_and_need_level_three() {
     for command in [samples::declarations(), samples::offer_of_one_that_looked()] {
         let encoded = encode_command(&command);
         assert_eq!(level_of(&encoded), Ok(Level::THIRD));
@@ -25,14 +25,14 @@ fn declarations_come_back_as_they_were_and_need_the_third_level() {
 }
 
 #[test]
-fn an_offer_of_a_worker_that_accepts_no_declared_actions_is_as_before() {
+fn an_offer_without_declared_actions_needs_level_one() {
     let Command::Offer(mut offer) = samples::offer_of_one_that_looked() else { panic!("an offer") };
     offer.declared = None;
     assert_eq!(level_of(&encode_command(&Command::Offer(offer))), Ok(Level::FIRST));
 }
 
 #[test]
-fn a_checkpoint_keeps_calendars_declared_actions_and_what_workers_say_of_them() {
+fn a_checkpoint_keeps_declared_actions_and_calendars() {
     let mut parts = Parts {
         declared: vec![samples::declared_action("mix"), samples::declared_action("scan")],
         leaving: vec![samples::declared_action("old")],
@@ -70,7 +70,7 @@ fn a_checkpoint_keeps_retained_rules_and_exclusive_sets() {
 }
 
 #[test]
-fn what_one_worker_says_is_of_one_that_there_is() {
+fn a_declared_offer_of_an_unknown_worker_is_rejected() {
     let nobodys = pb::DeclaredOffer { worker: 5, ..pb::DeclaredOffer::default() };
     let chunk = pb::CheckpointChunk { declared_offers: vec![nobodys], ..Default::default() };
     let header = encode_header(&Parts::default(), None, pb::StoredMembership::default());
@@ -79,7 +79,7 @@ fn what_one_worker_says_is_of_one_that_there_is() {
 }
 
 #[test]
-fn the_audit_log_counts_what_was_declared_and_keeps_no_texts() {
+fn the_audit_log_summarizes_a_declaration() {
     let origin = Origin { token: Some(TokenId::from_bytes([6; 16])), ..Origin::default() };
     let record = AuditRecord::begin(7, Timestamp::from_ms(5), origin, &samples::declarations());
     assert_eq!(record.operation, "Declare");
@@ -89,7 +89,7 @@ fn the_audit_log_counts_what_was_declared_and_keeps_no_texts() {
 }
 
 #[test]
-fn a_calendar_whose_days_are_in_no_order_is_garbled() {
+fn a_calendar_with_unsorted_days_is_rejected() {
     let calendar = |days: &[i32]| {
         let days = days.to_vec();
         let calendar = pb::Calendar { days, ..pb::Calendar::default() };
@@ -102,7 +102,7 @@ fn a_calendar_whose_days_are_in_no_order_is_garbled() {
     assert!(restored.add(&calendar(&[20_812, 0])).is_err());
 }
 
-/// A text such as large teams have.
+/// Returns a declaration of the size that a large team might have.
 fn large(actions: usize, crons_of_each: usize) -> Command {
     let mut changes = Vec::new();
     for n in 0..actions {
@@ -142,7 +142,7 @@ fn large(actions: usize, crons_of_each: usize) -> Command {
 }
 
 #[test]
-fn ten_thousand_actions_with_fifty_thousand_crons_fit_into_one_entry() {
+fn ten_thousand_actions_with_crons_fit_one_entry() {
     let encoded = encode_command(&large(10_000, 5));
     let (size, most) = (encoded.len(), DECLARATIONS_BYTES_MAX);
     assert!(size < most, "{size} bytes of {most}");
@@ -151,7 +151,7 @@ fn ten_thousand_actions_with_fifty_thousand_crons_fit_into_one_entry() {
 }
 
 #[test]
-fn no_other_command_may_be_so_large() {
+fn other_commands_have_a_lower_size_limit() {
     let action = "x".repeat(2 << 20);
     let large = encode_command(&Command::ResumeQueue { action });
     let refused = check_unstamped(&large).unwrap_err().to_string();

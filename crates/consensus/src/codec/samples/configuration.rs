@@ -1,4 +1,4 @@
-//! The commands that set what stays, and those of crons.
+//! Sample commands for crons and action configs.
 
 use stint_core::{
     ActionConfig, ActionConfigId, Command, CronId, CronPolicy, Firing, Generation, Missed, NewCron,
@@ -7,7 +7,6 @@ use stint_core::{
 
 use super::{JOB, spec};
 
-/// The commands that set what stays.
 pub(super) fn settings() -> Vec<Command> {
     vec![
         Command::PutCron(Box::new(NewCron {

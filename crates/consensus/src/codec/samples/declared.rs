@@ -1,4 +1,4 @@
-//! What came with the third level: a text of declarations, and what workers say of them.
+//! Samples for feature level 3: declarations, and workers' reports on them.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use stint_core::{
 use super::configuration::settings;
 use super::{actions, capacity, whole_offer, worker_id};
 
-/// Each kind of change once.
+/// Returns a declaration with one change of each kind.
 pub(crate) fn declarations() -> Command {
     let mut changes = vec![
         DeclaredChange::PutAction {
@@ -27,7 +27,7 @@ pub(crate) fn declarations() -> Command {
     Command::Declare(Box::new(Declare { set: "studio".to_owned(), revision: 7, changes }))
 }
 
-/// The same change among others, if it can be one.
+/// Converts a command to the equivalent declared change, if there is one.
 fn declared(command: Command) -> Option<DeclaredChange> {
     if let Command::PutCron(new) = command {
         Some(DeclaredChange::PutCron(new))
@@ -43,7 +43,7 @@ fn declared(command: Command) -> Option<DeclaredChange> {
     }
 }
 
-/// One with days before those that any cron has.
+/// Returns a calendar that includes a day before the Unix epoch.
 pub(crate) fn calendar() -> Calendar {
     let days = [-25_567, 20_812, 20_813, 47_481].map(Day);
     Calendar { name: "feasts".to_owned(), set: "studio".to_owned(), days: days.into() }
@@ -54,7 +54,7 @@ pub(crate) fn looked() -> DeclaredOffer {
     DeclaredOffer { number: 8, refused: Arc::new(refused.into()) }
 }
 
-/// A worker that has looked.
+/// Returns the offer of a worker that has evaluated the declared actions.
 pub(crate) fn offer_of_one_that_looked() -> Command {
     Command::Offer(Box::new(Offer {
         worker: worker_id(),

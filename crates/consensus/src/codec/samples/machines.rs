@@ -1,4 +1,4 @@
-//! What came with the fifth level: machines, placement, results and batches.
+//! Samples for feature level 5: remote workers, placement, results and batches.
 
 use std::sync::Arc;
 
@@ -100,7 +100,7 @@ pub(crate) fn parts() -> Parts {
     parts
 }
 
-/// One that has skipped a worker for each reason.
+/// Returns a cron with one skipped tick for each worker-related reason.
 fn cron() -> stint_core::Cron {
     let mut state = State::default();
     for (_, mut command) in commands() {

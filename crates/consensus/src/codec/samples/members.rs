@@ -1,4 +1,4 @@
-//! Who is to be a replica, or none any more.
+//! Samples of membership changes, invitations and refusals.
 
 use stint_core::{
     Command, Invitation, Level, MembersChange, MembersRefusal, Refusal, Taker, Timestamp, TokenHash,
@@ -27,7 +27,7 @@ pub(super) fn invitations() -> Vec<Invitation> {
     ]
 }
 
-/// One of each, in the order of their numbers.
+/// Returns one refusal of each kind, in sample order.
 pub(crate) fn refusals() -> Vec<Refusal> {
     let all = [
         MembersRefusal::NoSuchInvitation,

@@ -1,10 +1,10 @@
-//! Each refusal once.
+//! One sample of each refusal.
 
 use stint_core::{CronKey, Epoch, LeaseId, Refusal, RuleKey, Timestamp, TokenId};
 
 use super::{JOB, machines, members, worker_id};
 
-/// The place of a refusal among the samples.
+/// Returns the index of a refusal's sample.
 pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
     match refusal {
         Refusal::NoSuchJob(_) => 0,

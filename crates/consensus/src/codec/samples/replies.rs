@@ -1,4 +1,4 @@
-//! The answers to commands.
+//! One sample of each reply.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use stint_core::{Accepted, Epoch, LeaseId, Refusal, Reply};
 
 use super::{JOB, job};
 
-/// The place of a reply among the samples.
+/// Returns the index of a reply's sample.
 pub(crate) fn reply_number(reply: &Reply) -> usize {
     match reply {
         Reply::Ok => 0,

@@ -1,4 +1,4 @@
-//! Tokens on their way through the log and through checkpoints.
+//! Tests of tokens in the log and in checkpoints.
 
 use prost::Message as _;
 use stint_core::{Command, State};
@@ -31,7 +31,7 @@ fn commands() -> Vec<Command> {
 }
 
 #[test]
-fn each_command_comes_back_as_it_was_proposed() {
+fn token_commands_round_trip() {
     let revoke = Command::RevokeToken { id: TokenId::of(hash(1)) };
     for command in commands().into_iter().chain([revoke]) {
         let entry = stamp(at(5), &encode_command(&command));
@@ -40,7 +40,7 @@ fn each_command_comes_back_as_it_was_proposed() {
 }
 
 #[test]
-fn a_checkpoint_brings_back_all_tokens_and_that_the_cluster_is_closed() {
+fn a_checkpoint_restores_tokens() {
     let mut state = State::default();
     for command in commands() {
         let reply = state.apply(at(3_000), command).reply;
@@ -57,14 +57,14 @@ fn a_checkpoint_brings_back_all_tokens_and_that_the_cluster_is_closed() {
 }
 
 #[test]
-fn what_no_encoder_wrote_is_garbled_and_says_where() {
+fn decode_errors_name_the_invalid_field() {
     use pb::proposal::Command as Wire;
     let good = pb::CreateToken { role: 1, hash: vec![7; 32], ..pb::CreateToken::default() };
     for (wire, what) in [
-        (Wire::Close(pb::Close { hash: vec![7; 31] }), "hash of a token"),
-        (Wire::ResetAdmin(pb::ResetAdmin { hash: vec![7; 33] }), "hash of a token"),
-        (Wire::CreateToken(pb::CreateToken { role: 0, ..good.clone() }), "role of a token"),
-        (Wire::CreateToken(pb::CreateToken { hash: vec![], ..good }), "hash of a token"),
+        (Wire::Close(pb::Close { hash: vec![7; 31] }), "token hash"),
+        (Wire::ResetAdmin(pb::ResetAdmin { hash: vec![7; 33] }), "token hash"),
+        (Wire::CreateToken(pb::CreateToken { role: 0, ..good.clone() }), "token role"),
+        (Wire::CreateToken(pb::CreateToken { hash: vec![], ..good }), "token hash"),
         (Wire::RevokeToken(pb::TokenRef { token: vec![7; 32] }), "token id"),
     ] {
         let bytes = pb::Proposal { at_ms: 1, command: Some(wire), ..pb::Proposal::default() }

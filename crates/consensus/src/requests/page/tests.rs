@@ -1,4 +1,4 @@
-//! How far one page goes.
+//! Tests of page boundaries.
 
 use stint_core::WorkerId;
 use stint_storage::{Identity, Record, Store};
@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::codec::{encode_job, samples};
 
-/// A history of so many jobs, of which one in `rare` has the text that is looked for.
+/// Creates a history of `count` jobs, of which one in `rare` contains the search text.
 fn history(count: u64, rare: u64) -> (TempDir, Store) {
     let dir = TempDir::new().expect("a directory");
     let replica = WorkerId::new(1).expect("an id").get();
@@ -32,13 +32,13 @@ fn history(count: u64, rare: u64) -> (TempDir, Store) {
     let numbers: Vec<_> = (0..count).collect();
     for some in numbers.chunks(5_000) {
         let records: Vec<_> = some.iter().map(|number| record(*number)).collect();
-        store.state.put_records(&records).expect("room");
+        store.state.put_records(&records).expect("the write succeeds");
     }
     (dir, store)
 }
 
 #[test]
-fn a_page_looks_into_so_many_records_and_says_where_the_list_goes_on() {
+fn a_page_scans_a_bounded_number_of_records() {
     let count = 4_500;
     let rare = count / 3;
     let (_dir, store) = history(count, rare);
@@ -51,13 +51,13 @@ fn a_page_looks_into_so_many_records_and_says_where_the_list_goes_on() {
             all.reverse();
         }
         assert_eq!(found, all[1..]);
-        let looked_into = usize::try_from(count).expect("few");
+        let looked_into = usize::try_from(count).expect("a small number");
         assert!(pages >= looked_into / LIST_RECORDS_MAX, "{pages} pages");
     }
 }
 
 #[test]
-fn either_order_has_what_is_within_the_times_and_no_more() {
+fn both_orders_respect_the_time_range() {
     let (_dir, store) = history(300, 1);
     for (since, until) in [(None, None), (Some(10), None), (None, Some(50)), (Some(33), Some(33))] {
         let [since, until] = [since, until].map(|ms: Option<u64>| ms.map(Timestamp::from_ms));
@@ -66,7 +66,7 @@ fn either_order_has_what_is_within_the_times_and_no_more() {
             let at = Timestamp::from_ms(number / 3);
             since.is_none_or(|since| since <= at) && until.is_none_or(|until| at <= until)
         };
-        // The first is left out.
+        // The helper skips the first match.
         let all: Vec<_> = (0..300_u64).filter(fits).map(u128::from).collect();
         let (oldest_first, _) = walked(&store.state, filter.clone(), Order::OldestFirst);
         assert_eq!(oldest_first, all[1..], "{filter:?}");
@@ -76,8 +76,7 @@ fn either_order_has_what_is_within_the_times_and_no_more() {
     }
 }
 
-/// All that a list has but the first that matches, which is left out by whichever page has it; and in
-/// how many pages.
+/// Reads all pages, skipping the first match. Returns the job IDs and the number of pages.
 fn walked(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128>, usize) {
     let mut list = List { filter, order, from: PageStart { after: None, skip: 1 }, limit: 100 };
     let (mut found, mut pages) = (Vec::new(), 0);
@@ -86,7 +85,7 @@ fn walked(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128>, usize
         pages += 1;
         found.extend(page.into_iter().map(|found| match found {
             Found::Over(id) => u128::from_be_bytes(id),
-            Found::Live(job) => panic!("{} is over", job.id),
+            Found::Live(job) => panic!("{} should be in history", job.id),
         }));
         let Some(rest) = rest else { return (found, pages) };
         list.from = rest;

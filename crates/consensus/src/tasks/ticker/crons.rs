@@ -1,5 +1,5 @@
-//! Which ticks of crons have come due. What a schedule means is worked out here, by the leader: the
-//! log has instants only, so that replicas need not agree on the rules of time zones.
+//! Computes the cron ticks that are due. Only the leader evaluates schedules. The log contains plain
+//! timestamps, so replicas need not have the same time zone database.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,21 +24,21 @@ use crate::requests::room::Need;
 
 mod days;
 
-/// A cron that is due, and the days on which it has jobs, if it has calendars.
+/// A due cron, and the days that its calendars allow, if it has any.
 type Due = (Arc<Cron>, Option<KeptDays>);
 
-/// Crons whose schedule means nothing to this replica, and until when it does not look again. Their
-/// texts come from a replica with other rules of time zones.
+/// The crons whose schedules this replica cannot parse, and when to retry each. This happens if they were
+/// accepted by a replica with a different time zone database.
 pub(super) type InvalidSchedules = BTreeMap<(CronKey, Generation), Instant>;
 
-/// Proposes ticks that are due, those of some crons at a time; says how long to look away.
+/// Proposes the due ticks of one batch of crons. Returns how long to sleep.
 pub(super) async fn fire(
     inner: &Inner,
     invalid: &mut InvalidSchedules,
     now: Timestamp,
 ) -> Duration {
     invalid.retain(|_, until| *until > Instant::now());
-    // On a full disk, or with no memory left, only what makes room is let in.
+    // When disk or memory is full, only the compaction cron may fire.
     let has_room = inner.room_for(Need::Memory(Source::Schedules)).is_ok();
     let due: Vec<_> = {
         let view = inner.applied.read();
@@ -55,7 +55,7 @@ pub(super) async fn fire(
     let Ok(plan) = planned else { return LEASE_LOOK };
     for (cron, error) in plan.failed {
         let CronKey { action, name: called } = cron.key();
-        tracing::error!(%error, action, called, "a cron's schedule means nothing here; it does not fire");
+        tracing::error!(%error, action, called, "cannot parse a cron's schedule; it will not fire");
         invalid.insert(name(&cron), Instant::now() + SCHEDULE_PAUSE);
     }
     if plan.firings.is_empty() {
@@ -67,11 +67,11 @@ pub(super) async fn fire(
     match inner.propose(Command::Fire(plan.firings), None).await {
         Ok(Ok(_)) => Duration::ZERO,
         Ok(Err(refusal)) => {
-            tracing::error!(%refusal, "ticks of crons were refused");
+            tracing::error!(%refusal, "cron ticks were refused");
             LEASE_LOOK
         }
         Err(error) => {
-            tracing::warn!(%error, "ticks of crons could not be proposed");
+            tracing::warn!(%error, "cannot propose cron ticks");
             LEASE_LOOK
         }
     }
@@ -87,8 +87,8 @@ struct Plan {
     failed: Vec<(Arc<Cron>, ScheduleError)>,
 }
 
-/// As much as one entry takes, and at least one tick of one cron. Where many crons are due, each
-/// gets few ticks at a time.
+/// Plans as many firings as fit one entry, and at least one. The more crons are due, the fewer ticks each
+/// gets.
 fn plan_all(due: &[Due], now: Timestamp) -> Plan {
     let ticks_max = (TICKS_PER_ENTRY_MAX / due.len().max(1)).clamp(1, FIRING_TICKS_MAX);
     let mut plan = Plan::default();
@@ -108,8 +108,8 @@ fn plan_all(due: &[Due], now: Timestamp) -> Plan {
     plan
 }
 
-/// The ticks of a cron that have come due: at most the latest that are caught up with, and of
-/// those at most `ticks_max`. If there are very many, only the oldest are passed over.
+/// Plans the due ticks of one cron. Skips those beyond the catch-up limit, and takes up to `ticks_max` of the
+/// rest. If the backlog exceeds the scan limit, this firing only skips the oldest ticks.
 fn plan_one(
     cron: &Cron,
     days: Option<&KeptDays>,
@@ -149,7 +149,7 @@ fn plan_one(
     })
 }
 
-/// About how much memory a job of this takes.
+/// Estimates the memory that a job with this spec uses.
 fn bytes_of(spec: &JobSpec) -> usize {
     let parameters = spec.parameters.iter().flatten();
     size_of::<JobSpec>() + parameters.map(|(name, value)| name.len() + value.len()).sum::<usize>()

@@ -1,6 +1,6 @@
-//! Ticks of a cron that has calendars. These say of each day whether it has jobs, so a firing names ticks of one
-//! day, and the day. Which days have jobs the state decides; here it only matters for how many ticks there are to
-//! catch up with.
+//! Plans the ticks of a cron that has calendars. Calendars allow or exclude whole days, so each firing covers
+//! one day and names it. The state decides whether that day runs; here the calendars only affect the catch-up
+//! count.
 
 use std::iter::successors;
 
@@ -10,8 +10,8 @@ use stint_schedule::Schedule;
 
 use crate::limits::TICKS_LOOKED_AT_MAX;
 
-/// The ticks that have come due of the day of the cron's next one: of those that are caught up with at most
-/// `ticks_max`.
+/// Plans the due ticks on the day of the cron's next tick, taking up to `ticks_max` within the catch-up
+/// limit.
 pub(super) fn plan(
     cron: &Cron,
     schedule: &Schedule,

@@ -1,4 +1,4 @@
-//! Ticks that have come due, as a leader plans them and as they are then carried out.
+//! Tests that plan due ticks as the leader does, and apply them to a state.
 
 use stint_core::{
     CronId, CronPolicy, Day, Declare, DeclaredChange, Level, Missed, NewCron, Outcome, SkipReason,
@@ -54,12 +54,12 @@ fn due(state: &State, now: u64) -> Vec<Due> {
 
 fn planned(state: &State, now: u64, ticks_max: usize) -> Firing {
     let due = due(state, now);
-    let (cron, days) = due.first().expect("it is due");
+    let (cron, days) = due.first().expect("a cron is due");
     plan_one(cron, days.as_ref(), at(now), ticks_max).unwrap()
 }
 
 #[test]
-fn what_is_due_is_named_and_what_comes_next_is_not_due() {
+fn a_firing_lists_the_due_ticks_and_the_next_run() {
     let state = with_cron("*/10 * * * * *", CronPolicy::default());
     assert_eq!(state.next_cron_due(), Some(at(START + 10 * SECOND)));
     let firing = planned(&state, START + 35 * SECOND, 128);
@@ -74,18 +74,18 @@ fn what_is_due_is_named_and_what_comes_next_is_not_due() {
 }
 
 #[test]
-fn a_tick_that_is_put_off_is_not_due_before() {
+fn jitter_delays_a_tick() {
     let jitter = Timeout::parse("1h").unwrap();
     let state = with_cron("*/10 * * * * *", CronPolicy { jitter, ..CronPolicy::default() });
     let due = state.next_cron_due().unwrap();
-    assert!(due > at(START + 10 * SECOND), "the share of the action is none");
+    assert!(due > at(START + 10 * SECOND), "the jitter offset is zero");
     assert!(state.crons_due(at(due.as_ms() - 1)).next().is_none());
     let firing = planned(&state, due.as_ms(), 128);
     assert_eq!(firing.ticks, [at(START + 10 * SECOND)]);
     assert_eq!(firing.next_run, Some(at(START + 20 * SECOND)));
 }
 
-/// Plays what the leader does until nothing is due, and gives the number of entries.
+/// Fires ticks as the leader would until none is due. Returns the number of entries.
 fn catch_up(state: &mut State, now: u64) -> usize {
     for entries in 0..10_000 {
         let due = due(state, now);
@@ -96,11 +96,11 @@ fn catch_up(state: &mut State, now: u64) -> usize {
         assert!(plan.failed.is_empty());
         assert!(state.apply(at(now), Command::Fire(plan.firings)).reply.is_ok());
     }
-    panic!("it goes on for ever");
+    panic!("the cron never catches up");
 }
 
 #[test]
-fn after_a_day_without_a_leader_each_tick_is_counted() {
+fn every_tick_of_a_one_day_outage_is_counted() {
     for (missed, name) in Missed::ALL.map(|one| (one, one.name())) {
         let mut state = with_cron("* * * * * *", CronPolicy { missed, ..CronPolicy::default() });
         let now = START + 86_400 * SECOND;
@@ -109,7 +109,7 @@ fn after_a_day_without_a_leader_each_tick_is_counted() {
         let counts = &cron.history.counts;
         let skipped: u64 = counts.skipped.values().sum();
         assert_eq!(counts.fired + skipped, 86_400, "{name}");
-        // Those of the last ten seconds are in time: 11 with both ends.
+        // Ticks in the last ten seconds count as on time: 11, including both ends.
         let fired = if missed == Missed::All { 1_000 } else { 11 };
         assert_eq!(counts.fired, fired, "{name}");
         let too_many = counts.skipped.get(&SkipReason::TooMany).copied().unwrap_or(0);
@@ -121,9 +121,9 @@ fn after_a_day_without_a_leader_each_tick_is_counted() {
 }
 
 #[test]
-fn of_what_was_missed_long_ago_one_is_made_up_for() {
+fn the_default_policy_runs_one_missed_tick() {
     let mut state = with_cron("@hourly", CronPolicy::default());
-    // 35 minutes after the last.
+    // 35 minutes after the last tick.
     let now = at(START).as_ms() / 3_600_000 * 3_600_000 + 10 * 3_600_000 + 2_100_000;
     catch_up(&mut state, now);
     let counts = &state.cron("sleep").unwrap().history.counts;
@@ -132,7 +132,7 @@ fn of_what_was_missed_long_ago_one_is_made_up_for() {
 }
 
 #[test]
-fn many_crons_come_in_few_entries_and_each_gets_its_turn() {
+fn many_due_crons_share_one_entry() {
     let mut all = Vec::new();
     for _ in 0..FIRINGS_PER_ENTRY_MAX {
         let state = with_cron("* * * * * *", CronPolicy::default());
@@ -146,9 +146,9 @@ fn many_crons_come_in_few_entries_and_each_gets_its_turn() {
 }
 
 #[test]
-fn large_jobs_are_few_in_one_entry() {
+fn large_jobs_limit_the_firings_per_entry() {
     let mut cron = Cron::clone(
-        with_cron("* * * * * *", CronPolicy::default()).cron("sleep").expect("it was put"),
+        with_cron("* * * * * *", CronPolicy::default()).cron("sleep").expect("the cron exists"),
     );
     let value = "x".repeat(200 * 1024);
     cron.spec.parameters = Some([("a".to_owned(), value)].into());
@@ -159,7 +159,7 @@ fn large_jobs_are_few_in_one_entry() {
 }
 
 #[test]
-fn a_schedule_that_means_nothing_here_hinders_no_other() {
+fn an_invalid_schedule_does_not_block_others() {
     let state = with_cron("* * * * * *", CronPolicy::default());
     let cron = state.cron("sleep").unwrap();
     let mut strange = Cron::clone(cron);
@@ -168,7 +168,7 @@ fn a_schedule_that_means_nothing_here_hinders_no_other() {
     assert_eq!((plan.failed.len(), plan.firings.len()), (1, 1));
 }
 
-/// A cron that leaves out the second day from its start on, which is a Wednesday.
+/// Returns a state with a cron that excludes its second day, a Wednesday.
 fn without_wednesday(schedule: &str, missed: Missed) -> State {
     let mut state = State::default();
     state.apply(at(START), Command::RaiseLevel { to: Level::THIRD });
@@ -192,8 +192,8 @@ fn counts(state: &State) -> (u64, Vec<(&'static str, u64)>) {
 }
 
 #[test]
-fn ticks_of_a_cron_with_calendars_come_day_by_day_and_those_of_a_day_without_jobs_say_so() {
-    // Hours 23 and 0 around the first midnight, and 0 after the second.
+fn ticks_on_an_excluded_day_are_skipped() {
+    // The due ticks run from 23:00 on the first day to midnight at the end of the second.
     let mut state = without_wednesday("@hourly", Missed::All);
     let firing = planned(&state, MIDNIGHT + DAY, 128);
     assert_eq!(firing.ticks, [at(MIDNIGHT - 3_600 * SECOND)]);
@@ -203,7 +203,7 @@ fn ticks_of_a_cron_with_calendars_come_day_by_day_and_those_of_a_day_without_job
 }
 
 #[test]
-fn the_last_missed_tick_is_made_up_for_though_days_without_jobs_follow() {
+fn a_missed_tick_before_an_excluded_day_still_runs() {
     let mut state = without_wednesday("* * * * *", Missed::One);
     catch_up(&mut state, MIDNIGHT + DAY - SECOND);
     let missed = (MIDNIGHT - START) / (60 * SECOND) - 2;
@@ -211,11 +211,11 @@ fn the_last_missed_tick_is_made_up_for_though_days_without_jobs_follow() {
 }
 
 #[test]
-fn days_without_jobs_are_none_of_the_ticks_that_are_caught_up_with() {
+fn excluded_days_do_not_count_toward_catch_up() {
     let mut state = without_wednesday("* * * * * *", Missed::All);
     let entries = catch_up(&mut state, MIDNIGHT + DAY + 99 * SECOND);
     let (fired, skipped) = counts(&state);
-    // 100 of the third day, and the last 900 of the first.
+    // 100 ticks from the third day, and the last 900 from the first.
     assert_eq!(fired, 1_000);
     let too_many = (MIDNIGHT - START) / SECOND - 1 - 900;
     assert_eq!(skipped, [("too_many", too_many), ("calendar", 86_400)]);
