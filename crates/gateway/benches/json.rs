@@ -1,4 +1,4 @@
-//! What a page of jobs costs as JSON.
+//! Measures the cost of serializing a page of jobs as JSON.
 //!
 //! `cargo bench -p stint-gateway --bench json`
 
@@ -16,7 +16,7 @@ const AT: Timestamp = Timestamp::from_ms(1_700_000_000_000);
 
 const EPOCH: Epoch = Epoch(1);
 
-/// A state with a worker, and what it has made of it.
+/// A state with one registered worker.
 struct Bench {
     state: State,
     worker: WorkerId,
@@ -45,7 +45,7 @@ impl Bench {
         outcome.events
     }
 
-    /// A job that has run and is done.
+    /// Submits a job, runs it to completion and returns its record.
     fn done(&mut self, number: u64) -> Arc<Job> {
         self.apply(Command::Submit(NewJob {
             id: JobId::from_bytes((u128::from(number) << 64).to_be_bytes()),
@@ -69,16 +69,16 @@ impl Bench {
             .apply(claim)
             .into_iter()
             .find_map(|event| if let Event::Claimed(job) = event { Some(job) } else { None });
-        let claimed = claimed.expect("it is the only one");
+        let claimed = claimed.expect("the only queued job is claimed");
         let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-        let lease = claimed.lease().expect("it runs");
+        let lease = claimed.lease().expect("a claimed job has a lease");
         let runs = vec![Finished { job: claimed.id, lease, exit, result: None }];
         let finish = Command::Finish { worker: self.worker, epoch: EPOCH, runs };
         let ended = self
             .apply(finish)
             .into_iter()
             .find_map(|event| if let Event::Ended(job) = event { Some(job) } else { None });
-        ended.expect("it is over")
+        ended.expect("the job has finished")
     }
 }
 
@@ -87,7 +87,7 @@ fn json(criterion: &mut Criterion) {
     let jobs: Vec<_> = (1..=1_000).map(|number| bench.done(number)).collect();
     let mut group = criterion.benchmark_group("a page in JSON");
     for count in [10, 100, 1_000] {
-        let page = jobs.get(..count).expect("there are so many");
+        let page = jobs.get(..count).expect("enough jobs were created");
         group.throughput(Throughput::Elements(u64::try_from(count).expect("a small number")));
         group.bench_function(format!("{count} jobs"), |b| {
             b.iter(|| page_in_json(black_box(page)));

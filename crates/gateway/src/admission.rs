@@ -1,4 +1,4 @@
-//! What a client may ask for at a time, and who has to wait.
+//! Admission control: per-client rate limits, concurrency limits and fair scheduling.
 
 mod bucket;
 mod clients;

@@ -1,4 +1,4 @@
-//! What an operator may choose about the gateway of a replica.
+//! The gateway's configuration.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -11,54 +11,51 @@ use crate::limits;
 use crate::process_info::ProcessInfo;
 use crate::serve::Origin;
 
-/// The bounds that fit a machine rather than the API, whose defaults are meant to stay, and
-/// whether strangers are let in.
+/// The gateway's resource limits and access settings. The default limits suit most hosts.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// How long the handshake of TLS may take.
+    /// The timeout for a TLS handshake.
     pub handshake_timeout: Duration,
-    /// How long the head of a request may take from its first byte; a slower client is cut off.
+    /// The timeout for a request's headers, from their first byte. Slower clients are disconnected.
     pub head_timeout: Duration,
-    /// How long the body of a request may take.
+    /// The timeout for a request's body.
     pub body_timeout: Duration,
-    /// How long a connection may be without a request.
+    /// How long a connection may stay open without a request.
     pub idle_timeout: Duration,
-    /// When an HTTP/2 client is asked to connect anew. What is under way goes on.
+    /// The age at which an HTTP/2 client is asked to reconnect. Active requests continue.
     pub connection_age: Duration,
-    /// How long a client may take none of the bytes that are there for it.
+    /// How long a write may block because the client is not reading.
     pub write_timeout: Duration,
-    /// How long requests that are under way have at shutdown.
+    /// How long active requests may continue during shutdown.
     pub shutdown_grace: Duration,
-    /// Connections at a time; more wait to be accepted.
+    /// The maximum number of open connections. Further ones wait to be accepted.
     pub connections_max: usize,
-    /// Of these one address's; more are closed at once, in plain text with a `TOO_MANY_REQUESTS`.
+    /// The maximum number of connections per address. Further ones are closed immediately, with a
+    /// `TOO_MANY_REQUESTS` response if they are not encrypted.
     pub connections_per_address: NonZeroU32,
-    /// Requests at a time; more are refused with `TOO_MANY_REQUESTS`.
+    /// The maximum number of concurrent requests. Further ones get `TOO_MANY_REQUESTS`.
     pub requests_max: usize,
-    /// Requests at a time that follow the output of a job; more are refused. One client may have half
-    /// of them.
+    /// The maximum number of concurrent log streams and watches. One client may use half of them.
     pub followers_max: usize,
-    /// Changes, and reads of one record, that are carried out at a time. Where more wait, clients take
-    /// turns.
+    /// The number of writes and single-record reads that run concurrently. Waiting clients are served
+    /// round-robin.
     pub calls_at_once: usize,
-    /// Pages of lists that are read at a time. Here too, clients take turns.
+    /// The number of list pages that are built concurrently. Waiting clients are served round-robin.
     pub pages_at_once: usize,
-    /// Requests a second of one client, which is the user of a token, or else an address; more are
-    /// refused. Twice as many are taken at once.
+    /// The rate limit per client, which is a token's user or else an address. Bursts may be twice as large.
     pub requests_per_second: NonZeroU32,
-    /// Requests at a time of one client; more are refused.
+    /// The maximum number of concurrent requests per client.
     pub requests_at_once: NonZeroU32,
-    /// Whether callers need no token, as long as the cluster has never had one. A cluster that is
-    /// closed stays so, whatever this says.
+    /// Whether requests without a token are accepted. It has no effect once the cluster has had a token.
     pub is_open: bool,
-    /// The origins whose pages may read answers in a browser; none by default.
+    /// The origins whose pages may read responses in a browser. Empty by default.
     pub allowed_origins: Arc<[Origin]>,
-    /// What administrators are told of this process; nothing by default.
+    /// The log lines and configuration for diagnostics. Empty by default.
     pub process_info: Arc<ProcessInfo>,
-    /// Where requests are told; nowhere by default.
+    /// The exporter for request traces. Off by default.
     pub traces: Traces,
-    /// The service for workers on other machines. It finds the `SocketAddr` of the caller among the extensions
-    /// of a request, and authenticates by itself.
+    /// The gRPC service for remote workers. It authenticates requests itself, and finds the caller's
+    /// `SocketAddr` in the request extensions.
     pub workers: Option<Routes>,
 }
 

@@ -1,14 +1,14 @@
-//! What can go wrong before the first request: everything later is an answer.
+//! Startup errors. Later failures become responses.
 
 use thiserror::Error;
 
 /// The gateway could not be started.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// The listener is of no use.
+    /// The listener could not be set up.
     #[error("the client listener cannot be used: {0}")]
     Listener(#[from] std::io::Error),
-    /// The descriptors of the public API are of no use.
+    /// The API's protobuf descriptors are invalid.
     #[error("the gRPC descriptors of this build cannot be read: {0}")]
     Descriptors(#[from] tonic_reflection::server::Error),
 }

@@ -1,5 +1,5 @@
-//! A token bucket, as the one instant at which it will be full again (the generic cell rate
-//! algorithm). It knows no clock.
+//! A token bucket, stored as the instant at which it will be full again (the generic cell rate algorithm).
+//! The caller supplies the time.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -7,23 +7,23 @@ use tokio::time::Instant;
 
 use crate::limits;
 
-/// How fast a bucket fills, and how much it holds.
+/// A bucket's refill rate and size.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rate {
-    /// The time in which one request's worth flows in: at most a second.
+    /// The time to refill one token. At most one second.
     interval: Duration,
-    /// How far from full a bucket may be for one more request.
+    /// How far in the future `full_at` may be while the bucket still has a token.
     slack: Duration,
 }
 
-/// What is left for one client.
+/// The token bucket of one client.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Bucket {
     full_at: Instant,
 }
 
 impl Rate {
-    /// So many requests a second, and those of [`limits::BURST_SECONDS`] at once.
+    /// Allows `count` requests a second, with a burst of [`limits::BURST_SECONDS`] seconds' worth.
     pub(super) fn per_second(count: NonZeroU32) -> Self {
         let interval = (Duration::from_secs(1) / count.get()).max(Duration::from_nanos(1));
         let burst = count.get().saturating_mul(limits::BURST_SECONDS);
@@ -32,14 +32,12 @@ impl Rate {
 }
 
 impl Bucket {
-    /// That of a client that has asked nothing yet.
     pub(super) const fn full(now: Instant) -> Self {
         Self { full_at: now }
     }
 
-    /// Takes the worth of so many requests, for which there has to be that of one: what is missing
-    /// flows in before there is any for the next. False if there is none, and then one interval later
-    /// there is.
+    /// Takes `count` tokens, or returns false if the bucket is empty. One available token is enough: the rest
+    /// is borrowed, and must be refilled before the next request passes.
     pub(super) fn take(&mut self, rate: Rate, count: u32, now: Instant) -> bool {
         let full_at = self.full_at.max(now);
         if full_at.duration_since(now) > rate.slack {
@@ -71,9 +69,9 @@ mod tests {
             let burst = per_second * limits::BURST_SECONDS;
             assert_eq!(taken(&mut bucket, rate, start), burst);
             let later = start + limits::RETRY_AFTER;
-            assert_eq!(taken(&mut bucket, rate, later), per_second, "as many as a second brings");
+            assert_eq!(taken(&mut bucket, rate, later), per_second, "one second's refill");
             let much_later = later + Duration::from_hours(1);
-            assert_eq!(taken(&mut bucket, rate, much_later), burst, "never more than it holds");
+            assert_eq!(taken(&mut bucket, rate, much_later), burst, "capped at the burst size");
         }
     }
 
@@ -87,7 +85,7 @@ mod tests {
         };
         assert_eq!(taken(&mut bucket, start), 20, "the burst of 200");
         assert!(!bucket.take(rate, 1, start));
-        assert_eq!(taken(&mut bucket, start + limits::RETRY_AFTER), 10, "what a second brings");
+        assert_eq!(taken(&mut bucket, start + limits::RETRY_AFTER), 10, "one second's refill");
     }
 
     #[test]

@@ -1,5 +1,4 @@
-//! What each client may ask of this replica: so many requests a second, and so many at once; and
-//! whose turn it is. So one that shouts takes nothing from the others.
+//! Per-client limits on request rate and concurrency, so that one busy client cannot starve the others.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -13,18 +12,18 @@ use crate::api_error::ApiError;
 use crate::config::Config;
 use crate::limits;
 
-/// Whose requests are counted together.
+/// The identity under which requests are counted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Client {
-    /// Somebody with a valid token, wherever from.
+    /// An authenticated user, from any address.
     User(String),
-    /// Somebody without one. Of IPv6 it is the network of 64 bits: whoever has one address of it
-    /// usually has them all.
+    /// An unauthenticated address. IPv6 addresses are grouped by /64 network, because one party usually
+    /// controls the whole network.
     Address(IpAddr),
 }
 
 impl Client {
-    /// The client of a request of this user, if it is known, from this address.
+    /// Identifies a client by its user if it is authenticated, otherwise by its address.
     pub(crate) fn new(user: Option<&str>, address: IpAddr) -> Self {
         if let Some(user) = user {
             return Self::User(user.to_owned());
@@ -49,7 +48,7 @@ impl fmt::Display for Client {
     }
 }
 
-/// The clients of this replica, as far as they are remembered.
+/// The rate and concurrency limiter for this replica's clients.
 #[derive(Debug)]
 pub(crate) struct Clients {
     requests_per_second: u32,
@@ -58,7 +57,7 @@ pub(crate) struct Clients {
     table: Mutex<Table>,
 }
 
-/// The place of one request that is under way. Dropping it makes room for the next.
+/// Counts one request against its client's concurrency limit until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Permit {
     clients: Arc<Clients>,
@@ -75,7 +74,7 @@ impl Clients {
         }
     }
 
-    /// A place for one more request of a client, if it has not too many under way.
+    /// Admits a request unless the client has reached its concurrency limit.
     pub(crate) fn admit(
         self: &Arc<Self>,
         client: Client,
@@ -92,7 +91,7 @@ impl Clients {
             record.under_way += 1;
         }
         table.rest(&client);
-        // The place, which locks the table when it is dropped, is made last.
+        // Dropping a permit locks the table, so release the lock before creating one.
         drop(table);
         if !has_room {
             return Err(self.too_many_at_once(&client));
@@ -100,14 +99,14 @@ impl Clients {
         Ok(Permit { clients: Arc::clone(self), client })
     }
 
-    /// Takes what it costs to begin to follow or to watch, of a client that has a place.
+    /// Charges an admitted client for starting a log stream or watch.
     pub(crate) fn begin_to_follow(&self, client: &Client, now: Instant) -> Result<(), ApiError> {
         self.charge(client, limits::FOLLOW_COST, now)
     }
 
     fn charge(&self, client: &Client, count: u32, now: Instant) -> Result<(), ApiError> {
         let mut table = self.table.lock();
-        // One that is not known has asked for nothing lately.
+        // An untracked client has made no recent requests.
         let Some(record) = table.known.get_mut(client) else { return Ok(()) };
         if record.bucket.take(self.rate, count, now) {
             return Ok(());
@@ -136,12 +135,12 @@ impl Clients {
 }
 
 impl Permit {
-    /// Takes what a request costs. One that is refused keeps its place until it has its answer.
+    /// Charges the request against the rate limit. A rejected request keeps its permit until the response is
+    /// sent.
     pub(crate) fn pay(&self, now: Instant) -> Result<(), ApiError> {
         self.clients.charge(&self.client, 1, now)
     }
 
-    /// Whose it is.
     pub(crate) fn client(&self) -> &Client {
         &self.client
     }
@@ -156,14 +155,14 @@ impl Drop for Permit {
     }
 }
 
-/// Who is remembered. Those with nothing under way are forgotten when there is no room, the one
-/// first that has been so for the longest time; the others are as few as requests at once.
+/// The tracked clients. When the table is full, the client that has been idle the longest is evicted. Active
+/// clients are never evicted, and the global request limit bounds their number.
 #[derive(Debug, Default)]
 struct Table {
     known: HashMap<Arc<Client>, Record>,
-    /// Those with nothing under way, in the order in which they came to that.
+    /// The clients without active requests, in the order in which they became idle.
     idle: BTreeMap<u64, Arc<Client>>,
-    /// Counts how often somebody became idle.
+    /// The last key issued for `idle`.
     rests: u64,
 }
 
@@ -171,12 +170,12 @@ struct Table {
 struct Record {
     bucket: Bucket,
     under_way: u32,
-    /// Its key in `idle`, if it is there.
+    /// The client's key in `Table::idle`, if it is idle.
     rest: Option<u64>,
 }
 
 impl Table {
-    /// Finds a client, or makes room for it; `None` if there is no room.
+    /// Finds or inserts a client. Returns `None` if the table is full of active clients.
     fn know(&mut self, client: Client, now: Instant) -> Option<Arc<Client>> {
         if let Some((client, _)) = self.known.get_key_value(&client) {
             return Some(Arc::clone(client));
@@ -191,16 +190,16 @@ impl Table {
         Some(client)
     }
 
-    /// Takes a client out of the idle ones, so that it is not forgotten.
+    /// Removes a client from the idle list, so that it cannot be evicted.
     fn wake(&mut self, client: &Client) -> &mut Record {
-        let record = self.known.get_mut(client).expect("who has a place is not forgotten");
+        let record = self.known.get_mut(client).expect("an active client is never evicted");
         if let Some(rest) = record.rest.take() {
             self.idle.remove(&rest);
         }
         record
     }
 
-    /// Puts a client behind the idle ones, if it is one.
+    /// Appends a client to the idle list if it has no active requests.
     fn rest(&mut self, client: &Arc<Client>) {
         let Some(record) = self.known.get_mut(client).filter(|record| record.under_way == 0) else {
             return;

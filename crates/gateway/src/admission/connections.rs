@@ -1,4 +1,4 @@
-//! Who may have a connection: so many in all, and so many for each address.
+//! Limits on the number of connections, in total and per address.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::api_error::ApiError;
 use crate::config::Config;
 use crate::limits;
 
-/// The places for connections of this replica.
+/// The connection slots of this replica.
 #[derive(Debug)]
 pub(crate) struct Connections {
     total: usize,
@@ -22,12 +22,12 @@ pub(crate) struct Connections {
     by_address: Arc<Shares>,
     of_workers: Arc<Semaphore>,
     refused: Count,
-    /// When it was last told that one was refused.
+    /// Throttles the warning about refused connections.
     told: Seldom,
     told_malformed: Seldom,
 }
 
-/// The place of one connection. Dropping it makes room for the next.
+/// Holds one connection slot until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Connected {
     /// Dropped before the permit. Otherwise the connection that gets the permit could find this share still
@@ -36,7 +36,7 @@ pub(crate) struct Connected {
     _permit: OwnedSemaphorePermit,
 }
 
-/// What anyone can cause as often as he likes is logged once in a while.
+/// Throttles a log message that any client can trigger at will.
 #[derive(Debug, Default)]
 struct Seldom(Mutex<Option<Instant>>);
 
@@ -54,12 +54,12 @@ impl Connections {
         }
     }
 
-    /// Room for one more, as soon as there is. Whoever comes meanwhile waits in the kernel.
+    /// Waits for a free slot. Meanwhile new connections wait in the kernel's accept queue.
     pub(crate) async fn room(&self) -> OwnedSemaphorePermit {
-        Arc::clone(&self.free).acquire_owned().await.expect("nobody closes the semaphore")
+        Arc::clone(&self.free).acquire_owned().await.expect("the semaphore is never closed")
     }
 
-    /// Gives the room to a connection from this address, unless it has as many as one may have.
+    /// Assigns the slot to a connection from `address`, unless the address has reached its limit.
     pub(crate) fn admit(
         &self,
         permit: OwnedSemaphorePermit,
@@ -82,23 +82,23 @@ impl Connections {
         }
     }
 
-    /// A place for a connection that has turned out to be a worker's, unless all are taken.
+    /// Takes a slot from the separate pool for worker connections, if one is free.
     pub(crate) fn of_worker(&self) -> Option<Connected> {
         let permit = Arc::clone(&self.of_workers).try_acquire_owned().ok()?;
         Some(Connected { _share: None, _permit: permit })
     }
 
-    /// How many clients have.
+    /// Returns the number of open client connections.
     pub(crate) fn open(&self) -> usize {
         self.total.saturating_sub(self.free.available_permits())
     }
 
-    /// How many were refused.
+    /// Returns the number of refused connections so far.
     pub(crate) fn refused(&self) -> u64 {
         self.refused.read()
     }
 
-    /// Says why the first request of a connection was probably reset: its client hears only a number.
+    /// Logs the likely reason why a connection's first request was reset. The client sees only an error code.
     pub(crate) fn tell_malformed(&self, address: IpAddr) {
         if self.told_malformed.is_due() {
             tracing::warn!(
@@ -122,8 +122,8 @@ impl Seldom {
     }
 }
 
-/// Lets this process open as many files as its connections need, or warns. A shell gives 1,024, which a
-/// thousand workers use up.
+/// Raises the soft limit on open files to what the connections need, or logs a warning. The usual shell
+/// default of 1,024 is not enough for a thousand workers.
 pub fn raise_open_files() {
     let Rlimit { current: Some(soft), maximum } = getrlimit(Resource::Nofile) else { return };
     let wanted = limits::OPEN_FILES.min(maximum.unwrap_or(u64::MAX)).max(soft);
@@ -168,7 +168,7 @@ mod tests {
         let why = connections.admit(connections.room().await, here).unwrap_err().to_string();
         assert!(why.contains("10.0.0.1: 2 connections"), "{why}");
         assert!(why.contains("limits.connections_per_address"), "{why}");
-        assert_eq!((connections.open(), connections.refused()), (2, 1), "the room is given back");
+        assert_eq!((connections.open(), connections.refused()), (2, 1), "the slot is released");
         let other = connections.admit(connections.room().await, there).unwrap();
         drop(first);
         let again = connections.admit(connections.room().await, here).unwrap();

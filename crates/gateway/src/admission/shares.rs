@@ -1,4 +1,4 @@
-//! Things of which there are few, and of which no client gets all.
+//! A pool of scarce permits with a per-client cap, so that no client can take all of them.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -8,44 +8,43 @@ use parking_lot::Mutex;
 
 use super::Client;
 
-/// So many of one thing, and so many of them at most for each client.
+/// A fixed number of permits, with a limit for each client.
 #[derive(Debug)]
 pub(crate) struct Shares {
     each: usize,
     table: Mutex<Table>,
 }
 
-/// One of them. Dropping it gives it back.
+/// A permit, which returns to the pool when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Share {
     shares: Arc<Shares>,
     client: Client,
 }
 
-/// Why there is none.
+/// The reason why no permit is available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Taken {
-    /// All are taken, by whomever.
+    /// All permits are in use.
     All,
-    /// The client has as many as one may have.
+    /// The client has reached its limit, which is the contained value.
     Own(usize),
 }
 
 #[derive(Debug)]
 struct Table {
     free: usize,
-    /// How many each client has that has any.
+    /// The number of permits held, for each client that holds any.
     taken: HashMap<Client, usize>,
 }
 
 impl Shares {
-    /// `total` of them, and `each` for one client.
+    /// Creates a pool of `total` permits, of which one client may hold `each`.
     pub(crate) fn new(total: usize, each: usize) -> Self {
         let table = Table { free: total, taken: HashMap::new() };
         Self { each: each.max(1), table: Mutex::new(table) }
     }
 
-    /// One for this client.
     pub(crate) fn take(self: &Arc<Self>, client: Client) -> Result<Share, Taken> {
         let mut table = self.table.lock();
         let own = table.taken.get(&client).copied().unwrap_or(0);

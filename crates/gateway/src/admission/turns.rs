@@ -1,5 +1,4 @@
-//! Whose turn it is where only so much is done at a time: clients that wait take turns, however many
-//! requests each of them has waiting.
+//! A fair semaphore. Waiting clients are served round-robin, regardless of how many requests each has queued.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -9,42 +8,42 @@ use tokio::sync::oneshot;
 
 use super::Client;
 
-/// Places for work, and who waits for one. Nobody waits while a place is free that may be his.
+/// A fixed number of work slots. A request never waits while a slot that its client may use is free.
 #[derive(Debug)]
 pub(crate) struct Turns {
-    /// How many one client may have at a time.
+    /// The maximum number of slots that one client may hold.
     each: usize,
     line: Mutex<Backlog>,
 }
 
-/// A place. Dropping it gives it to the client that has waited longest for one.
+/// A held slot. Dropping it passes it to the client that has waited the longest.
 #[derive(Debug)]
 pub(crate) struct Turn {
-    /// Taken only when it is over.
+    /// `None` only once the slot has been released.
     place: Option<(Arc<Turns>, Arc<Client>)>,
 }
 
 #[derive(Debug)]
 struct Backlog {
     free: usize,
-    /// How many places each client has that has any.
+    /// The number of slots held, for each client that holds any.
     held: HashMap<Arc<Client>, usize>,
-    /// The last number that was given out.
+    /// The last sequence number issued.
     last: u64,
     waiting: HashMap<Arc<Client>, Waiting>,
-    /// The clients that wait, by their places.
+    /// The waiting clients, by position.
     order: BTreeMap<u64, Arc<Client>>,
 }
 
-/// The requests of one client that wait, oldest first. There is at least one.
+/// One client's waiting requests, oldest first. Never empty.
 #[derive(Debug)]
 struct Waiting {
-    /// The client's place in the order.
+    /// The client's key in `order`.
     place: u64,
     requests: BTreeMap<u64, oneshot::Sender<Turn>>,
 }
 
-/// A request that waits. If it is given up, it leaves nothing behind.
+/// Removes a waiting request from the queue when it is canceled.
 struct Ticket {
     turns: Arc<Turns>,
     client: Arc<Client>,
@@ -52,13 +51,13 @@ struct Ticket {
 }
 
 impl Turns {
-    /// So many at a time, all of which one client may have.
+    /// Creates slots that a single client may use up.
     pub(crate) fn new(places: usize) -> Self {
         Self::with(places.max(1), places.max(1))
     }
 
-    /// So many at a time, of which one is left for others whatever one client asks for: where work
-    /// takes long, a turn that comes next may still come late.
+    /// Creates slots of which no single client may hold the last one. With slow work, even the next request
+    /// in line would otherwise wait a long time.
     pub(crate) fn leaving_one(places: usize) -> Self {
         Self::with(places.max(1), places.saturating_sub(1).max(1))
     }
@@ -68,7 +67,7 @@ impl Turns {
         Self { each, line: Mutex::new(Backlog { free: places, held, last: 0, waiting, order }) }
     }
 
-    /// A place for a request of this client, once it is its turn. Can be dropped while it waits.
+    /// Waits for a slot. Cancel safe.
     pub(crate) async fn take(self: &Arc<Self>, client: &Client) -> Turn {
         let (ticket, given) = {
             let mut line = self.line.lock();
@@ -84,7 +83,7 @@ impl Turns {
         };
         let turn = given.await;
         drop(ticket);
-        turn.expect("who waits is given a turn, or has given up")
+        turn.expect("a sender is dropped only after its request is canceled")
     }
 }
 
@@ -105,7 +104,7 @@ impl Backlog {
         }
     }
 
-    /// Puts a request behind those of its client, and a client that has none behind the others.
+    /// Queues a request behind its client's others. A client that was not waiting joins at the back.
     fn join(&mut self, client: &Client, request: oneshot::Sender<Turn>) -> (Arc<Client>, u64) {
         self.last += 1;
         let number = self.last;
@@ -122,15 +121,15 @@ impl Backlog {
         (client, number)
     }
 
-    /// The oldest request of the client whose turn it is, which then stands behind the others. Those
-    /// that have all they may have are passed over: with all but one of the places they are few.
+    /// Pops the oldest request of the first waiting client and moves that client to the back. Clients at
+    /// their limit are skipped; there are few, because the limit is nearly all slots.
     fn next(&mut self, each: usize) -> Option<(oneshot::Sender<Turn>, Arc<Client>)> {
         let may_have = |client: &Arc<Client>| self.held_by(client) < each;
         let (place, _) = self.order.iter().find(|(_, client)| may_have(client))?;
         let place = *place;
-        let client = self.order.remove(&place).expect("it has just been seen");
-        let waiting = self.waiting.get_mut(&client).expect("who is in the order waits");
-        let (_, request) = waiting.requests.pop_first().expect("who waits has a request");
+        let client = self.order.remove(&place).expect("the key was just found");
+        let waiting = self.waiting.get_mut(&client).expect("every client in `order` is waiting");
+        let (_, request) = waiting.requests.pop_first().expect("a waiting client has a request");
         if waiting.requests.is_empty() {
             self.waiting.remove(&client);
         } else {
@@ -142,7 +141,7 @@ impl Backlog {
         Some((request, client))
     }
 
-    /// Takes out a request, if it has not had its turn.
+    /// Removes a request if it is still queued.
     fn leave(&mut self, client: &Client, number: u64) {
         let Some(waiting) = self.waiting.get_mut(client) else { return };
         waiting.requests.remove(&number);
@@ -170,7 +169,7 @@ impl Drop for Turn {
             client = whose;
             match request.send(Turn { place: Some((Arc::clone(&turns), Arc::clone(&client))) }) {
                 Ok(()) => return,
-                // It has just given up; the place is still this one's to give.
+                // The request was just canceled, so offer the slot to the next one.
                 Err(mut turn) => turn.place = None,
             }
         }
@@ -214,7 +213,7 @@ mod tests {
         for _ in 0..1_000 {
             waiting.push(wait(1, Arc::clone(&turns)));
         }
-        assert!(waiting.next().now_or_never().is_none(), "nobody has two places of one");
+        assert!(waiting.next().now_or_never().is_none(), "the only slot is held");
         for _ in 0..3 {
             waiting.push(wait(2, Arc::clone(&turns)));
         }
@@ -225,7 +224,7 @@ mod tests {
             served.push(n);
             drop(turn);
         }
-        assert_eq!(served[..8], [1, 2, 1, 2, 1, 2, 1, 1], "in turns while both wait");
+        assert_eq!(served[..8], [1, 2, 1, 2, 1, 2, 1, 1], "alternating while both wait");
         assert_eq!(served.len(), 1_003);
         assert!(is_empty(&turns, 1));
     }
@@ -249,17 +248,17 @@ mod tests {
         let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(turns.take(&loud))).collect();
         assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
         for _ in 0..3 {
-            drop(turns.take(&quiet).now_or_never().expect("the place that is left"));
+            drop(turns.take(&quiet).now_or_never().expect("the reserved slot"));
         }
         assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
-        // Who has waited has its place as soon as one of its own is free.
+        // The busy client gets a slot as soon as it releases one of its own.
         drop(first);
         let mut given = waiting.iter_mut().filter_map(|turn| turn.as_mut().now_or_never());
-        let third = given.next().expect("its turn");
+        let third = given.next().expect("the released slot");
         assert!(given.next().is_none());
         drop((waiting, second, third));
         assert!(is_empty(&turns, 3));
-        assert_eq!(Turns::leaving_one(1).each, 1, "of one place there is none to leave");
+        assert_eq!(Turns::leaving_one(1).each, 1, "a single slot cannot be reserved");
     }
 
     #[tokio::test]
@@ -270,7 +269,7 @@ mod tests {
             assert!(turns.take(&client(n % 100)).now_or_never().is_none());
         }
         assert!(is_empty(&turns, 0));
-        // One that is given its turn and does not look any more.
+        // A request that is granted a slot but dropped before it is polled again.
         let client_1 = client(1);
         let mut late = Box::pin(turns.take(&client_1));
         assert!(late.as_mut().now_or_never().is_none());

@@ -1,4 +1,4 @@
-//! The operations on action configs.
+//! Operations on action configs.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use super::jobs::{action_is_named, at_most, bytes_of_parameters};
 use super::{Api, ApiError, Caller};
 use crate::parse::shown_action;
 
-/// What every job of an action is to be told.
+/// A request to set the default parameters of an action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ActionConfigForm {
     pub(crate) action: String,
-    /// `None` if nobody set any.
+    /// `None` if unset, which differs from empty.
     pub(crate) parameters: Option<Parameters>,
 }
 
 impl Api {
-    /// All action configs of actions behind this name, in their order.
+    /// Lists the configs of actions that sort after `after`.
     pub(crate) async fn list_action_configs(
         &self,
         caller: &Caller,
@@ -30,7 +30,6 @@ impl Api {
         self.list(caller, find).await
     }
 
-    /// The config of an action.
     pub(crate) async fn get_action_config(
         &self,
         caller: &Caller,
@@ -40,8 +39,8 @@ impl Api {
         found.ok_or_else(|| ApiError::NoSuchActionConfig(shown_action(action).to_owned()))
     }
 
-    /// Creates the config of an action under a new id, or puts it in the place of the former one.
-    /// What is given back is what was put, whatever others have put since.
+    /// Creates or replaces an action's config, with a new id. Returns the config as written, even if another
+    /// client has replaced it since.
     pub(crate) async fn put_action_config(
         &self,
         caller: &Caller,
@@ -56,13 +55,13 @@ impl Api {
         Ok(config)
     }
 
-    /// Removes the config of an action. Jobs that are submitted already keep what they have.
+    /// Deletes an action's config. Existing jobs keep their parameters.
     pub(crate) async fn delete_action_config(
         &self,
         caller: &Caller,
         action: String,
     ) -> Result<(), ApiError> {
-        // No action has such a name, and the log is no place for it.
+        // No action can have such a long name, so keep it out of the log.
         if action.len() > NAME_BYTES_MAX {
             return Err(ApiError::NoSuchActionConfig(shown_action(&action).to_owned()));
         }

@@ -1,4 +1,4 @@
-//! The operations on actions.
+//! Operations on actions.
 
 use stint_core::{
     ActionOffer, BUILT_IN_ACTIONS, SENDER_PREFIX, Span, State, WorkerId, WorkerStatus, limits,
@@ -13,28 +13,28 @@ use crate::parse::shown_action;
 pub(crate) struct ActionView {
     pub(crate) name: String,
     pub(crate) offer: ActionOffer,
-    /// The set of declarations that says what it is.
+    /// The declaration set that owns the action.
     pub(crate) set: Option<String>,
-    /// The first of the live workers that may run it.
+    /// The first few live workers that may run it.
     pub(crate) workers: Vec<WorkerId>,
-    /// How many those are in all.
+    /// The total number of such workers.
     pub(crate) worker_count: usize,
 }
 
-/// Which actions are to be listed.
+/// The filter for listing actions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ActionsQuery<'a> {
-    /// Those behind this name.
+    /// Only names that sort after this one.
     pub(crate) after: &'a str,
-    /// Only those with this in their name.
+    /// Only names that contain this text.
     pub(crate) text: &'a str,
-    /// No more than these; 0 is all.
+    /// The maximum number of results, or 0 for all.
     pub(crate) limit: u64,
 }
 
 impl ActionView {
     fn of(state: &State, name: &str) -> Option<Self> {
-        // Nobody can submit to the action of a notifier, which is listed with those.
+        // Notifier actions cannot be submitted, and are listed with the notifiers instead.
         let offer = state.offer(name).filter(|_| !name.starts_with(SENDER_PREFIX))?.clone();
         let mut offering = state
             .workers()
@@ -50,15 +50,14 @@ impl ActionView {
         BUILT_IN_ACTIONS.contains(&self.name.as_str())
     }
 
-    /// The longest wait before a retry.
+    /// Returns the maximum delay before a retry.
     pub(crate) fn backoff_max(&self) -> Span {
         self.offer.traits.backoff.max.unwrap_or(limits::BACKOFF_MAX)
     }
 }
 
 impl Api {
-    /// The actions that are asked for, of those that are declared, or that any worker offers or offered last,
-    /// in the order of their names.
+    /// Lists the matching actions by name: those that are declared, and those in any worker's latest offer.
     pub(crate) async fn list_actions(
         &self,
         caller: &Caller,
@@ -67,7 +66,7 @@ impl Api {
         let ActionsQuery { after, text, limit } = query;
         let limit = listed(limit);
         self.list_by_name(caller, after, |state, after, all| {
-            // Each action looks at all workers.
+            // Each action scans all workers, so take smaller steps when there are many.
             let step = (NAMES_STEP / (1 + state.workers().count() / WORKERS_PER_NAME)).max(1);
             let names = state.actions(after, step);
             let last = names.last().filter(|_| names.len() == step);
@@ -80,7 +79,6 @@ impl Api {
         .await
     }
 
-    /// One action.
     pub(crate) async fn get_action(
         &self,
         caller: &Caller,

@@ -1,4 +1,4 @@
-//! Who changed what.
+//! Queries on the audit log.
 
 use stint_consensus::{AuditFilter, AuditPage, AuditRecord};
 use stint_core::Timestamp;
@@ -8,26 +8,26 @@ use super::{Api, ApiError, Caller};
 use crate::limits;
 use crate::parse::quoted;
 
-/// The result of a change that was carried out.
+/// The `result` of a change that succeeded.
 const CARRIED_OUT: &str = "OK";
 
-/// Which records a list shows.
+/// The filter and page of an audit query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AuditQuery {
-    /// Only what this user has changed.
+    /// Only changes by this user.
     pub(crate) user: Option<String>,
-    /// Only what was changed then or later.
+    /// Only changes at or after this time.
     pub(crate) since: Option<Timestamp>,
-    /// Where an earlier answer says to go on; empty is the beginning.
+    /// The cursor from the previous page, or empty for the first.
     pub(crate) after: String,
-    /// So many are left out first.
+    /// The number of records to skip.
     pub(crate) start: u64,
-    /// How many are shown, as in a list of jobs.
+    /// The page size, with the same defaults as for jobs.
     pub(crate) limit: Option<u64>,
 }
 
 impl Api {
-    /// What clients have changed, the newest first.
+    /// Lists audit records, newest first.
     pub(crate) async fn list_audit(
         &self,
         caller: &Caller,
@@ -51,7 +51,7 @@ impl Api {
     }
 }
 
-/// `OK`, or the code that the client was told.
+/// Returns `OK`, or the error code that the client received.
 pub(crate) fn result(record: &AuditRecord) -> &'static str {
     record.refusal.clone().map_or(CARRIED_OUT, |refusal| ApiError::from(refusal).code())
 }

@@ -1,4 +1,4 @@
-//! All that the cluster keeps, for whoever puts it away.
+//! Streams a backup of the cluster to a client.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use super::{Api, ApiError, Caller};
 use crate::stopping::stopped;
 
-/// A backup on its way to a caller.
+/// A backup stream in progress.
 pub(crate) struct BackupReader {
     api: Arc<Api>,
     caller: Caller,
@@ -19,7 +19,7 @@ pub(crate) struct BackupReader {
 }
 
 impl Api {
-    /// Begins a backup. One at a time: each keeps disk space from being used again while it lasts.
+    /// Starts a backup. Only one runs at a time, because each prevents freed disk space from being reused.
     pub(crate) async fn backup(
         self: &Arc<Self>,
         caller: &Caller,
@@ -36,7 +36,7 @@ impl Api {
 }
 
 impl BackupReader {
-    /// The next bytes; `None` after the last ones.
+    /// Returns the next chunk, or `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, ApiError> {
         let (api, caller) = (Arc::clone(&self.api), self.caller.clone());
         let next = async {

@@ -1,9 +1,8 @@
-//! What is done to many jobs at once, in steps of which each is one entry of the log; and the retry
-//! of one.
+//! Bulk cancel, delete and retry, in steps of one log entry each. Also the retry of a single job.
 //!
-//! No step depends on where the one before was carried out. The cursor says which jobs there were
-//! when it began, how far it has come, and under which id: whoever goes on from it, at whichever
-//! replica, does nothing twice. A retry has an id that follows from that id and its job's.
+//! Any replica can run the next step. The cursor holds the operation's id, the last job that existed at the
+//! start, and the position reached, so resuming from it never repeats an effect. The id of a retry is derived
+//! from the operation's id and the original job's.
 
 use std::sync::Arc;
 
@@ -21,7 +20,7 @@ use super::{Api, ApiError, Caller, IdempotencyKey, JobView, Selection};
 use crate::limits;
 use crate::parse::quoted;
 
-/// What is done to each.
+/// The operation to apply to each job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BulkOperation {
     Cancel,
@@ -45,7 +44,7 @@ impl BulkOperation {
             .ok_or_else(|| ApiError::field("operation", "cancel, delete or retry", quoted(name)))
     }
 
-    /// Whether it changes anything about the job.
+    /// Returns whether the operation would change the job.
     fn concerns(self, job: &Job) -> bool {
         match self {
             Self::Cancel => !job.is_over() && !job.cancel_requested,
@@ -55,43 +54,41 @@ impl BulkOperation {
     }
 }
 
-/// What a client wants to do to many jobs.
+/// A bulk request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct BulkForm {
     pub(crate) operation: String,
     pub(crate) selection: Selection,
-    /// That no filter is meant.
+    /// Confirms that an empty filter is meant to select all jobs.
     pub(crate) is_all: bool,
-    /// That nothing is to be changed.
     pub(crate) is_dry_run: bool,
-    /// Where an earlier answer says to go on; empty is the beginning.
+    /// The cursor from the previous response, or empty to start.
     pub(crate) next: String,
-    /// By what a client tells a repetition from another bulk.
     pub(crate) key: Option<IdempotencyKey>,
 }
 
-/// How far it has come.
+/// The progress of one bulk call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct BulkView {
     pub(crate) operation: BulkOperation,
     pub(crate) is_dry_run: bool,
-    /// Jobs that it is about, of those that were looked at.
+    /// The number of scanned jobs that matched.
     pub(crate) matched: u64,
-    /// Of these, those that were changed.
+    /// The number of matching jobs that were changed.
     pub(crate) changed: u64,
-    /// Of these, those that could not be.
+    /// The number of matching jobs for which the operation was refused.
     pub(crate) refused: u64,
-    /// The first of those that it is about.
+    /// The first few matching jobs.
     pub(crate) ids: Vec<JobId>,
-    /// Where to go on; `None` if nothing is left.
+    /// The cursor for the next call, or `None` if the operation is complete.
     pub(crate) next: Option<String>,
 }
 
-/// A bulk on its way.
+/// The state of a bulk operation between calls.
 struct Cursor {
-    /// By what a repetition of a step is told from another one.
+    /// Identifies the operation, so that a repeated step creates the same retries.
     id: Uuid,
-    /// The last job that there was when it began.
+    /// The sequence number of the last job that existed when the operation began.
     up_to: u64,
     from: PageStart,
 }
@@ -118,7 +115,7 @@ impl Cursor {
 }
 
 impl Api {
-    /// Does the same to all jobs that match, or to as many of them as there is time for.
+    /// Applies the operation to all matching jobs, or as many as fit into [`limits::BULK_TIME`].
     pub(crate) async fn bulk_jobs(
         &self,
         caller: &Caller,
@@ -160,7 +157,7 @@ impl Api {
             if !is_dry_run
                 && let Err(error) = self.bulk_step(caller, &cursor, &jobs, &mut step).await
             {
-                // What has been done is done, and this step may be done again.
+                // Earlier steps are committed and this one is safe to repeat, so report the progress so far.
                 if view.matched == 0 {
                     return Err(error);
                 }
@@ -191,7 +188,7 @@ impl Api {
         Ok(Cursor { id, up_to, from: PageStart::default() })
     }
 
-    /// Proposes one page, in as many entries as its bytes need.
+    /// Proposes the changes for one page of jobs, split over several entries if it is large.
     async fn bulk_step(
         &self,
         caller: &Caller,
@@ -210,7 +207,7 @@ impl Api {
                 BulkOperation::Delete => Bulk::Delete(ids()),
                 BulkOperation::Retry => {
                     let id = |job: &Job| {
-                        // A job that is over was last updated when it ended.
+                        // For a finished job, `last_updated` is its end time and does not change.
                         job.id.derive(job.last_updated, &format!("bulk {}", cursor.id.simple()))
                     };
                     let now = now.iter().map(|job| self.again(job, id(job), drawn));
@@ -232,7 +229,7 @@ impl Api {
         Ok(())
     }
 
-    /// Runs a job that is over once more, as a new job.
+    /// Runs a finished job again as a new job.
     pub(crate) async fn retry_job(
         &self,
         caller: &Caller,
@@ -259,11 +256,11 @@ impl Api {
         self.submit_new(caller, new, has_key).await
     }
 
-    /// The submission that runs a job once more, with all its retries.
+    /// Builds the submission that reruns a job with its full number of retries.
     fn again(&self, job: &Job, id: JobId, drawn: u64) -> NewJob {
         let now = self.replica.now();
         let spec: JobSpec = job.spec.clone();
-        // What has succeeded is to happen once more, and is no further try of the same.
+        // Rerunning a successful job starts a new chain of attempts.
         let is_known = self.replica.with_state(|state| state.level() >= Level::SECOND);
         let former = is_known && job.status != Status::Done;
         let expires_at = job.policy.expires_at.filter(|at| *at > now);
@@ -289,7 +286,7 @@ impl BulkView {
     }
 }
 
-/// How many of the jobs one entry can have: at least one.
+/// Returns how many of the jobs fit into one log entry, at least one.
 fn within_one_entry(jobs: &[Arc<Job>]) -> usize {
     let mut bytes = 0;
     let fitting = jobs.iter().take_while(|job| {

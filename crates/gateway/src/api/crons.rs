@@ -1,4 +1,4 @@
-//! The operations on crons.
+//! Operations on crons.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,37 +22,34 @@ mod view;
 
 pub(crate) use view::{CronPut, CronRuns, CronView, missed_window};
 
-/// What a client wants to be run by a schedule.
+/// A request to create or update a cron.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CronForm {
-    /// Its name among the crons of its action, if it is to have one.
+    /// `None` for the action's unnamed cron.
     pub(crate) name: Option<String>,
-    /// Whether its ticks are to wait; `None` leaves that as it is.
+    /// `None` keeps the current pause state.
     pub(crate) paused: Option<bool>,
-    /// What each of its jobs is.
     pub(crate) spec: JobSpec,
-    /// How often each of its jobs is run again after a failure; `None` is as often as its action says.
+    /// `None` selects the action's default.
     pub(crate) retries: Option<u32>,
-    /// When it is due.
     pub(crate) schedule: String,
-    /// The IANA name of the time zone that the schedule speaks of; empty is UTC.
+    /// An IANA time zone name, or empty for UTC.
     pub(crate) time_zone: String,
-    /// What it does with ticks that are late, and with jobs that are not over.
     pub(crate) policy: CronPolicy,
 }
 
-/// Which crons are to be listed, in the order of their actions and names.
+/// The filter for listing crons, which are sorted by action and name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CronsQuery {
-    /// Also those that have a name.
+    /// Whether to include named crons.
     pub(crate) is_all: bool,
-    /// Only those of this action, unless it is empty.
+    /// Only crons of this action. Empty matches all.
     pub(crate) action: String,
-    /// Only those with this in their name or that of their action.
+    /// Only crons whose name or action contains this text.
     pub(crate) text: String,
-    /// Those behind this one.
+    /// Only crons that sort after this one.
     pub(crate) after: CronKey,
-    /// No more than these; 0 is all.
+    /// The maximum number of results, or 0 for all.
     pub(crate) limit: u64,
 }
 
@@ -67,33 +64,32 @@ impl CronsQuery {
     }
 }
 
-/// Which ticks are to be foretold: those of a cron, or of a schedule that begins now.
+/// A request for the next ticks of an existing cron, or of a schedule that starts now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PreviewQuery {
-    /// The cron; its action is empty for a schedule.
+    /// The cron to preview. Its action is empty if `schedule` is given instead.
     pub(crate) cron: CronKey,
     pub(crate) schedule: String,
-    /// Empty is UTC.
+    /// Empty means UTC.
     pub(crate) time_zone: String,
-    /// How many; `None` is [`limits::PREVIEW_DEFAULT`].
+    /// The number of ticks, [`limits::PREVIEW_DEFAULT`] by default.
     pub(crate) count: Option<u64>,
-    /// Of a schedule: the calendars whose days are left out.
+    /// With `schedule`, the calendars whose days are excluded.
     pub(crate) except: BTreeSet<String>,
-    /// Likewise those whose days alone count.
+    /// With `schedule`, the calendars to whose days it is restricted.
     pub(crate) only: BTreeSet<String>,
 }
 
-/// Ticks to come.
+/// The upcoming ticks of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Preview {
-    /// When jobs are due, the soonest first.
+    /// The times at which jobs are due, earliest first.
     pub(crate) ticks: Vec<Timestamp>,
-    /// The time zone that the schedule speaks of; `None` is UTC.
+    /// `None` means UTC.
     pub(crate) time_zone: Option<String>,
 }
 
 impl Api {
-    /// All crons that are asked for.
     pub(crate) async fn list_crons(
         &self,
         caller: &Caller,
@@ -106,7 +102,6 @@ impl Api {
         self.with_last_runs(self.list(caller, find).await?).await
     }
 
-    /// A cron.
     pub(crate) async fn get_cron(
         &self,
         caller: &Caller,
@@ -117,8 +112,7 @@ impl Api {
         self.here(key).await
     }
 
-    /// Creates a cron, or changes the one that its action has by this name. Where that is as it is wanted
-    /// already, nothing is written to the log.
+    /// Creates or updates a cron. Writes nothing to the log if the cron is already as requested.
     pub(crate) async fn put_cron(
         &self,
         caller: &Caller,
@@ -132,7 +126,7 @@ impl Api {
         let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
         let key = CronKey { action: spec.action.clone(), name };
         let id = CronId::from_bytes(Uuid::now_v7().into_bytes());
-        // Its first tick comes after all that the log has decided.
+        // The first tick must be later than any time that the log has already processed.
         let new = |undecided| -> Result<NewCron, ApiError> {
             let anchor = self.replica.now().max(self.replica.with_state(State::now));
             Ok(NewCron {
@@ -169,7 +163,7 @@ impl Api {
         }
     }
 
-    /// Removes a cron. The jobs that it has created stay.
+    /// Deletes a cron. The jobs that it has created are kept.
     pub(crate) async fn delete_cron(&self, caller: &Caller, key: CronKey) -> Result<(), ApiError> {
         let key = of_a_cron(key)?;
         let delete = |undecided: Option<Firing>| {
@@ -179,8 +173,8 @@ impl Api {
         self.take_away(caller, &key, delete).await
     }
 
-    /// Proposes what takes a cron away, with the ticks of it that nothing has decided. If
-    /// they are others by then, they are worked out anew.
+    /// Proposes a command that deletes or replaces a cron, together with the cron's undecided ticks. If those
+    /// have changed in the meantime, it recomputes them and retries.
     async fn take_away(
         &self,
         caller: &Caller,
@@ -198,19 +192,19 @@ impl Api {
         Err(Refusal::OtherTicks(shown(key)).into())
     }
 
-    /// The ticks of a cron that nothing has decided; none if there is no such cron, or if its schedule
-    /// means nothing to this replica, as those of a later build may.
+    /// Returns the ticks of a cron that were neither fired nor skipped yet. Returns `None` if the cron does
+    /// not exist, or if this replica cannot parse its schedule, which a newer version may have written.
     async fn undecided(&self, caller: &Caller, key: &CronKey) -> Result<Option<Firing>, ApiError> {
         let (now, cron) = self.replica.with_state(|state| (state.now(), state.cron(key).cloned()));
         let Some(cron) = cron else { return Ok(None) };
-        // Of a cron that was paused for long these are many.
+        // A cron that was paused for a long time has many.
         let _turn = self.turn_to_page(caller).await?;
         let undecided =
             blocking(move || stint_schedule::undecided(&cron, now).ok().flatten()).await;
         undecided.map_err(|error| ApiError::internal(&error.to_string()))
     }
 
-    /// Lets the ticks of a cron wait. Asking twice is asking once.
+    /// Pauses a cron. Idempotent.
     pub(crate) async fn pause_cron(
         &self,
         caller: &Caller,
@@ -221,7 +215,6 @@ impl Api {
         self.here(&cron).await
     }
 
-    /// Lets the ticks of a cron go on.
     pub(crate) async fn resume_cron(
         &self,
         caller: &Caller,
@@ -232,7 +225,7 @@ impl Api {
         self.here(&cron).await
     }
 
-    /// Creates a job of a cron at once.
+    /// Creates a job from a cron immediately.
     pub(crate) async fn run_cron(
         &self,
         caller: &Caller,
@@ -245,7 +238,7 @@ impl Api {
         self.created(caller, command, job).await
     }
 
-    /// The next ticks of a cron or a schedule: when its jobs are due, the soonest first.
+    /// Computes the next ticks of a cron or schedule.
     pub(crate) async fn preview(
         &self,
         caller: &Caller,
@@ -307,7 +300,8 @@ impl Api {
         blocking(foretell).await.map_err(|error| ApiError::internal(&error.to_string()))
     }
 
-    /// The days that the calendars of a policy keep, which have to be declared; `None` if it names none.
+    /// Returns the days that a policy's calendars allow, or `None` if it names none. Fails if a calendar is
+    /// not declared.
     async fn days_of(
         &self,
         caller: &Caller,
@@ -332,7 +326,7 @@ impl Api {
         .await?
     }
 
-    /// The cron, as this replica has it, which has heard of all that is to be seen.
+    /// Reads a cron from the local state. The caller must have run a barrier or a proposal first.
     async fn here(&self, key: &CronKey) -> Result<CronRuns, ApiError> {
         let found = self.replica.with_state(|state| state.cron(key).map(Arc::clone));
         let cron = found.ok_or_else(|| ApiError::NoSuchCron(shown(key)))?;
@@ -340,20 +334,20 @@ impl Api {
     }
 }
 
-/// Whether a cron that wants no retries is one that leaves them to its action, for a cluster that has
-/// replicas of the first release, which know no other.
+/// Returns whether `retries = 0` can be replaced by the action's default without changing behaviour. That is
+/// needed at the first feature level, which cannot store an explicit 0.
 fn means_nothing(state: &State, action: &str, retries: Option<u32>) -> bool {
     state.level() < Level::SECOND
         && retries == Some(0)
         && state.offer(action).is_none_or(|offer| offer.defaults.retries == 0)
 }
 
-/// No action has a longer name, and the log is no place for it.
+/// Rejects action names that are too long to exist, to keep them out of the log.
 fn of_a_cron(key: CronKey) -> Result<CronKey, ApiError> {
     if key.action.len() > NAME_BYTES_MAX { Err(ApiError::NoSuchCron(shown(&key))) } else { Ok(key) }
 }
 
-/// As much of it as an error repeats. A name is short.
+/// Truncates the action name for an error message. The cron name is already validated.
 fn shown(key: &CronKey) -> CronKey {
     CronKey { action: shown_action(&key.action).to_owned(), name: key.name.clone() }
 }

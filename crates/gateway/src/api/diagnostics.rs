@@ -1,4 +1,4 @@
-//! What a replica knows of itself, for whoever has to find out what is wrong with it.
+//! Collects a replica's diagnostics for troubleshooting.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,26 +13,26 @@ use crate::VERSION;
 use crate::limits::{MACHINE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
 use crate::process_info::cut;
 
-/// All of it. Nothing of it is a secret, or says what jobs are told.
+/// A replica's diagnostics. They contain no secrets and no job parameters.
 pub(crate) struct Diagnostics {
     pub(crate) replica: WorkerId,
     pub(crate) version: &'static str,
     pub(crate) at: Timestamp,
-    /// `ready`, or why it is not.
+    /// `ready`, or the reason why the replica is not.
     pub(crate) readiness: String,
-    /// The configuration with where each value comes from.
+    /// The configuration, with the source of each value.
     pub(crate) configuration: String,
-    /// The latest lines of its log, the oldest first.
+    /// The latest log lines, oldest first.
     pub(crate) log: Vec<String>,
-    /// How many lines there were before these since it has started.
+    /// The number of earlier log lines since startup.
     pub(crate) log_lines_before: u64,
-    /// The page that Prometheus reads.
+    /// The Prometheus metrics.
     pub(crate) metrics: String,
-    /// What the kernel says of the machine and of this process, by what it is.
+    /// Kernel information about the host and this process, by topic.
     pub(crate) machine: BTreeMap<String, String>,
 }
 
-/// What is read of the machine: nothing that has arguments or variables of processes.
+/// The kernel files to include. None of them contains process arguments or environment variables.
 const FILES: &[(&str, &str)] = &[
     ("cgroup", "/proc/self/cgroup"),
     ("io", "/proc/self/io"),
@@ -48,15 +48,14 @@ const FILES: &[(&str, &str)] = &[
 ];
 
 impl Api {
-    /// All that this replica knows of itself, as far as it can be read; it waits for no other one but
-    /// to say whether it is current.
+    /// Collects whatever is readable. Only the readiness check depends on other replicas.
     pub(crate) async fn diagnostics(&self, caller: &Caller) -> Result<Diagnostics, ApiError> {
         let _turn = self.turn_to_page(caller).await?;
         let readiness = match self.readiness().await {
             Ok(()) => "ready".to_owned(),
             Err(why) => why,
         };
-        // Files of the kernel take no disk, but threads are many and each has one.
+        // Reading /proc needs no disk, but there is one file for each of many threads.
         let reading = tokio::task::spawn_blocking(machine).await;
         let mut machine = reading.unwrap_or_default();
         let runtime = Handle::current().metrics();
@@ -91,7 +90,7 @@ fn machine() -> BTreeMap<String, String> {
     all
 }
 
-/// The beginning of a file; nothing if there is none, or none for us.
+/// Reads the start of a file. Returns `None` if it is missing or unreadable.
 fn head_of(path: &Path) -> Option<String> {
     let mut text = String::new();
     let file = fs::File::open(path).ok()?;
@@ -99,14 +98,14 @@ fn head_of(path: &Path) -> Option<String> {
     Some(text)
 }
 
-/// The threads of this process: name, state, and ticks of the clock in user and in kernel mode.
+/// Lists this process's threads with name, state, and clock ticks in user and kernel mode.
 fn threads() -> String {
     let tasks = fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     let mut all: Vec<_> = tasks
         .take(THREADS_SHOWN)
         .filter_map(|task| {
             let stat = head_of(&task.path().join("stat"))?;
-            // The name is in parentheses, and may have blanks.
+            // The name is in parentheses and may contain spaces.
             let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
             let fields: Vec<_> = rest.split_whitespace().collect();
             let (state, user, system) = (fields.first()?, fields.get(11)?, fields.get(12)?);

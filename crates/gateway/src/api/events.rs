@@ -1,4 +1,4 @@
-//! What happens in the cluster: from an index of the log on, and then for as long as one reads.
+//! The watch stream: past events from a log index, followed by live ones.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,32 +13,31 @@ use crate::limits;
 use crate::parse::quoted;
 use crate::stopping::stopped;
 
-/// What is to be watched.
+/// The parameters of a watch.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct WatchQuery {
-    /// From the entry of this index on; `None` is from now on.
+    /// The first log index, or `None` to start now.
     pub(crate) from: Option<u64>,
-    /// The last message that was seen, where only a part of its entry was.
+    /// The last event that the client received, if it received only part of that entry.
     pub(crate) seen: Option<Position>,
-    /// Of these.
     pub(crate) topics: Topics,
 }
 
-/// The place of an event: that of its entry in the log, and its own in the entry.
+/// An event's position: its log index and its number within the entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
     pub(crate) index: u64,
     pub(crate) number: u32,
 }
 
-/// What is told of.
+/// The kinds of events that a watch includes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "one for each topic, in any combination")]
 pub(crate) struct Topics {
     jobs: bool,
     workers: bool,
     crons: bool,
-    /// Crons that have a name, with the others.
+    /// Whether `crons` includes named crons.
     named_crons: bool,
     queues: bool,
 }
@@ -50,12 +49,12 @@ impl Default for Topics {
 }
 
 impl Topics {
-    /// All that is told of to anybody: events are counted by it.
+    /// All public events. Events are numbered against this, so that numbers do not depend on the filter.
     const ALL: Self =
         Self { jobs: true, workers: true, crons: true, named_crons: true, queues: true };
 
-    /// Those of these names; all if there is none. Clients that know of no names of crons are told of none
-    /// that has one, unless they want all.
+    /// Parses topic names; no names selects all topics. Named crons are included only with `is_all`, because
+    /// older clients do not know about names.
     pub(crate) fn named<'a>(
         names: impl IntoIterator<Item = &'a str>,
         is_all: bool,
@@ -80,41 +79,40 @@ impl Topics {
     }
 }
 
-/// One thing that those who watch are told.
+/// One event or bookmark of a watch.
 #[derive(Debug, Clone)]
 pub(crate) struct Message {
     pub(crate) place: Position,
-    /// The index from which to go on after this message.
+    /// The index from which to resume after this message.
     pub(crate) next: u64,
-    /// The time of its entry.
+    /// The time of the log entry.
     pub(crate) at: Timestamp,
     pub(crate) kind: &'static str,
-    /// What it is about, by its name; empty for a bookmark.
+    /// The id or name of the subject. Empty for a bookmark.
     pub(crate) name: String,
-    /// Of a cron its own name, if it has one.
+    /// The cron's name, if the subject is a named cron.
     pub(crate) cron_name: Option<String>,
     pub(crate) subject: Subject,
 }
 
-/// What a message is about, as it was then.
+/// The subject of an event, as it was at that time.
 #[derive(Debug, Clone)]
 pub(crate) enum Subject {
-    /// The name says all there is.
+    /// There is no payload beyond the name.
     Name,
     Job(JobView),
     Worker(Arc<Worker>),
-    /// With when it runs next.
+    /// A cron and its next run.
     Cron(Arc<Cron>, Option<Timestamp>),
     Tick(TickRecord),
 }
 
-/// The kind of a message that says that all up to its index has been sent.
+/// The kind of message which confirms that all events up to its index have been sent.
 const BOOKMARK: &str = "bookmark";
 
-/// A place in what happens, from which on it is read. It holds a bounded batch at most.
+/// An open watch. It buffers at most one bounded batch.
 pub(crate) struct WatchReader {
     api: Arc<Api>,
-    /// Who reads.
     caller: Caller,
     events: Events,
     topics: Topics,
@@ -126,7 +124,7 @@ pub(crate) struct WatchReader {
 }
 
 impl Api {
-    /// Watches what happens. What this replica has missed so far it learns first.
+    /// Starts a watch, after this replica has caught up with the log.
     pub(crate) async fn watch(
         self: &Arc<Self>,
         caller: &Caller,
@@ -149,7 +147,7 @@ impl Api {
         if query.from.is_none() {
             reader.ready.push_back(vec![reader.bookmark()]);
         }
-        // That it is too late for this index is better said before the answer begins.
+        // Read the first batch now, so that a compacted index fails before the response starts.
         let first = reader.events.take()?;
         reader.add(&first);
         Ok(reader)
@@ -157,8 +155,8 @@ impl Api {
 }
 
 impl WatchReader {
-    /// The next messages, never none. Ends only when the gateway does, or when the caller may not
-    /// read any more.
+    /// Returns the next non-empty batch, or `None` when the gateway stops. Fails if the caller's token
+    /// becomes invalid.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Message>>, ApiError> {
         let (api, caller) = (Arc::clone(&self.api), self.caller.clone());
         api.while_authorized(&caller, self.next_batch()).await
@@ -173,8 +171,7 @@ impl WatchReader {
                 biased;
                 () = stopped(&mut self.stopping) => return Ok(None),
                 () = tokio::time::sleep_until(self.bookmark_at) => {
-                    // A replica that has lost the others has nothing to say, and must not pretend
-                    // that nothing happens.
+                    // A partitioned replica sees no events, and must not claim that there were none.
                     self.api.barrier().await?;
                     let batch = self.events.take()?;
                     self.add(&batch);
@@ -189,7 +186,7 @@ impl WatchReader {
         }
     }
 
-    /// Makes messages of what is wanted of a batch, which has whole entries.
+    /// Queues messages for the matching events of a batch of complete entries.
     fn add(&mut self, batch: &[Happening]) {
         let mut messages: Vec<Message> = Vec::new();
         for happening in batch {
@@ -238,7 +235,7 @@ impl Topics {
     }
 }
 
-/// What is said of an event, as if more of its entry came after it.
+/// Converts an event to a message. `next` assumes that more events of the entry follow.
 fn message(api: &Api, place: Position, at: Timestamp, event: &Event) -> Option<Message> {
     let (kind, topic) = event.describe();
     let cron_name = if let Topic::Cron(cron) = topic {
@@ -249,7 +246,7 @@ fn message(api: &Api, place: Position, at: Timestamp, event: &Event) -> Option<M
         None
     };
     let (name, subject) = match topic {
-        // Why it waited then nobody knows any more.
+        // The wait reason at the time of the event cannot be reconstructed.
         Topic::Job(job) => (job.id.to_string(), Subject::Job(JobView::of(Arc::clone(job)))),
         Topic::Deleted(id) => (id.to_string(), Subject::Name),
         Topic::Queue(action) => (action.to_owned(), Subject::Name),

@@ -1,8 +1,8 @@
-//! Tells those who follow a job what happens to it.
+//! Delivers job updates to clients that follow a job's output.
 //!
-//! One task reads the replica's events for all followers and wakes those whose job it is about:
-//! were each of a thousand followers to read all events, each entry of the log would wake all of
-//! them. While nobody follows, nobody reads.
+//! One task reads the replica's events and wakes only the followers of the affected job. If each follower
+//! read the events itself, every log entry would wake all of them. The task is idle while there are no
+//! followers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,21 +14,21 @@ use tokio::sync::{Notify, watch};
 
 use crate::stopping::stopped;
 
-/// The last that is known of a job that is followed.
+/// The latest update on a followed job.
 #[derive(Debug, Clone, Default)]
 pub(super) enum News {
-    /// Something may have happened: read the job.
+    /// Events may have been missed, so the follower must reread the job.
     #[default]
     Unknown,
-    /// The job is not over, and stands so.
+    /// The current record of an unfinished job.
     Live(Arc<Job>),
-    /// The job is over, and stands so.
+    /// The final record of a finished job.
     Over(Arc<Job>),
     /// The job was deleted.
     Gone,
 }
 
-/// Who follows which job.
+/// Routes job events to followers.
 #[derive(Debug, Default)]
 pub(super) struct Hub {
     followed: Mutex<BTreeMap<JobId, watch::Sender<News>>>,
@@ -36,29 +36,29 @@ pub(super) struct Hub {
     phase: watch::Sender<Phase>,
 }
 
-/// Whether events reach the hub.
+/// Whether the hub is receiving events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Phase {
-    /// Nobody follows, so nobody listens.
+    /// There are no followers, so the hub is not subscribed.
     #[default]
     Idle,
-    /// All that is applied from now on reaches the followers.
+    /// Every entry applied from now on reaches the followers.
     Listening,
-    /// The replica has stopped, or the gateway.
+    /// The replica or the gateway has stopped.
     Stopped,
 }
 
-/// One follower's end: it hears of its job until it is dropped.
+/// A subscription to one job's updates, which ends when it is dropped.
 #[derive(Debug)]
 pub(super) struct Following {
     hub: Arc<Hub>,
     id: JobId,
-    /// Taken only by `drop`.
+    /// `None` only during `drop`.
     news: Option<watch::Receiver<News>>,
 }
 
 impl Hub {
-    /// Follows a job from now on: what was applied before this returns must be read.
+    /// Subscribes to a job. The caller must read the job afterwards to see earlier changes.
     pub(super) async fn follow(self: &Arc<Self>, id: JobId) -> Result<Following, Error> {
         let news = self.followed.lock().entry(id).or_default().subscribe();
         let following = Following { hub: Arc::clone(self), id, news: Some(news) };
@@ -71,7 +71,7 @@ impl Hub {
         }
     }
 
-    /// Reads events for as long as somebody follows, until the replica or the gateway stops.
+    /// Reads events whenever there are followers, until the replica or the gateway stops.
     pub(super) async fn run(&self, replica: &Replica, mut stopping: watch::Receiver<bool>) {
         loop {
             tokio::select! {
@@ -91,7 +91,7 @@ impl Hub {
         self.phase.send_replace(Phase::Stopped);
     }
 
-    /// Passes events on until nobody follows; false says that there are no more events.
+    /// Forwards events until no followers remain. Returns false if the event stream has ended.
     async fn listen(&self, mut events: Events) -> bool {
         loop {
             match events.next().await {
@@ -102,7 +102,7 @@ impl Hub {
                 Err(Error::Compacted { .. }) => self.tell_all_to_read(),
                 Err(_) => return false,
             }
-            // Under the lock, so that nobody begins to follow between the look and the phase.
+            // Hold the lock so that no follower subscribes between the check and the phase change.
             let followed = self.followed.lock();
             if followed.is_empty() {
                 self.phase.send_replace(Phase::Idle);
@@ -135,7 +135,7 @@ impl Hub {
 }
 
 impl Following {
-    /// Waits for news. An error says that there will be none.
+    /// Waits for the next update. Fails on shutdown.
     pub(super) async fn next(&mut self) -> Result<News, Error> {
         let Some(news) = &mut self.news else { return Err(Error::ShuttingDown) };
         let mut phase = self.hub.phase.subscribe();

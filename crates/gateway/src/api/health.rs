@@ -1,14 +1,14 @@
-//! The health of each replica, in the words of the API.
+//! The `replica_health` field of the cluster status.
 
 use std::collections::BTreeMap;
 
 use stint_consensus::{ClusterStatus, MemberStatus};
 use stint_core::WORKER_REFUSED;
 
-/// What v0 says of a replica that is well.
+/// The v0 value for a healthy replica.
 const WELL: &str = "OK";
 
-/// `OK`, or what is wrong, by replica id, as the answering replica knows it.
+/// Returns `OK` or the problems of each replica by id, as this replica sees them.
 pub(crate) fn of_all(status: &ClusterStatus) -> BTreeMap<String, String> {
     let mut all: BTreeMap<_, _> =
         status.members.iter().map(|member| (member.id.to_string(), of_member(member))).collect();
@@ -20,14 +20,15 @@ fn of_this(status: &ClusterStatus) -> String {
     words(no_leader(status).iter().chain(&status.warnings))
 }
 
-/// To have turned a machine away is no fault of a replica, and any stranger can bring it about.
+/// Joins the warnings. Rejected remote workers are left out: they are not the replica's fault, and any
+/// unauthenticated client can cause them.
 fn words<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
     let wrong = warnings.filter(|warning| !warning.starts_with(WORKER_REFUSED));
     let wrong: Vec<_> = wrong.map(String::as_str).collect();
     if wrong.is_empty() { WELL.to_owned() } else { wrong.join("; ") }
 }
 
-/// That this replica knows no leader, and since when.
+/// Describes the missing leader, if this replica has none.
 pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
     match (&status.silence, status.leader) {
         (Some(silence), _) => Some(silence.to_string()),
@@ -62,7 +63,7 @@ mod tests {
     #[test]
     fn each_replica_is_ok_or_says_what_is_wrong() {
         let all = of_all(&status(Some(2), &[WORKER_REFUSED]));
-        assert_eq!(all["000000000001"], "OK", "of itself a replica knows better");
+        assert_eq!(all["000000000001"], "OK", "a replica is always reachable from itself");
         assert_eq!(all["000000000002"], "OK");
         assert_eq!(all["000000000003"], "not responding");
         assert_eq!(all["000000000004"], "unknown: ask the leader");

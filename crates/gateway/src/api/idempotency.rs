@@ -1,7 +1,7 @@
-//! Submissions that may be made twice: the client names them by a key.
+//! Idempotency keys, which make a submission safe to retry.
 //!
-//! There is no table of keys. A key is another spelling of its job's id, and whether there is a job
-//! of that id the state and history know already, on every replica.
+//! There is no table of keys. The job's id is derived from the key, so every replica can detect a repeat by
+//! looking up that id in the state and in history.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use super::{Api, ApiError, Caller};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::parse::quoted;
 
-/// What is hashed first, so that this hash is none of another kind.
+/// Domain separation prefixes for the hashes.
 const PURPOSE: &[u8] = b"stint idempotency key";
 const PURPOSE_OF_BATCH: &[u8] = b"stint idempotency key of a batch";
 
-/// A key as a client chose it: visible ASCII characters, within [`IDEMPOTENCY_KEY_BYTES_MAX`].
+/// A client's key: 1 to [`IDEMPOTENCY_KEY_BYTES_MAX`] visible ASCII characters.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct IdempotencyKey(Vec<u8>);
 
@@ -30,7 +30,7 @@ impl fmt::Debug for IdempotencyKey {
 }
 
 impl IdempotencyKey {
-    /// Reads a key that came in `field`.
+    /// Validates a key. `field` names its source in the error.
     pub(crate) fn parse(field: &str, bytes: &[u8]) -> Result<Self, ApiError> {
         let length = 1..=IDEMPOTENCY_KEY_BYTES_MAX;
         if length.contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_graphic) {
@@ -41,14 +41,14 @@ impl IdempotencyKey {
         Err(ApiError::field(field, expected, format!("{got} ({} bytes)", bytes.len())))
     }
 
-    /// The job that this key is for, if `user` says it: a UUID of version 8 (RFC 9562), of the
-    /// first bits of a SHA-256. Others cannot find a key of theirs that names the same job.
+    /// Derives the job id for this key and user: a version 8 UUID (RFC 9562) from a truncated SHA-256.
+    /// Another user cannot find a key that yields the same id.
     pub(crate) fn job_of(&self, user: &str) -> JobId {
         id_of(hashed(&[PURPOSE, user.as_bytes(), &self.0]))
     }
 
-    /// The job at each place of a batch that has this key. Their ids begin alike and go on with the place,
-    /// so that they stand together on disk and in the order of the batch.
+    /// Returns a function from batch index to job id. The ids share a prefix followed by the index, so they
+    /// are adjacent on disk and sort in batch order.
     pub(super) fn jobs_of(&self, user: &str) -> impl Fn(u16) -> JobId + use<> {
         let batch = hashed(&[PURPOSE_OF_BATCH, user.as_bytes(), &self.0]);
         move |place| {
@@ -57,17 +57,16 @@ impl IdempotencyKey {
         }
     }
 
-    /// As it came.
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.0).into_owned()
     }
 }
 
-/// The first bits of the SHA-256 of these parts.
+/// Returns the first 128 bits of the SHA-256 of the parts.
 fn hashed(parts: &[&[u8]]) -> u128 {
     let mut hash = Sha256::new();
     for part in parts {
-        // With its length before it no part runs on into the next one.
+        // The length prefix keeps the boundaries between parts unambiguous.
         hash.update(u64::try_from(part.len()).unwrap_or(u64::MAX).to_be_bytes());
         hash.update(part);
     }
@@ -80,21 +79,24 @@ fn id_of(bits: u128) -> JobId {
 }
 
 impl Api {
-    /// Schedules a job whose id is that of its key, unless it has been scheduled; the job in both
-    /// cases. `new` has been drawn before, so that no job that ends after the look is forgotten
-    /// unnoticed: the state refuses a submission that is older than its memory.
+    /// Submits a job with a key-derived id, or returns the existing job.
+    ///
+    /// `new` must carry a state sequence number that was read before the history lookup. The state refuses
+    /// submissions that are older than its list of recently finished jobs, so a job that finishes after the
+    /// lookup cannot be missed.
     pub(super) async fn submit_once(
         &self,
         caller: &Caller,
         new: NewJob,
     ) -> Result<Arc<Job>, ApiError> {
-        // The state forgets a job some time after its end. History does not.
+        // The state forgets a job some time after it finishes, but history keeps it.
         if let Some(job) = self.replica.job(new.id).await.map_err(ApiError::of_read)? {
             return repeated(job, &new);
         }
         let reply = self.propose(caller, Command::Submit(new.clone())).await;
         match reply.map_err(|error| ApiError::of_submission(error, new.id))? {
-            // It may have been another one of the same key, just now.
+            // A different id means that an existing job has the same unique key. The same id may come from a
+            // concurrent request with this idempotency key.
             Ok(Reply::Submitted(job)) if job.id != new.id => Ok(job),
             Ok(Reply::Submitted(job)) => repeated(job, &new),
             Ok(Reply::SubmittedBefore(id)) => {
@@ -110,12 +112,12 @@ impl Api {
     }
 }
 
-/// The job of a key, if `new` asks for it once more.
+/// Returns the existing job if `new` is a repeat of its submission.
 fn repeated(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
     check_repeated(&job, new).map(|()| job)
 }
 
-/// Whether `new` asks once more for the job that has its key.
+/// Checks that `new` repeats the submission of the job that has its key.
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.delete_requested {
         Err(conflict(job.id, "which was deleted"))
@@ -158,7 +160,7 @@ mod tests {
 
     #[test]
     fn the_job_of_a_key_is_the_same_in_every_version_and_each_users_own() {
-        // A change of this id is a change of format: keys that are in use would name other jobs.
+        // These ids are a stored format. If they changed, keys in use would map to different jobs.
         let id = key("build-42").job_of("ann");
         assert_eq!(id.to_string(), "5aee23a9-c2ea-8af1-95fb-f48781685530");
         let in_batch = key("build-42").jobs_of("ann")(7);

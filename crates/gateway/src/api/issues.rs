@@ -1,24 +1,24 @@
-//! What is wrong, in the shape in which monitors written for v0 count it.
+//! The `current_issues` field of the cluster status, which v0 monitors count.
 
 use stint_consensus::{ClusterStatus, MemberStatus};
 use stint_core::WorkerId;
 
 use super::{ClusterView, health};
 
-/// Something that somebody should look after.
+/// A problem for an operator to look into.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Issue {
-    /// Whether nothing is accepted because of it.
+    /// Whether the problem prevents all writes.
     pub(crate) is_critical: bool,
     pub(crate) description: String,
 }
 
-/// What is to be said of the cluster, the worst first, and what each replica says of itself.
+/// Returns the cluster's warnings, most severe first, followed by each replica's own.
 pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
     let ClusterView { status, warnings } = view;
     let has_no_leader = health::no_leader(status).is_some();
     let of_cluster = warnings.iter().enumerate().map(|(place, warning)| Issue {
-        // That there is no leader is said first.
+        // A missing leader is always the first warning.
         is_critical: has_no_leader && place == 0,
         description: warning.clone(),
     });
@@ -29,14 +29,14 @@ pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
     of_cluster.chain(each).collect()
 }
 
-/// What each replica says of itself, this one first.
+/// Returns each replica's own warnings, starting with this replica.
 pub(super) fn of_replicas(status: &ClusterStatus) -> impl Iterator<Item = (WorkerId, &String)> {
     let others = status.members.iter().filter(|member| member.id != status.id);
     let others = others.flat_map(|member| own(member).iter().map(|warning| (member.id, warning)));
     status.warnings.iter().map(|warning| (status.id, warning)).chain(others)
 }
 
-/// What a replica that is heard of says of itself.
+/// Returns a member's own warnings, if it is reachable.
 fn own(member: &MemberStatus) -> &[String] {
     let condition = member.condition.as_ref().filter(|_| member.is_reachable == Some(true));
     condition.map_or(&[], |condition| &condition.warnings)

@@ -1,4 +1,4 @@
-//! The output of a job: page by page, so far or until the job ends.
+//! Reads a job's output in pages, and optionally follows it until the job ends.
 
 use std::sync::Arc;
 
@@ -9,43 +9,42 @@ use super::follow::{Following, News};
 use super::{Api, ApiError, Caller, Seat};
 use crate::limits;
 
-/// Which lines are wanted.
+/// The range of output lines to read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LogQuery {
-    /// From this line on.
+    /// The number of the first line.
     pub(crate) offset: u64,
-    /// At most so many; 0 is all.
+    /// The maximum number of lines, or 0 for all.
     pub(crate) limit: u64,
-    /// Also those that come until the job ends.
+    /// Whether to wait for new lines until the job ends.
     pub(crate) is_followed: bool,
 }
 
 /// Lines with their numbers, in order.
 pub(crate) type Page = Vec<(u64, Line)>;
 
-/// A place in the output of a job, from which on lines are read. It holds a page at most.
+/// A cursor into a job's output. It holds at most one page in memory.
 pub(crate) struct LogReader {
     api: Arc<Api>,
-    /// Who reads.
     caller: Caller,
     job: Arc<Job>,
-    /// Nothing will be added to what `job` says.
+    /// Whether `job` already counts every line that this reader will return.
     is_final: bool,
-    /// The next line.
+    /// The number of the next line.
     at: u64,
-    /// The line before which it ends.
+    /// The exclusive end of the range.
     end: u64,
     follower: Option<Follower>,
 }
 
-/// What a reader needs to go on when it has read all that there is.
+/// The subscription and permits that a reader needs to wait for new lines.
 struct Follower {
     following: Following,
     _permit: Seat,
 }
 
 impl Api {
-    /// The output of a job that exists; none if it was deleted.
+    /// Opens a job's output. A deleted job has no lines.
     pub(crate) async fn job_logs(
         self: &Arc<Self>,
         caller: &Caller,
@@ -54,7 +53,7 @@ impl Api {
     ) -> Result<LogReader, ApiError> {
         self.within_reach(caller, id, Reach::Itself).await?;
         let (job, is_final, follower) = if query.is_followed {
-            // Following begins before the job is read, so that nothing falls in between.
+            // Subscribe before reading the job, so that no update is missed in between.
             let follower = self.follow(caller, id).await?;
             let (job, is_over) = self.read_for_follower(id).await?;
             (job, is_over, Some(follower))
@@ -74,7 +73,7 @@ impl Api {
         Ok(Follower { following: self.hub.follow(id).await?, _permit: permit })
     }
 
-    /// The job, and whether it is over: what is in the state is not, what is in history is.
+    /// Returns the job and whether it has finished, which is the case if it has left the state.
     async fn read_for_follower(&self, id: JobId) -> Result<(Arc<Job>, bool), ApiError> {
         self.barrier().await?;
         match self.replica.with_state(|state| state.job(id).map(Arc::clone)) {
@@ -85,8 +84,8 @@ impl Api {
 }
 
 impl LogReader {
-    /// The next lines, or `None` at the end. Waits for more while the job is followed, and for as
-    /// long as the caller may read.
+    /// Returns the next lines, or `None` at the end. When following, it waits for new lines as long as the
+    /// caller's token is valid.
     pub(crate) async fn next(&mut self) -> Result<Option<Page>, ApiError> {
         let (api, caller) = (Arc::clone(&self.api), self.caller.clone());
         api.while_authorized(&caller, self.next_page()).await
@@ -105,12 +104,12 @@ impl LogReader {
         }
     }
 
-    /// Whether all that will ever come has been read.
+    /// Returns whether no more lines will follow.
     pub(crate) fn is_at_end(&self) -> bool {
         self.at >= self.end || self.is_final && self.at >= self.known()
     }
 
-    /// Lines that are there: none when all are read, or when storage has no more.
+    /// Reads the next available lines. The page is empty if all have been read.
     async fn read(&mut self) -> Result<Page, ApiError> {
         let end = self.end.min(self.known());
         let left = usize::try_from(end.saturating_sub(self.at)).unwrap_or(usize::MAX);
@@ -120,12 +119,12 @@ impl LogReader {
         let max = left.min(limits::LOG_PAGE_LINES_MAX);
         let mut page = self.fetch(max).await?;
         if self.is_behind_a_gap(&page) {
-            // The record may be ahead of the lines, which are there after a barrier.
+            // The job's record can be ahead of its stored lines. A barrier closes that gap.
             self.api.barrier().await?;
             page = self.fetch(max).await?;
         }
         if self.is_behind_a_gap(&page) {
-            // A job that was deleted while it was read lacks nothing.
+            // If the job was deleted during the read, the lines are not missing.
             if self.api.existing(self.job.id).await?.status == Status::Deleted {
                 self.end = self.at;
                 return Ok(Page::new());
@@ -139,7 +138,7 @@ impl LogReader {
         Ok(page)
     }
 
-    /// Whether the next line is not among those that were found.
+    /// Returns whether the page lacks the next expected line.
     fn is_behind_a_gap(&self, page: &Page) -> bool {
         page.first().is_none_or(|(first, _)| *first > self.at)
     }
@@ -153,8 +152,8 @@ impl LogReader {
         Ok(page)
     }
 
-    /// A line that says that those before `found` are missing. It has the number of the last of them,
-    /// so that whoever goes on behind it goes on behind the gap.
+    /// Builds a placeholder for the missing lines before `found`. It takes the number of the last missing
+    /// line, so that a client that resumes after it skips the gap.
     fn lost(&self, found: u64) -> (u64, Line) {
         let (first, last) = (self.at, found.saturating_sub(1));
         tracing::warn!(job = %self.job.id, first, last, "output is missing");
@@ -167,7 +166,7 @@ impl LogReader {
         (last, Line { stream: Stream::Note, text })
     }
 
-    /// The number of lines that the job has; of a deleted one there are none left.
+    /// Returns the job's line count, or 0 if it was deleted.
     fn known(&self) -> u64 {
         if self.job.status == Status::Deleted { 0 } else { self.job.line_count }
     }
@@ -189,7 +188,7 @@ impl LogReader {
     }
 }
 
-/// Where a line was written to, in the words of the API.
+/// Returns the API name of an output stream.
 pub(crate) const fn source(stream: Stream) -> &'static str {
     match stream {
         Stream::Out => "stdout",

@@ -1,4 +1,4 @@
-//! The operations on the members of the cluster.
+//! Operations on cluster membership.
 
 use stint_consensus::MemberStatus;
 use stint_core::{Command, MembersChange, Span, Timeout, Timestamp, WorkerId};
@@ -7,16 +7,14 @@ use super::{Api, ApiError, Caller};
 use crate::identity::{Invitation, Secret};
 use crate::limits;
 
-/// An invitation, which is told this once.
+/// A new invitation. Its secret is returned only once.
 pub(crate) struct Invited {
-    /// What the new replica or worker is told.
     pub(crate) invitation: Invitation,
-    /// Until when it can join.
     pub(crate) expires_at: Timestamp,
 }
 
 impl Api {
-    /// Makes an invitation, by which one new replica can join.
+    /// Creates an invitation for one new replica.
     pub(crate) async fn invite_replica(
         &self,
         caller: &Caller,
@@ -29,7 +27,7 @@ impl Api {
         Ok(invited)
     }
 
-    /// An invitation that the log does not know yet, with this address of each member.
+    /// Generates an invitation without proposing it. `address` selects which address of each member it lists.
     pub(super) async fn draw_invitation(
         &self,
         expires_in: Option<Timeout>,
@@ -56,7 +54,7 @@ impl Api {
         Ok(self.replica.remove(&caller.origin(), id).await?)
     }
 
-    /// Has a replica lead, which may be the one that does.
+    /// Makes a replica the leader. It may already be the leader.
     pub(crate) async fn transfer_leader(
         &self,
         caller: &Caller,

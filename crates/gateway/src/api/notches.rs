@@ -1,17 +1,17 @@
-//! What only builds for tests of upgrades have: something that needs the next feature level.
+//! A counter that requires the next feature level. Only builds for upgrade tests have it.
 
 use stint_core::{Command, State};
 
 use super::{Api, ApiError};
 
 impl Api {
-    /// Cuts one, and tells how many there are.
+    /// Increments the counter and returns its new value.
     pub(crate) async fn notch(&self) -> Result<u64, ApiError> {
         self.replica.propose(Command::Notch).await??;
         self.notches().await
     }
 
-    /// How many there are.
+    /// Returns the counter's value.
     pub(crate) async fn notches(&self) -> Result<u64, ApiError> {
         self.replica.barrier().await?;
         Ok(self.replica.with_state(State::notches))

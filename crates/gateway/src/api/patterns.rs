@@ -1,7 +1,7 @@
-//! Whether parameters match the patterns that their action has for them, as far as this replica knows.
+//! Checks job parameters against their action's regular expressions, using local state.
 //!
-//! The log decides on all other rules: what a pattern means is a matter of the build of a replica, and in
-//! the log all replicas have to come to the same.
+//! The state machine checks all other parameter rules. It cannot check patterns, because their meaning may
+//! differ between builds and all replicas must reach the same result.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use stint_core::JobSpec;
 use super::ApiError;
 use crate::limits::PATTERN_PROGRAM_BYTES_MAX;
 
-/// The patterns of the actions of one request, each compiled once however many jobs it has.
+/// A per-request cache of compiled patterns, by action.
 #[derive(Default)]
 pub(super) struct Patterns(BTreeMap<String, Vec<Pattern>>);
 
@@ -40,7 +40,7 @@ impl Patterns {
     }
 }
 
-/// A pattern that this build does not understand is left to the worker that declares it.
+/// Compiles an action's patterns. One that this build cannot compile is left for the worker to check.
 fn compiled(replica: &Replica, action: &str) -> Vec<Pattern> {
     let texts: Vec<_> = replica.with_state(|state| {
         let all = state.offer(action).into_iter().flat_map(|offer| &offer.declarations.parameters);

@@ -1,4 +1,4 @@
-//! The operations on the queues of actions.
+//! Operations on the queues of actions.
 
 use stint_core::{Command, QueueStatus};
 
@@ -7,7 +7,7 @@ use crate::limits::NAMES_STEP;
 use crate::parse::shown_action;
 
 impl Api {
-    /// The queues of all actions behind this name that are known, in the order of their names.
+    /// Lists the queues of all known actions that sort after `after`.
     pub(crate) async fn list_queues(
         &self,
         caller: &Caller,
@@ -22,7 +22,7 @@ impl Api {
         .await
     }
 
-    /// Has no job of the action claimed for now. Asking again says anew who and why.
+    /// Pauses a queue. Pausing it again replaces the user and the reason.
     pub(crate) async fn pause_queue(
         &self,
         caller: &Caller,
@@ -35,7 +35,7 @@ impl Api {
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
 
-    /// Has the jobs of the action claimed again. Asking twice is asking once.
+    /// Resumes a queue. Idempotent.
     pub(crate) async fn resume_queue(
         &self,
         caller: &Caller,

@@ -1,4 +1,4 @@
-//! Which jobs a request is about: the filter of a list, and of what is done to many.
+//! Job filters and page cursors, shared by lists and bulk operations.
 
 use std::collections::BTreeSet;
 
@@ -9,13 +9,13 @@ use super::ApiError;
 use crate::limits;
 use crate::parse::{self, quoted};
 
-/// A filter as it comes; empty and `any` are none.
+/// An unvalidated job filter. An empty string or `any` matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Selection {
     pub(crate) action: String,
     pub(crate) worker: String,
     pub(crate) running: String,
-    /// One status, or several with commas between them.
+    /// One or more comma-separated statuses.
     pub(crate) status: String,
     pub(crate) since: Option<Timestamp>,
     pub(crate) until: Option<Timestamp>,
@@ -28,12 +28,12 @@ pub(crate) struct Selection {
     pub(crate) text: String,
     pub(crate) priority: Option<u64>,
     pub(crate) unique_key: String,
-    /// Only what has failed for good.
+    /// Only jobs that failed and were not retried.
     pub(crate) is_failed: bool,
 }
 
 impl Selection {
-    /// The filter; `None` if it names a worker that cannot be, and so no jobs.
+    /// Validates the filter. Returns `None` if the worker id is malformed, so that no job can match.
     pub(crate) fn read(self) -> Result<Option<Filter>, ApiError> {
         let worker = parse::unless_any(&self.worker).map(|text| parse::replica(text).ok_or(()));
         let worker = worker.transpose();
@@ -63,7 +63,7 @@ impl Selection {
 fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
     let Some(text) = parse::unless_any(text) else { return Ok(BTreeSet::new()) };
     let status = |name: &str| {
-        // What is deleted is in no list.
+        // Deleted jobs never appear in lists.
         let mut all = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
         all.find(|status| status.name() == name).ok_or_else(|| {
             let expected = "comma-separated statuses such as waiting or error";
@@ -93,19 +93,19 @@ fn text(text: String) -> Result<Option<String>, ApiError> {
     Ok(Some(text).filter(|text| !text.is_empty()))
 }
 
-/// A place in a list, as clients hand it back.
+/// Encodes a list position as a cursor for clients.
 pub(crate) fn place(place: PageStart) -> String {
     let Some(key) = place.after else { return String::new() };
     let skip = if place.skip == 0 { String::new() } else { format!(".{}", place.skip) };
     format!("{}.{}{skip}", key.scheduled_at.as_ms(), key.id)
 }
 
-/// The place behind a job.
+/// Returns the cursor that continues after a job.
 pub(crate) fn place_behind(job: &Job) -> String {
     place(PageStart { after: Some(ListKey::of(job)), skip: 0 })
 }
 
-/// The place that a client hands back; empty is the beginning.
+/// Decodes a cursor. An empty one means the start of the list.
 pub(crate) fn place_of(field: &str, text: &str) -> Result<PageStart, ApiError> {
     if text.is_empty() {
         return Ok(PageStart::default());

@@ -1,4 +1,4 @@
-//! The operations on the settings of the cluster.
+//! Operations on the cluster settings.
 
 use stint_core::limits::{FORGET_WORKERS_DEFAULT, FORGET_WORKERS_MIN};
 use stint_core::{
@@ -11,20 +11,19 @@ use uuid::Uuid;
 use super::{Api, ApiError, Caller};
 use crate::{limits, parse};
 
-/// What a client wants of the settings. Those that it does not name stay as they are.
+/// A request to change settings. `None` leaves a setting unchanged.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct SettingsForm {
-    /// Whether history is compacted at all.
     pub(crate) compaction_enabled: Option<bool>,
-    /// How many jobs history keeps at most; 0 is no bound.
+    /// The maximum number of jobs in history. 0 means no limit.
     pub(crate) to_keep: Option<u64>,
-    /// How long history keeps a job; empty, and a duration of no length, are no bound.
+    /// How long history keeps a job. An empty or zero duration means no limit.
     pub(crate) max_age: Option<String>,
-    /// How long a machine may be gone; empty is the default.
+    /// How long a remote worker may be offline. Empty selects the default.
     pub(crate) forget_workers_after: Option<String>,
 }
 
-/// The settings, and who tells them.
+/// The settings and the responding replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SettingsView {
     pub(crate) settings: Settings,
@@ -32,13 +31,12 @@ pub(crate) struct SettingsView {
 }
 
 impl Api {
-    /// The settings of the cluster.
     pub(crate) async fn settings(&self, caller: &Caller) -> Result<SettingsView, ApiError> {
         let settings = self.find(caller, |state| state.settings().clone()).await?;
         Ok(SettingsView { settings, replica: self.replica.id() })
     }
 
-    /// Changes the settings that are named, and gives all as they are then.
+    /// Changes the given settings and returns all of them.
     pub(crate) async fn change_settings(
         &self,
         caller: &Caller,
@@ -48,7 +46,8 @@ impl Api {
         if form.compaction_enabled == Some(true) {
             change.compaction_cron = Some(Box::new(self.compaction_cron()?));
         }
-        // Clients send back what they have read, also while older replicas know only the default.
+        // Clients send back what they have read. Before feature level 5, the default must not be written to
+        // the log.
         if change.forget_workers_after == Change::To(None)
             && self.find(caller, State::level).await? < Level::FIFTH
         {
@@ -59,7 +58,7 @@ impl Api {
         Ok(SettingsView { settings, replica: self.replica.id() })
     }
 
-    /// The cron that compacts, for a cluster that has none when compaction is enabled.
+    /// Builds the compaction cron, which is created when compaction is enabled and none exists.
     fn compaction_cron(&self) -> Result<NewCron, ApiError> {
         let anchor = self.replica.now();
         Ok(NewCron {
@@ -85,8 +84,8 @@ impl Api {
     }
 }
 
-/// When history is compacted, unless an operator puts another cron: every night, when few wait, and
-/// not at midnight, when much else is due.
+/// The default compaction schedule: at night when load is low, but not at midnight when many other crons are
+/// due.
 const COMPACTION_SCHEDULE: &str = "0 30 3 * * *";
 
 fn change(form: &SettingsForm) -> Result<SettingsChange, ApiError> {
@@ -99,7 +98,6 @@ fn change(form: &SettingsForm) -> Result<SettingsChange, ApiError> {
     })
 }
 
-/// What is named changes.
 fn to<T>(named: Option<T>) -> Change<T> {
     named.map_or(Change::Keep, Change::To)
 }
@@ -113,13 +111,13 @@ fn bound(count: u64) -> Result<Option<u64>, ApiError> {
     Ok(Some(count).filter(|count| *count > 0))
 }
 
-/// Go clients write the duration that nobody set as `0s`: it must not mean that all goes at once.
+/// Parses the maximum age. Go clients send an unset duration as `0s`, which must not delete all history.
 fn age(text: &str) -> Result<Option<Timeout>, ApiError> {
     let age = parse::timeout("jobHistoryMaxAge", text)?;
     Ok(age.filter(|age| age.span() > Span::ZERO))
 }
 
-/// `None` is the default.
+/// Parses `forgetWorkersAfter`. Returns `None` for the default.
 fn absence(text: &str) -> Result<Option<Timeout>, ApiError> {
     let absence = parse::timeout("forgetWorkersAfter", text)?;
     if absence.as_ref().is_some_and(|absence| absence.span() < FORGET_WORKERS_MIN) {

@@ -1,4 +1,4 @@
-//! What happened lately, and how many jobs there are.
+//! Recent activity and current job counts.
 
 use std::collections::BTreeMap;
 
@@ -9,19 +9,18 @@ use super::Api;
 use crate::limits;
 use crate::metrics::Sample;
 
-/// As the answering replica has applied it.
+/// Statistics from the responding replica's applied state.
 pub(crate) struct Statistics {
-    /// The replica that answers.
     pub(crate) replica: WorkerId,
-    /// The latest steps, oldest first.
+    /// The recent intervals, oldest first.
     pub(crate) samples: Vec<Sample>,
-    /// How many jobs there are of each status, live and over; `None` if it cannot be told now.
+    /// The number of jobs in each status, including history. `None` if it is currently unavailable.
     pub(crate) jobs: Option<BTreeMap<&'static str, u64>>,
 }
 
 impl Api {
-    /// The steps that ended after `since`, and how many jobs there are. Who has no leader is told what
-    /// was nevertheless: that is this replica's own.
+    /// Returns the samples after `since` and the job counts. The samples are local, so they are returned even
+    /// without a leader.
     pub(crate) async fn statistics(&self, since: Option<Timestamp>) -> Statistics {
         let counted = timeout(limits::COUNT_PATIENCE, self.replica.count_jobs()).await;
         let jobs = match counted {
@@ -40,7 +39,7 @@ impl Api {
     }
 }
 
-/// All statuses that a list can have, also those of which there is no job.
+/// Keys the counts by status name, including zeros. Deleted jobs are omitted.
 fn by_name(counts: &BTreeMap<Status, u64>) -> BTreeMap<&'static str, u64> {
     let listed = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
     listed.map(|status| (status.name(), counts.get(&status).copied().unwrap_or(0))).collect()

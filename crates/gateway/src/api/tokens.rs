@@ -1,4 +1,4 @@
-//! The operations on tokens.
+//! Operations on tokens.
 
 use std::sync::Arc;
 
@@ -7,21 +7,18 @@ use stint_core::{Command, NewToken, Role, State, Timeout, Token, TokenId};
 use super::{Api, ApiError, Caller};
 use crate::identity::Secret;
 
-/// A token that an administrator wants to give to somebody.
+/// A request to create a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TokenRequest {
-    /// Whose it is.
     pub(crate) user: String,
-    /// What it allows.
     pub(crate) role: Role,
-    /// How long it is good for; `None` is for ever.
+    /// `None` creates a token that never expires.
     pub(crate) expires_in: Option<Timeout>,
-    /// What it is for.
     pub(crate) description: String,
 }
 
 impl Api {
-    /// All tokens, expired ones too, in the order of their creation.
+    /// Lists all tokens, including expired ones, oldest first.
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<Vec<Arc<Token>>, ApiError> {
         let find = |state: &State| state.tokens().cloned().collect::<Vec<_>>();
         let mut tokens = self.list(caller, find).await?;
@@ -29,7 +26,7 @@ impl Api {
         Ok(tokens)
     }
 
-    /// Creates a token, and tells its secret: nobody ever can again.
+    /// Creates a token and returns it with its secret. Only the secret's hash is stored.
     pub(crate) async fn create_token(
         &self,
         caller: &Caller,
@@ -45,12 +42,11 @@ impl Api {
         let new = NewToken { user, role, hash, expires_at, description };
         self.order(caller, Command::CreateToken(Box::new(new))).await?;
         let token = self.replica.with_state(|state| state.token(id).map(Arc::clone));
-        // Somebody else may have seen it in the list, and have revoked it, meanwhile.
+        // Another administrator may have listed and revoked the token in the meantime.
         let token = token.ok_or_else(|| ApiError::NoSuchToken(id.to_string()))?;
         Ok((token, secret))
     }
 
-    /// Makes a token worthless, at once and everywhere.
     pub(crate) async fn revoke_token(&self, caller: &Caller, id: TokenId) -> Result<(), ApiError> {
         self.order(caller, Command::RevokeToken { id }).await
     }

@@ -1,4 +1,4 @@
-//! Who is counted, and who is forgotten.
+//! Tests of per-client limits and of eviction from the client table.
 
 use std::num::NonZeroU32;
 
@@ -16,7 +16,6 @@ fn user(name: &str) -> Client {
     Client::User(name.to_owned())
 }
 
-/// The `n`th of many made-up addresses.
 fn made_up(n: u32) -> Client {
     Client::new(None, IpAddr::V4(n.into()))
 }
@@ -26,7 +25,7 @@ fn sizes(clients: &Clients) -> (usize, usize) {
     (table.known.len(), table.idle.len())
 }
 
-/// One request, with its place.
+/// Admits and charges one request.
 fn ask(clients: &Arc<Clients>, client: Client, now: Instant) -> Result<Permit, ApiError> {
     let place = clients.admit(client, now)?;
     place.pay(now).map(|()| place)
@@ -42,7 +41,7 @@ fn the_table_stays_bounded_and_keeps_who_is_busy_under_a_flood_of_addresses() {
     }
     let max = limits::CLIENTS_REMEMBERED_MAX;
     assert_eq!(sizes(&clients), (max, max - 1));
-    assert!(ask(&clients, user("ann"), now).is_err(), "what is under way is not forgotten");
+    assert!(ask(&clients, user("ann"), now).is_err(), "an active client was evicted");
     drop(busy);
     assert_eq!(sizes(&clients), (max, max));
 }
@@ -55,7 +54,7 @@ fn who_comes_again_and_again_is_not_forgotten_though_he_is_refused() {
     for n in 0..100_000 {
         drop(ask(&clients, made_up(n), now));
         if n % 10_000 == 0 {
-            assert!(ask(&clients, user("ann"), now).is_err(), "a new bucket after {n} others");
+            assert!(ask(&clients, user("ann"), now).is_err(), "bucket was reset after {n} clients");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! When a cron runs next: its next tick on a day that its calendars do not leave out. The log has the tick that
-//! is next whatever they say, since they may be others by then.
+//! Computes a cron's next run, skipping the days that its calendars exclude. The state stores the next tick
+//! regardless of calendars, because they can change before it is due.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use stint_schedule::Schedule;
 use crate::api::{Api, ApiError};
 
 impl Api {
-    /// When a cron runs next, as it looks now; `None` while it is paused, and if it never does.
+    /// Returns the next run under the current calendars, or `None` if the cron is paused or never runs again.
     pub(in crate::api) fn next_run(&self, cron: &Cron) -> Option<Timestamp> {
         next_run(cron, self.replica.with_state(|state| state.kept_days(&cron.policy)).as_ref())
     }
 
-    /// The same of each of these.
+    /// Like `next_run`, for many crons.
     pub(super) async fn next_runs(
         &self,
         crons: &[Arc<Cron>],
@@ -35,7 +35,7 @@ impl Api {
 fn next_run(cron: &Cron, days: Option<&KeptDays>) -> Option<Timestamp> {
     let due = cron.due()?;
     let (Some(days), Some(tick)) = (days, cron.next_run) else { return Some(due) };
-    // One of a later build may mean nothing here.
+    // A schedule written by a newer version may not parse here.
     let Ok(schedule) = Schedule::kept(&cron.schedule, cron.time_zone.as_deref()) else {
         return Some(due);
     };

@@ -1,4 +1,4 @@
-//! What clients see of a cron: what was put, and how its last run stands.
+//! The client's view of a cron: its definition and the status of its recent jobs.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -11,23 +11,23 @@ use stint_core::{
 
 use crate::api::{Api, ApiError};
 
-/// A cron, and how the jobs of its ticks stand. Retries of a job count for it.
+/// A cron with the status of its jobs. For a retried job, the latest retry counts.
 #[derive(Debug, Clone)]
 pub(crate) struct CronRuns {
     pub(crate) cron: Arc<Cron>,
     next_run: Option<Timestamp>,
-    /// That of the last tick that became a job; `None` if nothing is known of it.
+    /// The status of the most recent job, if known.
     last: Option<Status>,
     health: Option<Arc<Health>>,
-    /// Those of all ticks in its history, the newest first, where they were asked for.
+    /// The job status for each tick in the history, newest first. Empty in lists.
     pub(crate) ticks: Vec<Option<Status>>,
 }
 
-/// What a client has put.
+/// The result of creating or updating a cron.
 pub(crate) enum CronPut {
-    /// As it is.
+    /// The cron's current state.
     Here(CronRuns),
-    /// As it was put, where somebody has deleted it since.
+    /// The cron as written, because another client has deleted it since.
     Gone(Box<NewCron>),
 }
 
@@ -44,30 +44,29 @@ impl CronPut {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CronView<'a> {
     pub(crate) id: CronId,
-    /// `None` for the cron of its action that clients of v0 know.
+    /// `None` for the action's unnamed cron, the only one that v0 clients see.
     pub(crate) name: Option<&'a str>,
-    /// The set of declarations that says what it is.
+    /// The declaration set that owns the cron.
     pub(crate) set: Option<&'a str>,
     pub(crate) spec: &'a JobSpec,
     pub(crate) retries: Option<u32>,
     pub(crate) schedule: &'a str,
-    /// `None` is UTC.
+    /// `None` means UTC.
     pub(crate) time_zone: Option<&'a str>,
     /// `None` while it is paused, and once the schedule has ended.
     pub(crate) next_run: Option<Timestamp>,
     pub(crate) policy: &'a CronPolicy,
     pub(crate) is_paused: bool,
-    /// `None` before the first.
+    /// `None` before the first tick.
     pub(crate) last_tick: Option<Timestamp>,
-    /// `None` as long as there are none.
+    /// `None` if there have been no ticks.
     pub(crate) counts: Option<&'a TickCounts>,
-    /// What its last tick that became a job has become.
+    /// The most recent job and its status.
     pub(crate) last_job: Option<(JobId, Option<Status>)>,
-    /// How its runs have ended.
     pub(crate) health: Option<&'a Health>,
 }
 
-/// How late a tick may be before it is missed; the default is said as well.
+/// Returns the policy's `missedWindow` as text, with the default filled in.
 pub(crate) fn missed_window(policy: &CronPolicy) -> Cow<'_, str> {
     match &policy.window {
         Some(window) => Cow::Borrowed(window.text()),
@@ -76,7 +75,7 @@ pub(crate) fn missed_window(policy: &CronPolicy) -> Cow<'_, str> {
 }
 
 impl<'a> CronView<'a> {
-    /// A cron of whose last run nothing is known.
+    /// Creates a view without the last job's status or the cron's health.
     pub(crate) fn of(cron: &'a Cron, next_run: Option<Timestamp>) -> Self {
         Self {
             id: cron.id,
@@ -115,7 +114,7 @@ impl<'a> From<&'a NewCron> for CronView<'a> {
             retries: new.retries,
             schedule: &new.schedule,
             time_zone: new.time_zone.as_deref(),
-            // It is gone, and nobody asks its calendars any more.
+            // The cron has been deleted, so it is not worth evaluating its calendars.
             next_run: (!is_paused && !new.policy.has_calendars())
                 .then(|| new.policy.put_off(&new.spec.action, new.name.as_deref(), new.next_run)),
             policy: &new.policy,
@@ -128,12 +127,12 @@ impl<'a> From<&'a NewCron> for CronView<'a> {
     }
 }
 
-/// The job of the last tick that became one, as far as the history goes back.
+/// Returns the most recent job in the cron's tick history.
 fn last_job(cron: &Cron) -> Option<JobId> {
     cron.history.records.iter().rev().find_map(job_of)
 }
 
-/// The job that a tick became.
+/// Returns the job that a tick created, if any.
 fn job_of(record: &TickRecord) -> Option<JobId> {
     if let Fate::Fired(job) = record.fate { Some(job) } else { None }
 }
@@ -143,7 +142,7 @@ fn health(state: &State, cron: &Cron) -> Option<Arc<Health>> {
 }
 
 impl Api {
-    /// The crons with how the last run of each stands, as this replica knows it.
+    /// Adds the status of each cron's last job, from local state.
     pub(super) async fn with_last_runs(
         &self,
         crons: Vec<Arc<Cron>>,
@@ -161,7 +160,7 @@ impl Api {
         Ok(runs.collect())
     }
 
-    /// The cron with how the jobs of all ticks in its history stand.
+    /// Adds the job status for every tick in the cron's history.
     pub(super) async fn with_runs(&self, cron: Arc<Cron>) -> Result<CronRuns, ApiError> {
         let jobs: Vec<_> = cron.history.records.iter().rev().map(job_of).collect();
         let newest = jobs.iter().position(Option::is_some);

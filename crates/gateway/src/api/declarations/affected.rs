@@ -5,8 +5,8 @@ use stint_declare::{File, Subject};
 
 use super::there::There;
 
-/// Returns the number of jobs that a difference affects, and a line that says how. `former` is what `wanted`
-/// replaces or prunes.
+/// Returns the number of jobs that a difference affects, and a line that says how. `previous` is what
+/// `wanted` replaces or prunes.
 pub(super) fn jobs(
     there: &There,
     (former, wanted): (&File, &File),

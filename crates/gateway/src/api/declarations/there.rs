@@ -1,4 +1,4 @@
-//! What the cluster declares at one moment, and what of it is a file's.
+//! A snapshot of the cluster's declarations, and the parts of it that a file affects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use stint_schedule::date_of;
 use super::{Prune, told};
 use crate::api::ApiError;
 
-/// All declarations, each kind in the order of its names. Records are shared, so that this is soon made.
+/// A snapshot of all declarations, each kind sorted by name. Records are shared, so taking it is cheap.
 pub(super) struct There {
-    /// By which the cluster knows whether something has changed since.
+    /// Lets the state machine detect changes made after the snapshot.
     pub(super) revision: u64,
     pub(super) now: Timestamp,
     pub(super) level: Level,
@@ -26,9 +26,9 @@ pub(super) struct There {
     configs: Vec<Arc<ActionConfig>>,
     calendars: Vec<Arc<Calendar>>,
     rules: Vec<Arc<DeclaredRule>>,
-    /// The actions that send for notifiers. Files know them as notifiers alone.
+    /// The actions that send for notifiers. Files declare them only as notifiers.
     senders: Vec<Arc<DeclaredAction>>,
-    /// For the actions of their own files.
+    /// Needed for the actions that workers define in their own configuration.
     workers: Vec<Arc<Worker>>,
     /// The number of unfinished jobs by action, and by action and cron.
     unfinished: BTreeMap<(String, Option<CronId>), usize>,
@@ -71,7 +71,7 @@ impl There {
         at.ok().and_then(|at| self.calendars.get(at))
     }
 
-    /// What every job of an action is told.
+    /// Returns the parameters of an action's config.
     pub(super) fn config(&self, action: &str) -> Option<&Parameters> {
         let at = self.configs.binary_search_by(|config| config.action.as_str().cmp(action));
         self.configs.get(at.ok()?)?.parameters.as_ref()
@@ -101,22 +101,22 @@ impl There {
         jobs.map_or(0, |jobs| u64::try_from(*jobs).unwrap_or(u64::MAX))
     }
 
-    /// What an action is to a worker that has it in its own file.
+    /// Returns the offer of a worker that defines the action in its own configuration.
     pub(super) fn own_offer(&self, action: &str) -> Option<&ActionOffer> {
         self.workers.iter().find_map(|worker| worker.actions.get(action))
     }
 
-    /// Whether there is such an action beside the declared ones.
+    /// Returns whether the action is built in or defined by a worker.
     pub(super) fn is_offered(&self, action: &str) -> bool {
         BUILT_IN_ACTIONS.contains(&action) || self.own_offer(action).is_some()
     }
 
-    /// All of it, or what came with one set, or what belongs to one action, as a file.
+    /// Exports all declarations, or those of one set or action.
     pub(super) fn file(&self, set: Option<&str>, action: Option<&str>) -> Result<File, ApiError> {
         let is_in = |of: Option<&str>, name: &str| {
             (set.is_none() || of == set) && action.is_none_or(|action| action == name)
         };
-        // The settings put this one, and put it again.
+        // The compaction cron is managed through the settings.
         let is_of_settings = |cron: &Cron| {
             cron.set.is_none() && cron.name.is_none() && cron.spec.action == COMPACTION_ACTION
         };
@@ -138,7 +138,7 @@ impl There {
                 file.action_configs.insert(config.action.clone(), parameters);
             }
         }
-        // They belong to no action.
+        // Calendars belong to no action.
         let is_in = |one: &&Arc<Calendar>| set.is_none_or(|set| set == one.set);
         if action.is_none() {
             file.exclusive = self.is_exclusive(&file.set).then_some(true);
@@ -159,7 +159,7 @@ impl There {
         Ok(file)
     }
 
-    /// Puts a rule into a file, and with a notifier its sender.
+    /// Adds a rule to a file. For a notifier, also adds its sender.
     fn add_rule(&self, file: &mut File, rule: &Rule) -> Result<(), ApiError> {
         if let Rule::Notifier(name, notifier) = rule
             && let Some(declared) = self.senders.iter().find(|one| one.name == notifier.action)
@@ -172,7 +172,7 @@ impl There {
         Ok(())
     }
 
-    /// The set that a file is of: if all of the cluster has one, it is that.
+    /// Returns the set name for an export: the requested set, else the cluster's only set, else the default.
     fn name(&self, set: Option<&str>) -> String {
         let of_crons = self.crons.iter().filter_map(|cron| cron.set.as_deref());
         let of_calendars = self.calendars.iter().map(|calendar| calendar.set.as_str());
@@ -183,13 +183,14 @@ impl There {
         set.or(only).unwrap_or(SET_DEFAULT).to_owned()
     }
 
-    /// What there is of all that a file has, and of what else came with its set what is to be pruned.
+    /// Returns the current version of everything that `wanted` declares, plus the declarations of its set
+    /// that will be pruned.
     pub(super) fn beside(&self, wanted: &File, prune: &Prune) -> Result<File, ApiError> {
         let mut file = File { set: wanted.set.clone(), ..File::default() };
         for declared in &self.actions {
             let name = &declared.name;
             if let Some(action) = wanted.actions.get(name) {
-                // What has the same text need not be read again.
+                // An identical definition does not need to be parsed again.
                 let is_same = action.definition() == declared.definition;
                 let action = if is_same { action.clone() } else { read(declared)? };
                 file.actions.insert(name.clone(), action);
@@ -210,7 +211,7 @@ impl There {
         };
         file.calendars = self.calendars.iter().filter(is_asked).map(|one| days(one)).collect();
         for config in &self.configs {
-            // Nobody knows with which set it came: it goes with its action.
+            // An action config has no set, so it is pruned with its action.
             let goes = || {
                 file.actions.contains_key(&config.action)
                     && !wanted.actions.contains_key(&config.action)
@@ -226,8 +227,9 @@ impl There {
         Ok(file)
     }
 
-    /// Whether a file decides what becomes of a rule. A table says all of its subject, so a key that was taken out
-    /// of it goes without pruning. What a third set says of an action stays.
+    /// Returns whether the file replaces or removes a rule. A table describes its subject completely, so
+    /// deleting a key from it removes the rule even without pruning. Rules that a third set has for the
+    /// action are kept.
     pub(super) fn is_replaced(
         &self,
         declared: &DeclaredRule,
@@ -263,13 +265,13 @@ fn rank_of(schedule: &Schedule) -> (&str, Option<&str>) {
     (&schedule.action, schedule.name.as_deref())
 }
 
-/// What the cluster keeps of an action.
+/// Parses the stored definition of an action.
 fn read(declared: &DeclaredAction) -> Result<Action, ApiError> {
     Action::parse(&declared.name, &declared.definition)
         .map_err(|problems| unreadable("action", &declared.name, &problems))
 }
 
-/// A definition of a later version may say what this one does not know.
+/// Builds the error for a stored definition that does not parse, as one from a newer version may not.
 fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
     let why = problems.first().map(ToString::to_string).unwrap_or_default();
     let what =
@@ -277,7 +279,7 @@ fn unreadable(kind: &str, name: &str, problems: &[Problem]) -> ApiError {
     Error::Unavailable(what).into()
 }
 
-/// A calendar by its name, as a file has it.
+/// Converts a stored calendar to its entry in a file.
 fn days(calendar: &Calendar) -> (String, stint_declare::Calendar) {
     let dates = calendar.days.iter().copied().filter_map(date_of).collect();
     (calendar.name.clone(), stint_declare::Calendar { dates, ..Default::default() })

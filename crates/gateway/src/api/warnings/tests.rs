@@ -1,4 +1,4 @@
-//! Each thing that is to be said is said, and nothing is said of a cluster that is well.
+//! Tests that each problem produces its warning, and that a healthy cluster produces none.
 
 use stint_consensus::{Build, Condition, Member};
 use stint_core::{
@@ -18,7 +18,7 @@ fn build(version: &str) -> Build {
     Build { newest_level: Level::FIRST, version: version.to_owned() }
 }
 
-/// A voter that is well, as its leader knows it.
+/// Returns a healthy voter as the leader sees it.
 fn member(number: u64) -> MemberStatus {
     MemberStatus {
         id: id(number),
@@ -34,7 +34,7 @@ fn member(number: u64) -> MemberStatus {
     }
 }
 
-/// A cluster of so many, led by the first, which is asked.
+/// Returns a healthy cluster as seen by its leader, replica 1.
 pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     ClusterStatus {
         id: id(1),
@@ -58,12 +58,12 @@ fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     super::of(status, state, &Offers::default())
 }
 
-/// What is said of this cluster, in which no work is.
+/// Returns the warnings for a cluster without workers or jobs.
 fn said(of_what: &ClusterStatus) -> Vec<String> {
     of(of_what, &State::default())
 }
 
-/// The one thing that is said once this was done to a cluster of three.
+/// Applies a change to a cluster of three and returns the single resulting warning.
 fn once(change: impl FnOnce(&mut ClusterStatus)) -> String {
     let mut cluster = cluster(3);
     change(&mut cluster);
@@ -76,7 +76,7 @@ fn once(change: impl FnOnce(&mut ClusterStatus)) -> String {
 fn nothing_is_said_of_a_cluster_that_is_well() {
     assert_eq!(said(&cluster(3)), NOTHING);
     assert_eq!(said(&cluster(5)), NOTHING);
-    // Who follows does not know who is heard of.
+    // A follower does not know which members are reachable.
     let mut follower = ClusterStatus { id: id(2), ..cluster(3) };
     for member in &mut follower.members {
         (member.lag, member.heard_ago) = (None, None);
@@ -154,7 +154,7 @@ fn a_learner_has_a_minute_before_it_is_told() {
     assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
 }
 
-/// A state with the worker 1, which offers `scan` and has one of it.
+/// Returns a state with worker 1, which offers the action `scan` and has one unit of `scan` capacity.
 fn work() -> State {
     let mut state = State::default();
     let registration = Registration {
@@ -173,7 +173,7 @@ fn work() -> State {
 
 fn apply(state: &mut State, command: Command) {
     let outcome = state.apply(Timestamp::from_ms(1_000), command);
-    outcome.reply.expect("it is carried out");
+    outcome.reply.expect("the command succeeds");
 }
 
 fn submit(state: &mut State, number: u8, need: (&str, u64)) {
@@ -211,7 +211,7 @@ fn jobs_that_fit_nowhere_are_counted_and_those_that_only_wait_are_not() {
     let words = "3 jobs of the action \"scan\" fit nowhere: no live worker has the capacity";
     let all = of(&cluster(3), &state);
     assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
-    // Whoever has paused a queue knows why its jobs wait.
+    // The pause warning replaces the one about stuck jobs.
     let pause = |reason: &str| Command::PauseQueue {
         action: "scan".to_owned(),
         by: "ann".to_owned(),
@@ -233,7 +233,7 @@ fn workers_that_take_nothing_are_told() {
     apply(&mut state, Command::Expire { worker: id(1), epoch: Epoch(1), renewal });
     let all = of(&cluster(3), &state);
     assert!(all.len() == 1 && all[0].starts_with("worker 000000000001 is dead"), "{all:?}");
-    // Of one whose replica is none any more nobody wants to hear.
+    // There is no warning for the worker of a removed replica.
     let others = ClusterStatus { members: (2..=4).map(member).collect(), ..cluster(3) };
     let others = ClusterStatus { id: id(2), leader: Some(id(2)), ..others };
     assert_eq!(of(&others, &state), NOTHING);

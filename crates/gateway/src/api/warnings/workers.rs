@@ -1,13 +1,14 @@
-//! What is wrong with workers, those of replicas and machines alike.
+//! Warnings about workers, both local and remote.
 //!
-//! One that was stopped is not missed: build runners come and go, and a replica need not have a worker.
+//! A worker that shut down cleanly causes no warning: build runners come and go, and a replica need not run a
+//! worker.
 
 use stint_consensus::ClusterStatus;
 use stint_core::{State, Worker, WorkerStatus};
 
 use crate::limits::WORKERS_WARNED_MAX;
 
-/// Those that are dead, are draining, or warn of something themselves.
+/// Returns warnings for workers that are dead, are draining, or report warnings of their own.
 pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     let dead = each(state, "are dead", |worker| {
         let says = "is dead: its lease has expired and it runs no jobs";
@@ -24,7 +25,7 @@ pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
     [dead, draining, each(state, "have warnings", complaint)].concat()
 }
 
-/// A sentence for each worker of which something is said, or one for all of them.
+/// Returns one warning per affected worker, or a single summary if there are many.
 fn each(state: &State, of_many: &str, says: impl Fn(&Worker) -> Option<String>) -> Vec<String> {
     let all: Vec<_> = state.workers().filter_map(|one| Some((one, says(one)?))).collect();
     if all.len() <= WORKERS_WARNED_MAX {
@@ -35,7 +36,7 @@ fn each(state: &State, of_many: &str, says: impl Fn(&Worker) -> Option<String>) 
     vec![format!("{count} workers {of_many}, such as {names}: see `stint worker list`")]
 }
 
-/// Whether it is dead and expected back: that of a replica that was removed is not.
+/// Returns whether a worker is dead and expected to return. The worker of a removed replica is not.
 pub(in crate::api) fn is_missed(status: &ClusterStatus, worker: &Worker) -> bool {
     worker.status == WorkerStatus::Dead
         && (worker.machine.is_some() || status.members.iter().any(|member| member.id == worker.id))
@@ -59,7 +60,7 @@ pub(in crate::api) fn disconnected(state: &State, worker: &Worker) -> Option<Str
     ))
 }
 
-/// What a live worker warns of.
+/// Summarizes a live worker's own warnings.
 pub(in crate::api) fn complaint(worker: &Worker) -> Option<String> {
     let profile = worker.profile.as_ref().filter(|_| worker.status == WorkerStatus::Running)?;
     Some(match profile.warnings.split_first()? {
@@ -68,7 +69,7 @@ pub(in crate::api) fn complaint(worker: &Worker) -> Option<String> {
     })
 }
 
-/// Its id, and the host of a machine, whose id nobody has chosen.
+/// Returns the worker's id. A remote worker's id is generated, so its host name is added.
 pub(in crate::api) fn name(worker: &Worker) -> String {
     match worker.label("host").filter(|_| worker.machine.is_some()) {
         Some(host) => format!("{} ({host})", worker.id),
