@@ -1,4 +1,4 @@
-//! Compiles /proto with a compiler written in Rust, so that no system protoc is needed.
+//! Compiles /proto with protox, so that no system protoc is needed.
 
 #[path = "build/json.rs"]
 mod json;
@@ -8,7 +8,7 @@ mod presence;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Stands before what only builds have that know one level more.
+/// The prefix of lines that only `next-level` builds compile.
 const NEXT_LEVEL: &str = "//next-level: ";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -37,7 +37,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         root = with_next_level(&root, &out, &files)?;
     }
     let descriptors = protox::compile(files, [root])?;
-    // What clients may see by reflection: the public packages only.
+    // Reflection exposes only the public packages.
     let mut public = descriptors.clone();
     public.file.retain(|file| matches!(file.package(), "stint.v0" | "google.protobuf"));
     fs::write(out.join("public.bin"), prost::Message::encode_to_vec(&public))?;
@@ -55,7 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Copies the files, and takes the mark away from what the next level has.
+/// Copies the files to `out`, with the `next-level` lines uncommented.
 fn with_next_level(from: &Path, out: &Path, files: &[&str]) -> std::io::Result<PathBuf> {
     let root = out.join("next-level");
     for file in files {

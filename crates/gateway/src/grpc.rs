@@ -1,4 +1,4 @@
-//! The same operations over gRPC: the services of `proto/stint/v0`, health and reflection.
+//! The gRPC frontend: the services of `proto/stint/v0`, plus health and reflection.
 
 mod action_configs;
 mod actions;
@@ -58,10 +58,10 @@ use crate::api::{Api, ApiError, Caller};
 use crate::error::Error;
 use crate::limits;
 
-/// Where the health service stands. Anybody may ask it: load balancers have no token.
+/// The path prefix of the health service. It needs no token, because load balancers have none.
 pub(crate) const HEALTH_PATH: &str = "/grpc.health.v1.Health/";
 
-/// All services. What they do not know they answer with `UNIMPLEMENTED`.
+/// Builds the router for all services. Unknown methods return `UNIMPLEMENTED`.
 pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
     let (health, health_service) = Health::new(api);
     let descriptors = || {
@@ -71,7 +71,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
             .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
     };
     let max = limits::GRPC_MESSAGE_BYTES_MAX;
-    // The generated servers have these methods, and no trait that a function could name.
+    // The generated servers share these methods but no trait, so this cannot be a function.
     macro_rules! server {
         ($server:ident, $module:ident, $max:expr) => {
             $server::new($module::Service(Arc::clone(api)))
@@ -100,13 +100,13 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
     Ok((routes.prepare().into_axum_router(), health))
 }
 
-/// Who asks. The frontend lets nobody pass who is not known.
+/// Returns the caller that the frontend has authenticated.
 fn caller<T>(request: &Request<T>) -> Result<Caller, ApiError> {
     let stranger = ApiError::NotAuthenticated("a token is needed");
     request.extensions().get::<Caller>().cloned().ok_or(stranger)
 }
 
-/// Whether the request is for this protocol.
+/// Returns whether the content type marks a request as gRPC.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let kind = headers.get(header::CONTENT_TYPE).map(http::HeaderValue::as_bytes);
     let suffix = kind.and_then(|kind| kind.strip_prefix(b"application/grpc"));

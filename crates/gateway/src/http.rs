@@ -1,4 +1,4 @@
-//! The v0 API as JSON over HTTP: the paths, and which function of `api` each leads to.
+//! The HTTP frontend: routes the v0 JSON API to the operations in `api`.
 
 mod accept;
 mod action_configs;
@@ -46,12 +46,12 @@ use crate::parse::shown;
 pub use form::job_of_json;
 pub(crate) use jobs::list_of;
 
-/// Every path of the table, with and without a slash at its end, and the probes.
+/// Builds the router for the probes and for every operation, with and without a trailing slash.
 pub(crate) fn router(api: &Arc<Api>) -> Router {
     let mut router = probes::router(api).merge(docs::router());
     for operation in Operation::ALL {
         let (method, path) = operation.http();
-        let filter = MethodFilter::try_from(method).expect("the table has common methods only");
+        let filter = MethodFilter::try_from(method).expect("operations use only standard methods");
         for slash in ["", "/"] {
             let api = Arc::clone(api);
             let path = format!("{}{path}{slash}", Operation::BASE_PATH);
@@ -67,13 +67,13 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
     router.fallback(nothing_here).method_not_allowed_fallback(not_allowed)
 }
 
-/// The part of the path that says what the request is about.
+/// The `{id}` path parameter.
 type Id = Result<RawPathParams, RawPathParamsRejection>;
 
 async fn answer(api: Arc<Api>, operation: Operation, id: Id, request: Request) -> Response {
     let outcome = operate(&api, operation, id, request).await;
     let mut response = outcome.unwrap_or_else(|error| status::response(&error));
-    // For whoever counts: a path alone does not say what it leads to.
+    // Request metrics need the operation, which the path alone does not determine.
     response.extensions_mut().insert(operation);
     response
 }
@@ -85,7 +85,7 @@ async fn operate(
     id: Id,
     request: Request,
 ) -> Result<Response, ApiError> {
-    // Nobody comes here unannounced; but if somebody did, it would be a stranger.
+    // The frontend always sets the caller. Fail closed if it did not.
     let stranger = ApiError::NotAuthenticated("a token is needed");
     let caller = request.extensions().get::<Caller>().cloned().ok_or(stranger)?;
     caller.may(operation)?;
@@ -157,7 +157,7 @@ async fn operate(
     }
 }
 
-/// The text in the place of `{id}`; what is not UTF-8 is nobody's id.
+/// Returns the `{id}` parameter. Invalid UTF-8 becomes a value that matches no id.
 fn id_in_path(id: &Id) -> String {
     let params = id.as_ref().ok().into_iter().flatten();
     params.map(|(_, text)| text.to_owned()).next().unwrap_or_else(|| "\u{fffd}".to_owned())
@@ -173,12 +173,12 @@ async fn not_allowed(request: Request) -> Response {
     status::response(&ApiError::NotAllowed(shown(request.method().as_str()).to_owned()))
 }
 
-/// All bytes of the answer that says this "no", and ends its connection.
+/// Renders an error as a raw HTTP/1.1 response that closes the connection.
 pub(crate) fn last_answer(error: &ApiError) -> Vec<u8> {
     status::last_answer(error)
 }
 
-/// The answer to a request that is refused before it reaches the router.
+/// Returns the response for a request that is rejected before routing.
 pub(crate) fn refusal(error: &ApiError) -> Response {
     status::response(error)
 }

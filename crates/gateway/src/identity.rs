@@ -1,4 +1,4 @@
-//! Who sends a request: tokens, sessions of browsers, and invitations of new replicas.
+//! Credentials: tokens, browser sessions and invitations.
 
 mod credentials;
 mod invitation;

@@ -1,12 +1,12 @@
-//! The outside of a replica: translates v0 JSON and gRPC to the functions in `api`, and back.
+//! A replica's client-facing server. It translates v0 JSON and gRPC requests into calls of `api`.
 //!
-//! It holds no state of the cluster, decides nothing about jobs, and knows neither Raft nor disks:
-//! all that it asks and orders goes through `stint_consensus::Replica`. Both protocols stand on one
-//! port: a request whose content type is `application/grpc` goes to the services of
-//! `proto/stint/v0`, every other one to the paths under `/api/v0`.
+//! It holds no cluster state, makes no scheduling decisions, and does not depend on Raft or storage details:
+//! all reads and proposals go through `stint_consensus::Replica`. Both protocols share one port. Requests
+//! with the content type `application/grpc` go to the services of `proto/stint/v0`, and all others to the
+//! HTTP routes.
 //!
-//! Start at [`Operation`], the table of all that can be asked; then `api`, where each has its
-//! function; then `http` and `grpc`, which translate.
+//! Start with [`Operation`], the table of all operations. Then read `api`, which implements each of them, and
+//! `http` and `grpc`, which decode requests and encode responses.
 #![deny(missing_docs)]
 
 mod admission;
@@ -40,5 +40,5 @@ pub use operation::Operation;
 pub use process_info::ProcessInfo;
 pub use serve::{BadOrigin, Gateway, Origin};
 
-/// The version of this program.
+/// The stint version.
 const VERSION: &str = stint_consensus::VERSION;

@@ -1,4 +1,4 @@
-//! What benches measure of the inside; nobody else is to use it.
+//! Internals exposed for benchmarks. Not part of the crate's API.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use stint_core::Job;
 
 use crate::api::JobView;
 
-/// Jobs as `GET /jobs` writes them.
+/// Serializes jobs as `GET /jobs` does.
 #[must_use]
 pub fn page_in_json(jobs: &[Arc<Job>]) -> Vec<u8> {
     let views: Vec<_> = jobs.iter().map(|job| JobView::of(Arc::clone(job))).collect();

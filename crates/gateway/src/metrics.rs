@@ -1,8 +1,8 @@
-//! What this replica counts, and how it shows that: the page that Prometheus reads.
+//! This replica's Prometheus metrics.
 //!
-//! Counters add up over the replicas: what happens in the log is counted by one of them, the run of
-//! a job by the replica whose worker has it, runs on machines and all else by the leader. Gauges of
-//! the cluster's state are the same on all replicas. Every set of labels is bounded.
+//! Counters can be summed across replicas, because exactly one replica counts each log event: a replica
+//! counts the runs of its own worker, and the leader counts runs on remote workers and everything else.
+//! Gauges of cluster state are the same on all replicas. Every label set is bounded.
 
 mod health;
 mod jobs;
@@ -33,13 +33,13 @@ use jobs::Jobs;
 use requests::Requests;
 use samples::Samples;
 
-/// The numbers of one replica.
+/// The metrics of one replica.
 pub(crate) struct Metrics {
     replica: Replica,
     pub(crate) requests: Requests,
     pub(crate) connections: Arc<Connections>,
     pub(crate) offers: Offers,
-    /// Only who follows the log and who reads the page take it.
+    /// Locked only by the event task and by scrapes.
     jobs: Mutex<Jobs>,
     samples: Mutex<Samples>,
 }
@@ -56,7 +56,7 @@ impl Metrics {
         }
     }
 
-    /// Counts what happens in the log, until the gateway stops. Runs once.
+    /// Counts log events until the gateway stops. Call it once.
     pub(crate) async fn run(&self, mut stopping: watch::Receiver<bool>) {
         let me = self.replica.id();
         let mut events = self.replica.events(None).with_output();
@@ -91,12 +91,13 @@ impl Metrics {
         }
     }
 
-    /// Whether a worker has no replica that counts for it. A revoked one goes with its last runs.
+    /// Returns whether a worker is remote. An unknown one is too, because a revoked worker is removed
+    /// together with its last runs.
     fn is_machine(&self, id: WorkerId) -> bool {
         self.replica.with_state(|state| state.worker(id).is_none_or(|one| one.machine.is_some()))
     }
 
-    /// What happened lately, in the steps that ended after `since`, oldest first.
+    /// Returns the samples that ended after `since`, oldest first.
     pub(crate) fn samples_since(&self, since: Option<Timestamp>) -> Vec<Sample> {
         self.samples.lock().since(since)
     }

@@ -1,10 +1,10 @@
-//! The table of all that a client can ask for: one path of HTTP and one method of gRPC each.
+//! The table of API operations, each with one HTTP route and one gRPC method.
 
 use http::Method;
 use stint_core::Role;
 
-/// Makes the type of rows like `Name: Service, METHOD "/path", WeakestRole;`. The name is also that of the
-/// method of gRPC, whose comment in `/proto` says what it does.
+/// Defines `Operation` from rows of the form `Name: Service, METHOD "/path", MinimumRole;`. `Name` is also
+/// the gRPC method, which `/proto` documents.
 macro_rules! operations {
     ($($name:ident: $service:ident, $method:ident $path:literal, $role:ident;)*) => {
         /// One operation of the API.
@@ -17,19 +17,20 @@ macro_rules! operations {
             /// All operations.
             pub const ALL: [Self; [$(stringify!($name)),*].len()] = [$(Self::$name),*];
 
-            /// The method and the path below [`Self::BASE_PATH`], with `{id}` for what it is about.
+            /// Returns the HTTP method and the path below [`Self::BASE_PATH`]. `{id}` marks the path
+            /// parameter.
             pub const fn http(self) -> (Method, &'static str) {
                 match self { $(Self::$name => (Method::$method, $path),)* }
             }
 
-            /// The service and the method of gRPC.
+            /// Returns the gRPC service and method.
             pub const fn grpc(self) -> (&'static str, &'static str) {
                 match self {
                     $(Self::$name => (concat!("stint.v0.", stringify!($service)), stringify!($name)),)*
                 }
             }
 
-            /// The weakest role that may do it.
+            /// Returns the minimum role that the operation requires.
             pub const fn role(self) -> Role {
                 match self { $(Self::$name => Role::$role,)* }
             }
@@ -100,17 +101,16 @@ operations! {
 }
 
 impl Operation {
-    /// The path under which all operations stand.
+    /// The prefix of all HTTP routes.
     pub const BASE_PATH: &str = "/api/v0";
 
-    /// The operation of this path of gRPC, as in `/stint.v0.Jobs/ListJobs`.
+    /// Looks up an operation by its gRPC path, such as `/stint.v0.Jobs/ListJobs`.
     pub(crate) fn of_grpc(path: &str) -> Option<Self> {
         let (service, method) = path.strip_prefix('/')?.split_once('/')?;
         Self::ALL.into_iter().find(|operation| operation.grpc() == (service, method))
     }
 
-    /// Whether the process of a job may do it, with the token of its run: to jobs that descend from
-    /// its own.
+    /// Returns whether a run token allows the operation, limited to the run's job and its descendants.
     pub const fn is_for_runs(self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! The jobs that are late or slow, by action: what "What needs you" and the metrics both count.
+//! Counts late and slow jobs by action, for the attention list and the metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,27 +7,27 @@ use stint_core::{Filter, Job, Order, State, Status, Timestamp};
 
 use crate::limits::{OVERDUE_LOOKED_AT, SHAPES_LOOKED_AT};
 
-/// All of them.
+/// The late and slow jobs, by action.
 #[derive(Debug, Default)]
 pub(crate) struct Overdue {
     pub(crate) late: BTreeMap<String, Group>,
     pub(crate) slow: BTreeMap<String, Group>,
-    /// Whether there are more than were counted.
+    /// Whether the scan hit its limit, so that the counts are lower bounds.
     pub(crate) is_cut: bool,
 }
 
-/// Those of one action.
+/// The late or slow jobs of one action.
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) count: usize,
-    /// The one that has been so for longest.
+    /// The job that has been overdue the longest.
     pub(crate) first: Arc<Job>,
-    /// Since when.
+    /// When that job became overdue.
     pub(crate) since: Timestamp,
 }
 
 impl Overdue {
-    /// What it costs does not depend on how many jobs wait.
+    /// Counts the overdue jobs. The cost does not depend on the queue length.
     pub(crate) fn of(state: &State) -> Self {
         let (mut all, mut jobs) = (Self::default(), state.overdue());
         for job in jobs.by_ref().take(OVERDUE_LOOKED_AT) {
@@ -35,7 +35,7 @@ impl Overdue {
         }
         all.is_cut = jobs.next().is_some();
         if all.is_cut {
-            // The flood of one action must not hide the one job of another.
+            // Many overdue jobs of one action must not hide a single one of another.
             for job in foremost(state) {
                 if !all.like(&job).contains_key(&job.spec.action) {
                     all.add(&job);
@@ -60,7 +60,7 @@ impl Overdue {
     }
 }
 
-/// All that run, and of each action the job that has waited for longest.
+/// Returns all running jobs, and the longest-waiting job of each action.
 fn foremost(state: &State) -> Vec<Arc<Job>> {
     let running = Filter { is_running: Some(true), ..Filter::default() };
     let mut jobs = state.list(&running, None, usize::MAX);

@@ -1,4 +1,4 @@
-//! The words that both protocols know: what a text of a request means in types of the core.
+//! Parses the string values of requests into core types, for both protocols.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -13,12 +13,12 @@ use stint_core::{
 use crate::api_error::ApiError;
 use crate::limits;
 
-/// Empty and `any` are no filter.
+/// Returns `None` for an empty string or `any`, which mean no filter.
 pub(crate) fn unless_any(text: &str) -> Option<&str> {
     if text.is_empty() || text == "any" { None } else { Some(text) }
 }
 
-/// Which end of a list comes first.
+/// Parses the sort order of a list.
 pub(crate) fn order(text: &str) -> Result<Order, ApiError> {
     match text {
         "" | "newest" => Ok(Order::NewestFirst),
@@ -27,7 +27,7 @@ pub(crate) fn order(text: &str) -> Result<Order, ApiError> {
     }
 }
 
-/// A boolean as Go's `strconv.ParseBool` reads it.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 pub(crate) fn boolean(field: &str, text: &str) -> Result<bool, ApiError> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -36,12 +36,12 @@ pub(crate) fn boolean(field: &str, text: &str) -> Result<bool, ApiError> {
     }
 }
 
-/// A boolean, or `None` for no filter.
+/// Parses a boolean filter.
 pub(crate) fn boolean_unless_any(field: &str, text: &str) -> Result<Option<bool>, ApiError> {
     unless_any(text).map(|text| boolean(field, text)).transpose()
 }
 
-/// A duration in Go's grammar, days and weeks beside it; empty is none.
+/// Parses a duration in Go's syntax, plus days and weeks. An empty string means none.
 pub(crate) fn timeout(field: &str, text: &str) -> Result<Option<Timeout>, ApiError> {
     if text.len() > TIMEOUT_BYTES_MAX {
         let expected = format!("a duration of at most {TIMEOUT_BYTES_MAX} bytes");
@@ -57,24 +57,24 @@ pub(crate) fn timeout(field: &str, text: &str) -> Result<Option<Timeout>, ApiErr
     })
 }
 
-/// A length of time in Go's grammar.
+/// Formats a duration in Go's syntax.
 pub(crate) fn duration(span: Span) -> String {
     let ms = span.as_ms();
     if ms.is_multiple_of(1_000) { format!("{}s", ms / 1_000) } else { format!("{ms}ms") }
 }
 
-/// The ids that begin with what a client calls a job by, in whatever letter case, with hyphens or without:
-/// one if that is a whole id. What can be no beginning names no job.
+/// Returns the range of job ids that start with `text`, ignoring case and hyphens. A full id gives a range of
+/// one. An invalid prefix is reported as `NoSuchJob`.
 pub(crate) fn job_ids(text: &str) -> Result<RangeInclusive<JobId>, ApiError> {
     within(text).ok_or_else(|| ApiError::NoSuchJob(shown(text).to_owned()))
 }
 
-/// A job's id, in any of its spellings. What is no id names no job.
+/// Parses a full job id. A malformed one is reported as `NoSuchJob`.
 pub(crate) fn job_id(text: &str) -> Result<JobId, ApiError> {
     uuid(text).map(JobId::from_bytes).ok_or_else(|| ApiError::NoSuchJob(shown(text).to_owned()))
 }
 
-/// The 16 bytes of a UUID, in any of its spellings.
+/// Parses a UUID, ignoring case and hyphens.
 pub(crate) fn uuid(text: &str) -> Option<[u8; 16]> {
     let within = within(text)?;
     (within.start() == within.end()).then(|| within.start().to_bytes())
@@ -94,37 +94,37 @@ fn within(text: &str) -> Option<RangeInclusive<JobId>> {
     Some(filled(&first)?..=filled(&last)?)
 }
 
-/// A worker's id, which has 12 digits. What is no id names no worker.
+/// Parses a 12-digit worker id. A malformed one is reported as `NoSuchWorker`.
 pub(crate) fn worker_id(text: &str) -> Result<WorkerId, ApiError> {
     replica(text).ok_or_else(|| ApiError::NoSuchWorker(shown(text).to_owned()))
 }
 
-/// The id of a replica, which is its worker's.
+/// Parses a replica id, which has the same form as a worker id.
 pub(crate) fn member_id(text: &str) -> Result<WorkerId, ApiError> {
     replica(text).ok_or_else(|| ApiError::NoSuchMember(shown(text).to_owned()))
 }
 
-/// The same in any letter case.
+/// Parses a replica or worker id, ignoring case.
 pub(crate) fn replica(text: &str) -> Option<WorkerId> {
     text.to_ascii_lowercase().parse().ok()
 }
 
-/// A token's id. What is no id names no token.
+/// Parses a token id. A malformed one is reported as `NoSuchToken`.
 pub(crate) fn token_id(text: &str) -> Result<TokenId, ApiError> {
     uuid(text).map(TokenId::from_bytes).ok_or_else(|| ApiError::NoSuchToken(shown(text).to_owned()))
 }
 
-/// A cron by its action and its name, which is empty for the one without.
+/// Builds a cron's key. An empty name selects the unnamed cron.
 pub(crate) fn cron_key(action: &str, name: &str) -> Result<CronKey, ApiError> {
     Ok(CronKey { action: action.to_owned(), name: cron_name(name)? })
 }
 
-/// The name of a cron, if it has one.
+/// Validates an optional cron name.
 pub(crate) fn cron_name(text: &str) -> Result<Option<String>, ApiError> {
     label("name", text)
 }
 
-/// The name of a cron or of a set of declarations, if there is one.
+/// Validates the optional name of a cron or declaration set.
 pub(crate) fn label(field: &str, text: &str) -> Result<Option<String>, ApiError> {
     if text.is_empty() || CronKey::is_name(text) {
         return Ok(Some(text.to_owned()).filter(|name| !name.is_empty()));
@@ -133,8 +133,7 @@ pub(crate) fn label(field: &str, text: &str) -> Result<Option<String>, ApiError>
     Err(ApiError::field(field, expected, quoted(text)))
 }
 
-/// What a cron does with ticks that are late, with jobs that are not over, and on the days of calendars; what is
-/// empty is the default.
+/// Parses a cron's policy for missed ticks, overlap, jitter and calendars. Empty values select the defaults.
 pub(crate) fn cron_policy(
     (missed, window): (&str, &str),
     overlap: &str,
@@ -153,7 +152,7 @@ pub(crate) fn cron_policy(
     })
 }
 
-/// Where a watch begins, by either of its two names.
+/// Returns the start index of a watch, which can be given as `from` or `from_index`.
 pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Option<u64>, ApiError> {
     if from.zip(index).is_some_and(|(from, index)| from != index) {
         let why = "from and from_index are aliases but have different values; give only one";
@@ -162,19 +161,19 @@ pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Optio
     Ok(from.or(index))
 }
 
-/// A `where`; empty is none.
+/// Parses an optional `where` expression.
 pub(crate) fn selector(text: &str) -> Result<Option<Selector>, ApiError> {
     let read = (!text.is_empty()).then(|| text.parse::<Selector>()).transpose();
     read.map_err(|error| ApiError::meaningless("where", error.to_string()))
 }
 
-/// Where a job is to run, by its `where` and its `prefer`.
+/// Parses a job's `where` and `prefer`.
 pub(crate) fn placement(among: &str, prefer: &str) -> Result<Option<Arc<Placement>>, ApiError> {
     let prefer = one_of("prefer", Prefer::ALL.map(|one| (one.name(), Some(one))), prefer)?;
     Ok(Placement::of(selector(among)?, prefer))
 }
 
-/// The status of a worker; empty is any.
+/// Parses a worker status filter. An empty string matches all.
 pub(crate) fn worker_status(text: &str) -> Result<Option<WorkerStatus>, ApiError> {
     let all = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
     one_of("status", all.map(|one| (one.name(), Some(one))), text)
@@ -194,14 +193,13 @@ fn one_of<T: Default, const N: usize>(
     found.map(|(_, value)| value).ok_or_else(expected)
 }
 
-/// The role of a token.
 pub(crate) fn role(text: &str) -> Result<Role, ApiError> {
     let names = Role::ALL.map(Role::name).join(", ");
     Role::of_name(text)
         .ok_or_else(|| ApiError::field("role", format!("one of {names}"), quoted(text)))
 }
 
-/// The priority of a job; none is the default.
+/// Validates a priority. `None` selects the default.
 pub(crate) fn priority(level: Option<u64>) -> Result<Priority, ApiError> {
     let Some(level) = level else { return Ok(Priority::default()) };
     Priority::new(level).ok_or_else(|| {
@@ -209,18 +207,18 @@ pub(crate) fn priority(level: Option<u64>) -> Result<Priority, ApiError> {
     })
 }
 
-/// As much of what a client sent as a message shows.
+/// Truncates client input for an error message.
 pub(crate) fn shown(text: &str) -> &str {
     let end = text.floor_char_boundary(limits::SHOWN_BYTES_MAX);
     text.get(..end).unwrap_or_default()
 }
 
-/// The same in quotes.
+/// Truncates and quotes client input for an error message.
 pub(crate) fn quoted(text: &str) -> String {
     format!("\"{}\"", shown(text))
 }
 
-/// As much of an action's name as a message shows: all of it, if it can be one.
+/// Truncates an action name for an error message. A valid name is never cut.
 pub(crate) fn shown_action(text: &str) -> &str {
     let end = text.floor_char_boundary(NAME_BYTES_MAX);
     text.get(..end).unwrap_or_default()

@@ -1,5 +1,5 @@
-//! What this process knows of itself and only administrators are told: by which configuration it runs,
-//! and what it has logged last.
+//! The current configuration and recent log lines of this process, for the diagnostics that administrators
+//! can request.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::limits::{LOG_BYTES_KEPT, LOG_LINE_BYTES_MAX, LOG_LINES_KEPT};
 
-/// The latest lines of the log, within bounds, and the configuration as text.
+/// A bounded buffer of recent log lines, and the configuration as text.
 #[derive(Debug, Default)]
 pub struct ProcessInfo {
     lines: Mutex<Lines>,
@@ -22,7 +22,7 @@ struct Lines {
 }
 
 impl ProcessInfo {
-    /// Keeps what was logged, and forgets what is too old for it.
+    /// Appends log output, and drops the oldest lines beyond the limits.
     pub fn logged(&self, text: &str) {
         let mut lines = self.lines.lock();
         for line in text.lines() {
@@ -37,12 +37,12 @@ impl ProcessInfo {
         }
     }
 
-    /// Keeps the configuration by which the process runs from now on. It must have no secrets.
+    /// Stores the current configuration, which must not contain secrets.
     pub fn configured(&self, text: String) {
         *self.configuration.lock() = text;
     }
 
-    /// The latest lines, the oldest first, and how many there were before them.
+    /// Returns the buffered lines, oldest first, and the number of dropped ones.
     pub(crate) fn lines(&self) -> (Vec<String>, u64) {
         let lines = self.lines.lock();
         (lines.latest.iter().map(ToString::to_string).collect(), lines.forgotten)
@@ -53,7 +53,7 @@ impl ProcessInfo {
     }
 }
 
-/// So much of a text as has so many bytes.
+/// Truncates a string to at most `bytes_max` bytes, at a character boundary.
 pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }

@@ -1,4 +1,4 @@
-//! The way of a request from its connection to HTTP or gRPC, and of the answer back.
+//! Connection handling, and the middleware in front of the HTTP and gRPC routers.
 
 pub(crate) mod connection;
 mod cors;

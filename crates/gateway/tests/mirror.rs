@@ -1,4 +1,4 @@
-//! HTTP and gRPC are two protocols of one API: every operation has one route of each.
+//! Checks that every operation has exactly one HTTP route and one gRPC method.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ fn the_table_names_each_method_of_the_public_services_once() {
         .map(|(service, method)| (service.to_owned(), method.to_owned()))
         .collect();
     assert_eq!(table.iter().cloned().collect::<BTreeSet<_>>(), declared);
-    assert_eq!(table.len(), declared.len(), "a method stands twice in the table: {table:?}");
+    assert_eq!(table.len(), declared.len(), "duplicate method in the table: {table:?}");
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn each_operation_has_a_path_of_its_own() {
 
 #[test]
 fn each_method_is_described_by_its_path() {
-    // The comment above a method is the contract for who reads the .proto files.
+    // Readers of the .proto files rely on the route in each method's comment.
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/stint/v0");
     let sources = std::fs::read_dir(dir).unwrap();
     let text: String =

@@ -1,4 +1,5 @@
-//! The JSON of the v0 API, as attributes of the messages: fields by their `json_name`, numbers as numbers.
+//! Adds the serde attributes that produce the v0 JSON: fields are named by `json_name`, and integers stay
+//! numbers.
 
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet};
@@ -8,12 +9,12 @@ use crate::presence::{MAPS, Presence, type_of};
 
 const PACKAGE: &str = "stint.v0";
 
-/// The same builder, whose answers can be written as JSON.
+/// Configures the builder so that response messages implement `Serialize`.
 pub(super) fn derived(mut builder: Builder, files: &FileDescriptorSet) -> Builder {
     let ours = files.file.iter().filter(|file| file.package() == PACKAGE);
     for message in ours.flat_map(|file| &file.message_type) {
         let name = message.name();
-        // What is asked is not written, and bytes are no JSON.
+        // Requests are never serialized, and bytes fields have no JSON form.
         if name.ends_with("Request") || message.field.iter().any(|f| f.r#type() == Type::Bytes) {
             continue;
         }
@@ -40,7 +41,7 @@ fn attributes(message: &DescriptorProto, field: &FieldDescriptorProto) -> Vec<St
         all.push(format!("serialize_with = \"crate::json::{times}\""));
     }
     let is_message = field.r#type() == Type::Message && !is_list;
-    // An older server may not have sent what is always there: that has no field either.
+    // An older server may omit a message field that is normally present. Skip it in that case too.
     let may_lack = is_message && !MAPS.contains(&of_type);
     if Presence::of(message, field) == Presence::IfAny || may_lack {
         let is_map = message.nested_type.iter().any(|nested| nested.name() == of_type);

@@ -1,15 +1,14 @@
-//! A service whose methods a type has already.
+//! Implements a gRPC service trait by forwarding to a type's inherent methods.
 
 use std::pin::Pin;
 
 use tonic::{Response, Status};
 
-/// Makes a type a service: each method answers by the one of the same name that the type has itself.
+/// Implements a service trait for a type. Each method calls the inherent method of the same name.
 ///
-/// In an `impl` by `async_trait` the compiler shows for each method anew that all that a replica
-/// consists of may go from thread to thread, which takes it two thirds of its time for the gateway. A
-/// function within the method has none of the method's lifetimes, and so what is shown there holds for
-/// all of them.
+/// With `async_trait`, the compiler proves `Send` for all of a replica's types separately in each method,
+/// which took two thirds of the gateway's compile time. A nested function has none of the method's lifetimes,
+/// so the proof is cached and shared by all methods.
 #[macro_export]
 macro_rules! service {
     ($service:ident for $who:ident $(, $stream:ident = $of:ty)* {
@@ -37,5 +36,5 @@ macro_rules! service {
     };
 }
 
-/// What the trait of a service expects of a method.
+/// The boxed future that a service trait's methods return.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send + 'a>>;

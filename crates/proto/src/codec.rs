@@ -1,6 +1,6 @@
-//! Protocol buffers for gRPC, with buffers that begin small.
+//! A protobuf codec for gRPC with small initial buffers.
 //!
-//! tonic's own codec takes 8 KiB for each direction of each call, and keeps them for as long as a stream is open.
+//! tonic's own codec allocates 8 KiB per direction for each call, and keeps them while a stream is open.
 
 use std::marker::PhantomData;
 
@@ -9,10 +9,10 @@ use tonic::Status;
 use tonic::codec::{self, BufferSettings, EncodeBuf};
 use tonic_prost::ProstDecoder;
 
-/// Room for a job of the usual size. It grows with larger messages.
+/// Enough for a typical job. The buffer grows for larger messages.
 const BUFFER_BYTES: usize = 512;
 
-/// So much of a stream's messages goes out together, as with tonic's own.
+/// The amount of stream data that is batched into one write, the same as in tonic's codec.
 const GATHERED_BYTES: usize = 32 * 1024;
 
 pub(crate) struct Codec<Out, In>(PhantomData<(Out, In)>);
@@ -48,7 +48,8 @@ impl<Out: Message> codec::Encoder for Encoder<Out> {
     type Item = Out;
     type Error = Status;
 
-    /// A vector takes small writes much faster than tonic's buffer does, and that then grows only once.
+    /// Encodes into a `Vec` first. Small writes are much faster there, and tonic's buffer then grows only
+    /// once.
     fn encode(&mut self, message: Out, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         prost::bytes::BufMut::put_slice(buffer, &message.encode_to_vec());
         Ok(())

@@ -1,11 +1,11 @@
-//! Times as the JSON of the v0 API has them.
+//! Serializes timestamps for the v0 JSON.
 
 use std::fmt;
 
 use prost_types::Timestamp;
 use serde::{Serialize, Serializer};
 
-/// RFC 3339 in UTC, with fractions of a second only where there are some, as Go writes it.
+/// Formats as RFC 3339 in UTC, without trailing zeros in the fraction, as Go does.
 struct Rfc3339<'a>(&'a Timestamp);
 
 impl fmt::Display for Rfc3339<'_> {
@@ -24,7 +24,7 @@ impl Serialize for Rfc3339<'_> {
     }
 }
 
-/// A time that is there: one that is absent has no field.
+/// Serializes an optional timestamp. Absent ones are skipped by their field attribute.
 pub(crate) fn time<S: Serializer>(
     at: &Option<Timestamp>,
     serializer: S,

@@ -1,10 +1,10 @@
-//! The wire types, generated from `/proto`, and the JSON that the v0 API makes of its own.
+//! The wire types generated from `/proto`, and the JSON serialization of the v0 API.
 //!
-//! It knows what messages look like, and nothing of what they mean. Start at the `.proto` files:
-//! [`v0`] is the public API, [`log`] is what stands on disk, [`peer`] is what replicas say to each
-//! other.
+//! This crate defines only the shape of messages, not their meaning. Start with the `.proto` files: [`v0`] is
+//! the public API, [`log`] the on-disk format, [`peer`] the protocol between replicas, and [`work`] the
+//! protocol for remote workers.
 
-#![allow(clippy::all, reason = "the code is generated, and nobody formats or shapes it by hand")]
+#![allow(clippy::all, reason = "generated code")]
 
 mod answer;
 mod codec;
@@ -14,15 +14,15 @@ mod presence;
 pub use answer::Answer;
 pub use presence::{MAPS, Presence, type_of};
 
-/// The public API: the gRPC mirror of v0, and its JSON.
+/// The public API, for both gRPC and JSON.
 pub mod v0 {
     tonic::include_proto!("stint.v0");
 
-    /// The descriptors of this package with their comments, for reflection and for `docs.json`.
+    /// This package's descriptors, including comments, for reflection and `docs.json`.
     pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
 }
 
-/// What stands in the log, in checkpoints and in history.
+/// The format of the log, checkpoints and history.
 pub mod log {
     /// The first version of the format.
     pub mod v1 {
@@ -30,7 +30,7 @@ pub mod log {
     }
 }
 
-/// What replicas say to each other.
+/// The protocol between replicas.
 pub mod peer {
     /// The first version of the protocol.
     pub mod v1 {
@@ -38,7 +38,7 @@ pub mod peer {
     }
 }
 
-/// What workers on machines without a vote and replicas say to each other.
+/// The protocol between remote workers and replicas.
 pub mod work {
     /// The first version of the protocol.
     pub mod v1 {

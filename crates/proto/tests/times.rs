@@ -1,4 +1,4 @@
-//! Times in the JSON of the v0 API are as Go writes them.
+//! Checks that v0 JSON formats times as Go does.
 
 use stint_proto::v0::Job;
 

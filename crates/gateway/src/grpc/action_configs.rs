@@ -1,4 +1,4 @@
-//! Action configs: list, put, get and delete.
+//! The `ActionConfigs` service.
 
 use std::sync::Arc;
 

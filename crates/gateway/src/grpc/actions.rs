@@ -1,4 +1,4 @@
-//! Actions: list and get.
+//! The `Actions` service.
 
 use std::sync::Arc;
 

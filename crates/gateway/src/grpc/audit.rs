@@ -1,4 +1,4 @@
-//! Who changed what.
+//! The `Audit` service.
 
 use std::sync::Arc;
 

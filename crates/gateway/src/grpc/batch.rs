@@ -1,5 +1,5 @@
-//! The jobs of a batch are counted before they are decoded: a message has room for two million, and decoded
-//! each takes hundreds of bytes.
+//! Counts the jobs of a batch before decoding them. A message can hold two million jobs, and each takes
+//! hundreds of bytes once decoded.
 
 use std::io::Read as _;
 
@@ -9,14 +9,14 @@ use prost::Message;
 use crate::api::{ApiError, Batch};
 use crate::limits::BATCH_BYTES_MAX;
 
-/// `SubmitJobsRequest`, with jobs that take no memory.
+/// A `SubmitJobsRequest` whose jobs are decoded as zero-sized values.
 #[derive(Message)]
 struct Counted {
     #[prost(message, repeated, tag = "1")]
     jobs: Vec<()>,
 }
 
-/// Refuses a body with too many jobs. What else is wrong with it is for the decoder to say.
+/// Rejects a body with too many jobs. Any other problem is left for the decoder to report.
 pub(super) fn check_count(body: &[u8]) -> Result<(), ApiError> {
     let [is_packed, _, _, _, _, message @ ..] = body else { return Ok(()) };
     let mut unpacked = Vec::new();

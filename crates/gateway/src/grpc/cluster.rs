@@ -1,4 +1,4 @@
-//! What this replica knows of its cluster, who is a member, and all that the cluster keeps.
+//! The `Cluster` service: status, diagnostics, membership and backups.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ service!(Cluster for Service, BackupStream = Pieces {
 });
 
 impl Service {
-    #[expect(clippy::unused_async, reason = "as all methods of a service")]
+    #[expect(clippy::unused_async, reason = "service methods must be async")]
     async fn get_cluster_status(
         &self,
         _request: Request<v0::GetClusterStatusRequest>,
@@ -95,7 +95,7 @@ impl Service {
     }
 }
 
-/// The next piece, unless the client's deadline comes first.
+/// Returns the next chunk, or fails at the client's deadline.
 async fn next(
     mut reader: BackupReader,
     deadline: Option<Deadline>,

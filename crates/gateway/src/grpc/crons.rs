@@ -1,4 +1,4 @@
-//! Crons: list, put, get, delete, pause, resume, run; their ticks, past and to come.
+//! The `Crons` service.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! How long a gRPC client waits: after that it does not read the answer any more.
+//! The `grpc-timeout` header, after which a client stops waiting for the response.
 
 use std::time::Duration;
 
@@ -6,18 +6,18 @@ use http::HeaderMap;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// The instant after which the client has gone; in the extensions of its request.
+/// A request's deadline, stored in its extensions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Deadline(pub(crate) Instant);
 
 impl Deadline {
-    /// The deadline that the headers set from now on. One that cannot be read is none.
+    /// Computes the deadline from the headers. A malformed value is ignored.
     pub(crate) fn from_headers(headers: &HeaderMap) -> Option<Self> {
         let text = headers.get("grpc-timeout")?.to_str().ok()?;
         Instant::now().checked_add(parse(text)?).map(Self)
     }
 
-    /// The answer to a request that took too long.
+    /// Returns the status for a request that missed its deadline.
     pub(crate) fn exceeded() -> Status {
         Status::deadline_exceeded(
             "deadline exceeded; the request may or may not have been carried out",
@@ -25,7 +25,7 @@ impl Deadline {
     }
 }
 
-/// At most eight digits and a unit ("gRPC over HTTP2", Timeout).
+/// Parses up to eight digits and a unit ("gRPC over HTTP2", Timeout).
 fn parse(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if digits.is_empty() || digits.len() > 8 || !digits.bytes().all(|b| b.is_ascii_digit()) {

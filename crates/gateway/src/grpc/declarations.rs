@@ -1,4 +1,4 @@
-//! What the cluster declares, as a text.
+//! The `Declarations` service.
 
 use std::sync::Arc;
 

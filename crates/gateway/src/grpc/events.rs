@@ -1,4 +1,4 @@
-//! What happens in the cluster, as it happens.
+//! The `Events` service, which streams a watch.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl Service {
     }
 }
 
-/// The next messages, unless the client's deadline comes first.
+/// Returns the next messages, or fails at the client's deadline.
 async fn next(
     mut reader: WatchReader,
     deadline: Option<Deadline>,
@@ -54,7 +54,7 @@ async fn next(
             Err(_) => return Err(Deadline::exceeded()),
         },
     };
-    // A watch has no end: OK would say that nothing more happens.
+    // A watch never ends with OK, which would imply that there are no more events.
     let batch = batch?.ok_or_else(|| ApiError::from(Error::ShuttingDown))?;
     Ok(Some((batch, reader)))
 }

@@ -1,4 +1,4 @@
-//! What clients ask for, read from messages.
+//! Converts gRPC request messages to the API's request types.
 
 use prost_types::Timestamp as ProtoTimestamp;
 use stint_core::{CapacityMap, JobSpec, Policy, Timestamp};
@@ -10,10 +10,9 @@ use crate::api::{
 use crate::parse::{self, shown};
 use crate::shape::LAST_SECOND;
 
-/// The beginning of the year 1: the time that nobody set, of clients whose type has no empty value.
+/// Go's zero time, the start of year 1, which some clients send for an unset time.
 const GO_ZERO: ProtoTimestamp = ProtoTimestamp { seconds: -62_135_596_800, nanos: 0 };
 
-/// What a client wants to run.
 pub(super) fn submission(request: v0::SubmitJobRequest) -> Result<Submission, ApiError> {
     Ok(Submission {
         spec: JobSpec {
@@ -35,13 +34,12 @@ pub(super) fn submission(request: v0::SubmitJobRequest) -> Result<Submission, Ap
     })
 }
 
-/// By what a client tells a repetition; empty is nothing.
+/// Parses an idempotency key. An empty string means no key.
 pub(super) fn key(text: &str) -> Result<Option<IdempotencyKey>, ApiError> {
     let key = Some(text.as_bytes()).filter(|key| !key.is_empty());
     key.map(|key| IdempotencyKey::parse("idempotencyKey", key)).transpose()
 }
 
-/// What an administrator wants to give to somebody.
 pub(super) fn token_request(request: v0::CreateTokenRequest) -> Result<TokenRequest, ApiError> {
     Ok(TokenRequest {
         role: parse::role(&request.role)?,
@@ -51,7 +49,6 @@ pub(super) fn token_request(request: v0::CreateTokenRequest) -> Result<TokenRequ
     })
 }
 
-/// What a client wants to be run by a schedule.
 pub(super) fn cron_form(request: v0::PutCronRequest) -> Result<CronForm, ApiError> {
     Ok(CronForm {
         name: parse::cron_name(&request.name)?,
@@ -76,7 +73,7 @@ pub(super) fn cron_form(request: v0::PutCronRequest) -> Result<CronForm, ApiErro
     })
 }
 
-/// The filter of a list, and from behind which place on.
+/// Returns a list request's filter and its cursor.
 pub(super) fn selection_of_list(
     request: v0::ListJobsRequest,
 ) -> Result<(Selection, String), ApiError> {
@@ -122,7 +119,6 @@ fn selection(filter: v0::JobFilter) -> Result<Selection, ApiError> {
     })
 }
 
-/// What a client wants to do to many jobs.
 pub(super) fn bulk_form(request: v0::BulkJobsRequest) -> Result<BulkForm, ApiError> {
     Ok(BulkForm {
         operation: request.operation,
@@ -134,7 +130,7 @@ pub(super) fn bulk_form(request: v0::BulkJobsRequest) -> Result<BulkForm, ApiErr
     })
 }
 
-/// Amounts by name, or `None` if nobody set any.
+/// Converts a capacity map, rejecting negative amounts. An unset map stays `None`.
 pub(super) fn capacity(map: Option<v0::CapacityMap>) -> Result<Option<CapacityMap>, ApiError> {
     let Some(map) = map else { return Ok(None) };
     let amounts = map.entries.into_iter().map(|(name, amount)| {
@@ -146,7 +142,7 @@ pub(super) fn capacity(map: Option<v0::CapacityMap>) -> Result<Option<CapacityMa
     amounts.collect::<Result<_, _>>().map(Some)
 }
 
-/// Nanoseconds below a millisecond are cut off. What Go makes of a time that nobody set is none.
+/// Converts a timestamp, truncating it to milliseconds. Go's zero time counts as unset.
 pub(super) fn instant(
     field: &str,
     at: Option<ProtoTimestamp>,

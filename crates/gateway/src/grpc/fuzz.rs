@@ -1,4 +1,4 @@
-//! Messages, whatever they are: read, or refused by the contract's codes.
+//! Fuzzes request conversion: any message is either accepted or rejected with a client error.
 
 use prost::Message;
 use stint_proto::v0;
@@ -6,7 +6,7 @@ use stint_proto::v0;
 use super::form;
 use crate::api::ApiError;
 
-/// Reads the message, and then what it means.
+/// Decodes and converts a message, and returns the conversion error, if any.
 fn read<M: Message + Default, T>(
     bytes: &[u8],
     meaning: impl FnOnce(M) -> Result<T, ApiError>,

@@ -1,4 +1,4 @@
-//! The health service of gRPC: each service serves while the replica is ready, as `/readyz` says it.
+//! The gRPC health service. Every service is `SERVING` while the replica is ready, as in `/readyz`.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -17,43 +17,43 @@ use crate::limits;
 use crate::operation::Operation;
 use crate::stopping::stopped;
 
-/// Looks for those who watch, once for all of them.
+/// Polls readiness on behalf of all health watchers.
 pub(crate) struct Health(Arc<watch::Sender<bool>>);
 
-/// The service.
+/// The implementation of the health service.
 #[derive(Clone)]
 pub(super) struct Answers {
     api: Arc<Api>,
-    /// What was seen last, told each time that somebody has looked.
+    /// The result of the latest poll. Receivers are woken after every poll.
     seen: Arc<watch::Sender<bool>>,
     names: Arc<BTreeSet<&'static str>>,
 }
 
 type News = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
-/// What one who watches is told.
+/// The state of one health watch.
 struct Watch {
     seen: watch::Receiver<bool>,
     stopping: watch::Receiver<bool>,
-    /// Whether there is such a service: of another there is no news, for as long as the process lives.
+    /// Whether the service exists. An unknown service's status never changes.
     is_known: bool,
     now: ServingStatus,
     told: Option<ServingStatus>,
 }
 
 impl Health {
-    /// The one who looks, and the service.
+    /// Creates the poller and the service.
     pub(super) fn new(api: &Arc<Api>) -> (Self, HealthServer<Answers>) {
         let seen = Arc::new(watch::Sender::new(false));
-        // The empty name is the server as a whole.
+        // The empty name stands for the whole server.
         let names = Operation::ALL.into_iter().map(|operation| operation.grpc().0);
         let names = Arc::new(names.chain([""]).collect());
         let answers = Answers { api: Arc::clone(api), seen: Arc::clone(&seen), names };
         (Self(seen), HealthServer::new(answers))
     }
 
-    /// Looks again and again while somebody watches, until the gateway stops. To be sure of it
-    /// costs a question to the leader.
+    /// Polls until the gateway stops. It polls only while there are watchers, because each check costs a
+    /// request to the leader.
     pub(crate) async fn run(self, api: &Api, mut stopping: watch::Receiver<bool>) {
         loop {
             tokio::select! {
@@ -86,7 +86,7 @@ impl Answers {
 
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<News>, Status> {
         let seen = self.seen.subscribe();
-        // The protocol has no error for it here: the service may come yet, with another version.
+        // For `Watch`, the protocol reports an unknown service as a status, because it may appear later.
         let is_known = self.names.contains(request.get_ref().service.as_str());
         let now = if is_known {
             status(self.api.readiness().await.is_ok())
@@ -103,7 +103,7 @@ impl Answers {
 }
 
 impl Watch {
-    /// What is new; `None` once the gateway has stopped and that is told.
+    /// Waits for a status change. Returns `None` after the final status at shutdown.
     async fn next(&mut self) -> Option<ServingStatus> {
         loop {
             let is_stopping = *self.stopping.borrow();

@@ -1,4 +1,4 @@
-//! Submit, list, get, cancel, delete, and output.
+//! The `Jobs` service.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -174,7 +174,7 @@ impl Service {
     }
 }
 
-/// The next lines, unless the client's deadline comes first.
+/// Returns the next lines, or fails at the client's deadline.
 async fn next(
     mut reader: LogReader,
     deadline: Option<Deadline>,

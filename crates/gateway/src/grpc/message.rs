@@ -1,6 +1,5 @@
-//! The message of a request, read before it is decoded. To decode a large one, or one that may have been
-//! made small, takes as long as to make a page: it is done when it is the caller's turn, and where nobody
-//! waits for it.
+//! Buffers a request message before it is decoded. Decoding a large or compressed message costs as much as
+//! building a page, so it runs in a page slot and without blocking the runtime's other tasks.
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -19,17 +18,16 @@ use crate::api::{Api, ApiError, Caller};
 use crate::limits;
 use crate::operation::Operation;
 
-/// What stands before a message: whether it is compressed, and its length.
+/// The size of a gRPC message's prefix: the compression flag and the length.
 const PREFIX_BYTES: usize = 5;
 
-/// A message that is all there, and the turn of whoever has sent it. The turn is over as soon as the
-/// message is decoded, which is when nobody has this any more.
+/// A fully buffered body that holds the caller's page slot. Decoding drops it, which releases the slot.
 struct Whole {
     bytes: Option<Bytes>,
     _turn: Turn,
 }
 
-/// Passes on a request of an operation that has one message.
+/// Buffers the single request message of an operation and passes it to the router.
 pub(crate) async fn pass_on(
     api: &Api,
     (caller, operation): (&Caller, Operation),
@@ -58,12 +56,12 @@ pub(crate) async fn pass_on(
     Ok(answer.unwrap_or_else(|never| match never {}))
 }
 
-/// Whether the message may be longer than what has come of it.
+/// Returns whether the message may be compressed.
 fn may_be_packed(headers: &HeaderMap) -> bool {
     headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity")
 }
 
-/// All of the body, unless it is too long.
+/// Reads the whole body, unless its message exceeds `max` bytes.
 async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
     let mut first = Bytes::new();
     let mut joined = BytesMut::new();
@@ -71,7 +69,7 @@ async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
         let frame = frame.map_err(|error| ApiError::of_body(&error))?;
         let Ok(data) = frame.into_data() else { continue };
         if first.is_empty() && joined.is_empty() {
-            // Most messages are one frame, which needs no copy.
+            // Most messages arrive in one frame, which needs no copy.
             first = data;
         } else {
             joined.extend_from_slice(&std::mem::take(&mut first));
@@ -84,7 +82,7 @@ async fn read(mut body: Body, max: usize) -> Result<Bytes, ApiError> {
     Ok(if joined.is_empty() { first } else { joined.freeze() })
 }
 
-/// Whether what has come of a body has more than a message may have, or says that it will.
+/// Returns whether the bytes so far, or the length in their prefix, exceed `max`.
 fn is_too_long(bytes: &[u8], max: usize) -> bool {
     let announced = bytes.get(1..PREFIX_BYTES).and_then(|length| length.try_into().ok());
     let announced = announced.map_or(0, u32::from_be_bytes);

@@ -1,4 +1,4 @@
-//! Lists, as far as they fit into a message that clients take.
+//! Truncates lists to the default maximum message size of gRPC clients.
 
 use prost::Message;
 use stint_proto::v0;
@@ -6,20 +6,20 @@ use stint_proto::v0;
 use crate::api::{JobView, place_behind};
 use crate::{limits, shape};
 
-/// What a message takes beside its own bytes where it stands in another: a tag and a length.
+/// The overhead of a nested message: its tag and length.
 const FIELD_BYTES_MAX: usize = 6;
 
-/// A page of jobs, as far as it fits into a message that clients take.
+/// Builds a page of jobs that fits into one message.
 #[derive(Default)]
 pub(super) struct JobsPage {
     jobs: Vec<v0::Job>,
     bytes: usize,
-    /// Where the list goes on behind the last of them.
+    /// The cursor after the last job added.
     behind: Option<String>,
 }
 
 impl JobsPage {
-    /// Adds jobs; false says that some found no room.
+    /// Adds jobs. Returns false if some did not fit.
     pub(super) fn add(&mut self, views: &[JobView]) -> bool {
         for view in views {
             let job = shape::job(view);
@@ -33,19 +33,19 @@ impl JobsPage {
         true
     }
 
-    /// The answer, with where the list goes on.
+    /// Returns the response for a complete page, with the given cursor.
     pub(super) fn end(self, next: Option<String>) -> v0::ListJobsResponse {
         v0::ListJobsResponse { jobs: self.jobs, next: next.unwrap_or_default() }
     }
 
-    /// The answer of a page that is cut off.
+    /// Returns the response for a truncated page, with a cursor after its last job.
     pub(super) fn cut(mut self) -> v0::ListJobsResponse {
         let behind = self.behind.take();
         self.end(behind)
     }
 }
 
-/// As many as fit into a message that clients take, and the name of the last of them if any are left.
+/// Returns the items that fit into one message and, if some do not, the name of the last one that does.
 pub(super) fn part<T: Message>(
     items: impl Iterator<Item = T>,
     name: impl Fn(&T) -> &String,
@@ -53,7 +53,7 @@ pub(super) fn part<T: Message>(
     part_beside(0, items, name)
 }
 
-/// The same of a message that has so many bytes already.
+/// Does the same for a message whose other fields already take `bytes`.
 pub(super) fn part_beside<T: Message>(
     mut bytes: usize,
     items: impl Iterator<Item = T>,

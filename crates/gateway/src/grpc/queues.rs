@@ -1,4 +1,4 @@
-//! The queues of actions.
+//! The `Queues` service.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The settings of the cluster.
+//! The `Settings` service.
 
 use std::sync::Arc;
 

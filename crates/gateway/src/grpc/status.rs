@@ -1,4 +1,4 @@
-//! The one table of how a "no" looks over gRPC.
+//! Maps API errors to gRPC statuses.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use crate::api::ApiError;
 use crate::limits;
 
-/// The domain of the reasons, which are the codes of the v0 API.
+/// The `ErrorInfo` domain. Its reasons are the v0 error codes.
 const DOMAIN: &str = "stint";
 
 const fn code(error: &ApiError) -> Code {
@@ -36,8 +36,8 @@ const fn code(error: &ApiError) -> Code {
         ApiError::TooLarge { .. }
         | ApiError::TooManyRequests(_)
         | ApiError::InsufficientStorage(_) => Code::ResourceExhausted,
-        // Not UNAVAILABLE, which clients repeat by themselves: gRPC says of this code that the
-        // operation may have been carried out.
+        // Not UNAVAILABLE, which clients retry automatically. gRPC defines this code as meaning that the
+        // operation may have completed.
         ApiError::OutcomeUnknown(_) | ApiError::SubmissionUnknown { .. } | ApiError::TooSlow(_) => {
             Code::DeadlineExceeded
         }
@@ -46,13 +46,13 @@ const fn code(error: &ApiError) -> Code {
     }
 }
 
-/// The status that says this "no", with the details of google.rpc.
+/// Converts an error to a status with `google.rpc` details.
 pub(crate) fn status(error: &ApiError) -> Status {
     with_code(code(error), error)
 }
 
-/// The same of a call that may have an idempotency key. With one it is safe to repeat whatever its outcome
-/// was, and clients are asked to.
+/// Converts the error of a call that may have an idempotency key. With a key, an unknown outcome is safe to
+/// retry, so it becomes `UNAVAILABLE`.
 pub(super) fn of_keyed(has_key: bool, error: &ApiError) -> Status {
     let is_unknown =
         matches!(error, ApiError::OutcomeUnknown(_) | ApiError::SubmissionUnknown { .. });
@@ -66,7 +66,7 @@ fn with_code(code: Code, error: &ApiError) -> Status {
     if let ApiError::InvalidField { field, .. } | ApiError::MeaninglessField { field, .. } = error {
         details.add_bad_request_violation(field, error.to_string());
     }
-    // The hint is for requests that may be sent again.
+    // Only suggest a retry where it is safe.
     if error.is_passing() && code != Code::DeadlineExceeded {
         details.set_retry_info(Some(limits::RETRY_AFTER));
     }

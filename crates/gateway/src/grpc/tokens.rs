@@ -1,4 +1,4 @@
-//! Who may call.
+//! The `Tokens` service.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ impl Service {
         Ok(Response::new(shape::tokens(&tokens)))
     }
 
-    #[expect(clippy::unused_async, reason = "as all methods of a service")]
+    #[expect(clippy::unused_async, reason = "service methods must be async")]
     async fn get_caller(
         &self,
         request: Request<v0::GetCallerRequest>,

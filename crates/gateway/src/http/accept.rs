@@ -1,20 +1,20 @@
-//! What kinds of answers a client takes.
+//! Content negotiation with the `Accept` header.
 
 use http::{HeaderMap, header};
 
 use crate::api::ApiError;
 use crate::operation::Operation;
 
-/// How an answer is written.
+/// The format of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// JSON; of what has no end, one object a line; of a backup, its bytes.
+    /// The default format: JSON, newline-delimited JSON for streams, or raw bytes for a backup.
     Json,
-    /// Events as browsers read them (HTML standard, 9.2).
+    /// Server-sent events (HTML standard, 9.2).
     Events,
 }
 
-/// The kind of answer that a client wants of an operation.
+/// Selects the response format for an operation.
 pub(super) fn kind(headers: &HeaderMap, operation: Operation) -> Result<Kind, ApiError> {
     if operation == Operation::Backup {
         check(headers, "application/octet-stream")?;
@@ -30,7 +30,7 @@ pub(super) fn kind(headers: &HeaderMap, operation: Operation) -> Result<Kind, Ap
     Ok(Kind::Json)
 }
 
-/// Whether a client takes exactly this media type, and says so.
+/// Returns whether the client explicitly accepts this media type.
 fn names(headers: &HeaderMap, wanted: &str) -> bool {
     headers.get_all(header::ACCEPT).iter().any(|value| {
         value.to_str().unwrap_or_default().split(',').any(|range| {
@@ -41,8 +41,7 @@ fn names(headers: &HeaderMap, wanted: &str) -> bool {
     })
 }
 
-/// Refuses a request whose `Accept` headers exclude this `application/` type. What cannot be read
-/// excludes nothing.
+/// Rejects a request whose `Accept` headers exclude this `application/` type. Malformed ranges are ignored.
 fn check(headers: &HeaderMap, wanted: &str) -> Result<(), ApiError> {
     let mut best = None;
     for value in headers.get_all(header::ACCEPT) {
@@ -56,8 +55,8 @@ fn check(headers: &HeaderMap, wanted: &str) -> Result<(), ApiError> {
     }
 }
 
-/// How exactly a media range speaks of what is wanted (not at all is 0), and whether it takes it. The
-/// most exact range decides (RFC 9110, 12.5.1).
+/// Returns how specifically a media range matches `wanted` (0 for no match) and whether it accepts it. The
+/// most specific range decides (RFC 9110, 12.5.1).
 fn judge(range: &str, wanted: &str) -> Option<(u8, bool)> {
     let mut parts = range.split(';').map(str::trim);
     let kind = parts.next().filter(|kind| kind.contains('/'))?.to_ascii_lowercase();

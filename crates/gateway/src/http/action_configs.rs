@@ -1,4 +1,4 @@
-//! Action configs: list, put, get and delete.
+//! Handlers for `/action_configs`.
 
 use axum::extract::Request;
 use axum::response::Response;

@@ -1,4 +1,4 @@
-//! Actions: list and get.
+//! Handlers for `/actions`.
 
 use axum::response::Response;
 use http::StatusCode;

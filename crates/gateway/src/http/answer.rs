@@ -1,27 +1,26 @@
-//! Answers: JSON, or nothing.
+//! Helpers that build HTTP responses.
 
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 
-/// What JSON is called.
+/// The content type of JSON responses.
 pub(super) const JSON: &str = "application/json; charset=utf-8";
 
-/// An answer with a value.
 pub(super) fn json(status: StatusCode, value: &impl Serialize) -> Response {
     json_bytes(status, text(value))
 }
 
-/// JSON as a line: who reads it in a terminal has the prompt below it.
+/// Serializes a value with a trailing newline, so that a shell prompt starts on its own line.
 pub(super) fn text(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = serde_json::to_vec(value)
-        .expect("the shapes of the API have texts for names, and writing to memory does not fail");
+        .expect("API types have string keys, and writing to memory cannot fail");
     bytes.push(b'\n');
     bytes
 }
 
-/// An answer with what is JSON already, whole or as it comes, the end of its line included.
+/// Builds a response from serialized JSON, buffered or streamed. The body must include the trailing newline.
 pub(super) fn json_bytes(status: StatusCode, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
     *response.status_mut() = status;
@@ -29,17 +28,17 @@ pub(super) fn json_bytes(status: StatusCode, body: impl Into<Body>) -> Response 
     response
 }
 
-/// An answer that goes on: one JSON object a line.
+/// Builds a streaming response of newline-delimited JSON.
 pub(super) fn lines(body: Body) -> Response {
     stream("application/x-ndjson", body)
 }
 
-/// An answer that goes on: events. No proxy is to hold them back or to keep them.
+/// Builds a stream of server-sent events, which proxies must not buffer or cache.
 pub(super) fn events(body: Body) -> Response {
     stream("text/event-stream", body)
 }
 
-/// An answer that is a file of this name.
+/// Builds a file download with the given file name.
 pub(super) fn file(body: Body, name: &'static str) -> Response {
     let mut response = stream("application/octet-stream", body);
     let disposition = format!("attachment; filename=\"{name}\"");
@@ -58,7 +57,6 @@ fn stream(kind: &'static str, body: Body) -> Response {
     response
 }
 
-/// An answer without a body.
 pub(super) fn empty(status: StatusCode) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = status;

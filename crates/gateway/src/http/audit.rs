@@ -1,4 +1,4 @@
-//! Who changed what.
+//! The handler for `/audit`.
 
 use axum::response::Response;
 use http::StatusCode;

@@ -1,4 +1,4 @@
-//! The body of a request that needs one: JSON, bounded in size.
+//! Reads request bodies, with size limits.
 
 use axum::body::{Body, HttpBody as _};
 use axum::extract::Request;
@@ -12,7 +12,7 @@ use crate::identity::session::is_of_program;
 use crate::limits;
 use crate::parse::quoted;
 
-/// What a body says, which is a JSON object.
+/// Reads a body and parses it as a JSON object.
 pub(super) async fn form<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
@@ -23,7 +23,7 @@ pub(super) async fn form<T: Send + 'static>(
     parsed(api, caller, body, move |body| shape(Json(body))).await
 }
 
-/// The same of a body that may be longer than most.
+/// Like `form`, with a custom size limit.
 pub(super) async fn form_up_to<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
@@ -35,7 +35,7 @@ pub(super) async fn form_up_to<T: Send + 'static>(
     parsed(api, caller, body, move |body| shape(Json(body))).await
 }
 
-/// The same of a body that may be left out.
+/// Like `form`, but treats an empty body as `{}`.
 pub(super) async fn form_or_none<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
@@ -46,8 +46,8 @@ pub(super) async fn form_or_none<T: Send + 'static>(
     parsed(api, caller, body, move |body| shape(Json::or_none(body))).await
 }
 
-/// A large body takes milliseconds, and several times its room: it is read where nobody waits for that,
-/// when it is the caller's turn.
+/// Parses a body. A large one takes milliseconds and several times its size in memory, so it is parsed on a
+/// blocking thread, in a page slot.
 async fn parsed<T: Send + 'static>(
     api: &Api,
     caller: &Caller,
@@ -62,7 +62,7 @@ async fn parsed<T: Send + 'static>(
     parsed.unwrap_or_else(|_| Err(stint_consensus::Error::ShuttingDown.into()))
 }
 
-/// Reads the whole body, which may have so many bytes.
+/// Reads a whole body of at most `limit` bytes.
 async fn read(request: Request, limit: usize) -> Result<Bytes, ApiError> {
     let (head, body) = request.into_parts();
     if !body.is_end_stream() {
@@ -71,14 +71,14 @@ async fn read(request: Request, limit: usize) -> Result<Bytes, ApiError> {
     let declared = body.size_hint().lower();
     let readable = limit.saturating_add(limits::BODY_DRAINED_BYTES_MAX);
     let is_over = |max: usize| u64::try_from(max).is_ok_and(|max| declared > max);
-    // A client that asks first is told before it sends, and one that sends far more is cut off.
+    // Reject before reading if the client waits for `100 Continue`, or if the body is too large to drain.
     if is_over(readable) || is_over(limit) && head.headers.contains_key(header::EXPECT) {
         return Err(ApiError::TooLarge { what: "the body", limit });
     }
     collect(body, limit, readable).await
 }
 
-/// Reads a form as browsers send it, which is a short text.
+/// Reads a small URL-encoded browser form.
 pub(super) async fn read_form(request: Request) -> Result<String, ApiError> {
     let limit = limits::FORM_BYTES_MAX;
     let bytes = collect(request.into_body(), limit, limit).await?;
@@ -86,8 +86,8 @@ pub(super) async fn read_form(request: Request) -> Result<String, ApiError> {
     String::from_utf8(bytes.to_vec()).map_err(|_| undecodable())
 }
 
-/// The last bytes of a body of any kind, as text. One that breaks off or is too long gives what has come:
-/// a failure is to be told even if its output is not.
+/// Returns the last bytes of any body as text. If the body is cut off or too long, it returns what has
+/// arrived: a failure must be reported even if its output is incomplete.
 pub(super) async fn end(mut body: Body, bytes_max: usize) -> String {
     let (mut end, mut bytes) = (Vec::new(), 0);
     while bytes < limits::PING_BODY_BYTES_MAX
@@ -100,7 +100,7 @@ pub(super) async fn end(mut body: Body, bytes_max: usize) -> String {
     String::from_utf8_lossy(&end).into_owned()
 }
 
-/// All frames as one. What is over `limit` is read up to `readable`, and thrown away.
+/// Concatenates all frames. An oversized body is drained up to `readable` bytes and then rejected.
 async fn collect(mut body: Body, limit: usize, readable: usize) -> Result<Bytes, ApiError> {
     let mut whole = Bytes::new();
     let mut joined = BytesMut::new();
@@ -114,7 +114,7 @@ async fn collect(mut body: Body, limit: usize, readable: usize) -> Result<Bytes,
             joined = BytesMut::new();
             whole = Bytes::new();
         } else if whole.is_empty() && joined.is_empty() {
-            // Most bodies are one frame, which needs no copy.
+            // Most bodies arrive in one frame, which needs no copy.
             whole = frame;
         } else {
             joined.extend_from_slice(&std::mem::take(&mut whole));
@@ -127,7 +127,7 @@ async fn collect(mut body: Body, limit: usize, readable: usize) -> Result<Bytes,
     Ok(if joined.is_empty() { whole } else { joined.freeze() })
 }
 
-/// The next piece of data; trailers are skipped.
+/// Returns the next data frame, skipping trailers.
 async fn next_frame(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
     loop {
         let frame = std::future::poll_fn(|cx| std::pin::Pin::new(&mut *body).poll_frame(cx)).await;
@@ -143,8 +143,8 @@ async fn next_frame(body: &mut Body) -> Result<Option<Bytes>, ApiError> {
     }
 }
 
-/// No content type is as good as the right one: old scripts send none. What is compressed is not read
-/// (RFC 9110, 15.5.16): a megabyte of it could be a gigabyte.
+/// Checks the content type and encoding. The type may be missing, because old scripts send none. Compressed
+/// bodies are rejected (RFC 9110, 15.5.16), because a megabyte could expand to a gigabyte.
 fn check_kind(headers: &HeaderMap) -> Result<(), ApiError> {
     let coded = headers.get_all(header::CONTENT_ENCODING).iter().find(|coding| {
         let coding = coding.as_bytes().trim_ascii();
@@ -161,8 +161,8 @@ fn check_kind(headers: &HeaderMap) -> Result<(), ApiError> {
     if kind.is_empty() || kind.eq_ignore_ascii_case("application/json") {
         return Ok(());
     }
-    // So says `curl -d` of whatever it sends, unless it is told otherwise. A page of elsewhere can have a
-    // browser send a body that says so, without a word to us before.
+    // `curl -d` sends this type by default. Browsers may not use it, because a page on another site can send
+    // it without a preflight.
     if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") && is_of_program(headers) {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! What this replica knows of its cluster, who is a member, and all that the cluster keeps.
+//! Handlers for cluster status, statistics, diagnostics, membership and backups.
 
 use std::sync::Arc;
 
@@ -31,8 +31,8 @@ pub(super) async fn diagnostics(api: &Api, caller: &Caller) -> Result<Response, 
     Ok(answer::json(StatusCode::OK, &shape::diagnostics(found)))
 }
 
-/// A file. If it cannot be read to its end the connection breaks, so that no client takes it for one
-/// that is whole.
+/// Streams a backup. An error aborts the connection, so that a client cannot mistake a partial file for a
+/// complete one.
 pub(super) async fn backup(api: &Arc<Api>, caller: &Caller) -> Result<Response, ApiError> {
     let reader = api.backup(caller).await?;
     let pieces = stream::try_unfold(reader, async |mut reader: BackupReader| {
@@ -49,7 +49,7 @@ pub(super) async fn invite(
     let expires_in = body::form_or_none(api, caller, request, form::invitation_time).await?;
     let invited = api.invite_replica(caller, expires_in).await?;
     let mut answer = answer::json(StatusCode::CREATED, &shape::invited(&invited));
-    // Nobody on the way may keep it (RFC 9111, 5.2.2.5).
+    // The response contains a secret and must not be cached (RFC 9111, 5.2.2.5).
     let no_store = http::HeaderValue::from_static("no-store");
     answer.headers_mut().insert(http::header::CACHE_CONTROL, no_store);
     Ok(answer)

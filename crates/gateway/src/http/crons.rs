@@ -1,4 +1,4 @@
-//! Crons: list, put, get, delete, pause, resume, run; their ticks, past and to come.
+//! Handlers for `/crons` and `/schedules/next`.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -11,7 +11,7 @@ use super::{answer, body, list};
 use crate::api::{Api, ApiError, Caller, CronsQuery, PreviewQuery};
 use crate::{parse, shape};
 
-/// Which cron a path is about, and behind its question mark the name of that, if it has one.
+/// Identifies a cron by the action in the path and the optional `name` query parameter.
 pub(super) fn key(action: &str, query: &str) -> Result<CronKey, ApiError> {
     parse::cron_key(action, Query::parse(query)?.text("name"))
 }

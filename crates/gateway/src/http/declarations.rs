@@ -1,4 +1,4 @@
-//! What the cluster declares, as a text.
+//! Handlers for `/declarations`.
 
 use axum::extract::Request;
 use axum::response::Response;

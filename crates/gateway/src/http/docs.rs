@@ -1,9 +1,9 @@
-//! The API described for programs: `GET /api/v0/docs.json`, a Swagger 2.0 document. It is made of `/proto`,
-//! whose comments are its descriptions, and of the table of operations.
+//! Generates the Swagger 2.0 document at `GET /api/v0/docs.json` from the table of operations and from
+//! `/proto`, whose comments become its descriptions.
 
 #![expect(
     clippy::indexing_slicing,
-    reason = "the document is made of objects, in which an index that is written to makes the field"
+    reason = "assigning to an index of a JSON object inserts the field"
 )]
 
 mod messages;
@@ -26,16 +26,15 @@ use super::answer;
 use crate::VERSION;
 use crate::operation::Operation;
 
-/// The version of the API that we mirror.
+/// The version of the registry API that stint is compatible with.
 pub(super) const API_VERSION: &str = "2.6.0";
 
-/// Where the document is, beside the paths that it describes.
 pub(super) const PATH: &str = "/api/v0/docs.json";
 
-/// What is no message: answers that say "no".
+/// The error responses and schemas, which have no protobuf message.
 const ERRORS: &str = include_str!("docs/errors.json");
 
-/// What stands in the document by hand.
+/// The handwritten part of the document.
 #[derive(Deserialize)]
 struct Errors {
     definitions: Map<String, Value>,
@@ -44,7 +43,7 @@ struct Errors {
 
 static DOCUMENT: LazyLock<Vec<u8>> = LazyLock::new(|| answer::text(&document()));
 
-/// The document needs no authentication, as in v0.
+/// Serves the document without authentication, as v0 does.
 pub(super) fn router() -> Router {
     let mut router = Router::new();
     for slash in ["", "/"] {
@@ -58,7 +57,8 @@ fn serve() -> Response {
 }
 
 pub(super) fn document() -> Value {
-    let errors: Errors = serde_json::from_str(ERRORS).expect("it is JSON: a test reads it");
+    let errors: Errors =
+        serde_json::from_str(ERRORS).expect("errors.json is valid, as tests check");
     let package = Package::read();
     let mut definitions = Definitions::new(&package);
     let mut paths = Map::new();
@@ -71,7 +71,7 @@ pub(super) fn document() -> Value {
     let mut definitions = definitions.made;
     definitions.extend(errors.definitions);
     if let Some(settings) = definitions.get_mut("Settings") {
-        // Messages have no fields that nobody knows.
+        // Only JSON has this field, because a protobuf request cannot contain unknown names.
         settings["properties"]["ignored"] = json!({
             "type": "array",
             "description": "The first few request fields that are not settings of stint. Absent if \

@@ -1,4 +1,4 @@
-//! What clients ask for, read from JSON.
+//! Parses JSON request bodies into the API's request types.
 
 mod batch;
 mod fields;

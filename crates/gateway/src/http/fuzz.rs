@@ -1,4 +1,4 @@
-//! Bodies and queries, whatever they are: read, or refused by the contract's codes.
+//! Fuzzes bodies and queries: any input is either accepted or rejected with a client error.
 
 use super::form::{self, Json};
 use super::query::Query;
@@ -6,7 +6,7 @@ use super::{jobs, time};
 use crate::api::ApiError;
 use crate::parse;
 
-/// A client is told by its own fault, in words that do not grow with what it sent.
+/// Asserts that the error blames the client, and that its size does not grow with the input.
 fn is_told(refused: &ApiError) {
     let told = refused.to_string();
     assert!(!told.is_empty() && told.len() < 2_048, "{told}");

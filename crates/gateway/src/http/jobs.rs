@@ -1,4 +1,4 @@
-//! Submit, list, get, cancel and delete.
+//! Handlers for `/jobs`, except job output.
 
 use std::sync::Arc;
 
@@ -19,7 +19,6 @@ use crate::limits::BATCH_BYTES_MAX;
 use crate::parse;
 use crate::shape;
 
-/// By what a client tells the repetition of a submission from another one.
 const IDEMPOTENCY_KEY: &str = "Idempotency-Key";
 
 pub(super) async fn list(
@@ -38,8 +37,8 @@ pub(super) async fn list(
     page(api.list_jobs(caller, query).await?).await
 }
 
-/// `{"jobs":[...]}`, in one piece if it is small, and else as it is read. An error in the first piece
-/// is an answer; a later one can only break the answer off.
+/// Responds with `{"jobs":[...]}`, buffered if it is small and streamed otherwise. An error in the first
+/// chunk becomes an error response. A later one aborts the response.
 async fn page(mut reader: JobsReader) -> Result<Response, ApiError> {
     let head = b"{\"jobs\":[".to_vec();
     let (mut head, is_first) = reader.next(|jobs| put(head, jobs, true)).await?;
@@ -61,28 +60,27 @@ async fn page(mut reader: JobsReader) -> Result<Response, ApiError> {
     Ok(answer::json_bytes(StatusCode::OK, body))
 }
 
-/// What comes after the last job: a place is digits, hyphens and dots.
+/// Renders the end of the response. A cursor needs no JSON escaping.
 fn end(reader: &JobsReader) -> Vec<u8> {
     let next = reader.rest().map(|next| format!(",\"next\":\"{next}\"")).unwrap_or_default();
     format!("]{next}}}\n").into_bytes()
 }
 
-/// These jobs as a list is written.
+/// Serializes jobs as a JSON array.
 pub(crate) fn list_of(jobs: &[JobView]) -> Vec<u8> {
     let (mut list, _) = put(b"[".to_vec(), jobs, true);
     list.push(b']');
     list
 }
 
-/// Adds jobs to a list that has some already, unless these are the first; and whether the next are.
+/// Appends comma-separated jobs to a chunk. Also returns whether no job has been written yet.
 fn put(mut piece: Vec<u8>, jobs: &[JobView], mut is_first: bool) -> (Vec<u8>, bool) {
     for job in jobs {
         if !std::mem::take(&mut is_first) {
             piece.push(b',');
         }
-        serde_json::to_writer(&mut piece, &shape::job(job)).expect(
-            "the shapes of the API have texts for names, and writing to memory does not fail",
-        );
+        serde_json::to_writer(&mut piece, &shape::job(job))
+            .expect("API types have string keys, and writing to memory cannot fail");
     }
     (piece, is_first)
 }
@@ -155,7 +153,7 @@ pub(super) async fn submit_all(
     Ok(answer::json(StatusCode::ACCEPTED, &shape::submitted(&jobs)))
 }
 
-/// The header `Idempotency-Key`. Of two it would be unclear which is meant.
+/// Parses the `Idempotency-Key` header. A repeated header is ambiguous and is rejected.
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, ApiError> {
     let mut values = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(value) = values.next() else { return Ok(None) };

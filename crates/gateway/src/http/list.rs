@@ -1,4 +1,4 @@
-//! A list as JSON: in one piece if it is small, and else piece by piece.
+//! Serializes a list as JSON, buffered if it is small and in chunks otherwise.
 
 use std::convert::Infallible;
 use std::iter::Peekable;
@@ -9,16 +9,16 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::limits;
 
-/// What is still to be written, and how one thing is.
+/// The items that remain to be written, and the function that writes one.
 struct Rest<T, W> {
     things: Peekable<IntoIter<T>>,
     write: W,
-    /// What follows the last of them.
+    /// The bytes that follow the last item.
     end: Vec<u8>,
 }
 
-/// `{"name":[...]}`. Whole lists are not made in memory: a thousand jobs or crons may have a quarter
-/// of a gigabyte of parameters.
+/// Builds the body `{"name":[...]}`. The JSON is never held in memory as a whole, because a thousand jobs or
+/// crons can have 250 MB of parameters.
 pub(super) fn body<T, W>(name: &str, things: Vec<T>, write: W) -> Body
 where
     T: Send + 'static,
@@ -27,13 +27,13 @@ where
     within(format!("{{\"{name}\":[]}}\n").into_bytes(), things, write)
 }
 
-/// The same within an answer whose first field is the list, still empty.
+/// Inserts the items into a serialized response whose first field is an empty list.
 pub(super) fn within<T, W>(mut first: Vec<u8>, things: Vec<T>, write: W) -> Body
 where
     T: Send + 'static,
     W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
 {
-    let end = first.iter().position(|byte| *byte == b']').expect("the answer has a list");
+    let end = first.iter().position(|byte| *byte == b']').expect("the response has a list");
     let mut rest = Rest { things: things.into_iter().peekable(), write, end: first.split_off(end) };
     rest.fill(&mut first);
     if rest.things.len() == 0 {
@@ -49,12 +49,11 @@ where
 }
 
 impl<T, W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>> Rest<T, W> {
-    /// Adds things until there are enough bytes, and the end of the list after the last one.
+    /// Appends items until the chunk is large enough, and the closing bytes after the last item.
     fn fill(&mut self, piece: &mut Vec<u8>) {
         while let Some(thing) = self.things.next() {
-            (self.write)(piece, &thing).expect(
-                "the shapes of the API have texts for names, and writing to memory does not fail",
-            );
+            (self.write)(piece, &thing)
+                .expect("API types have string keys, and writing to memory cannot fail");
             if self.things.peek().is_none() {
                 break;
             }

@@ -1,5 +1,5 @@
-//! The output of a job: a JSON array of what there is, or an object a line for as long as it runs,
-//! or events.
+//! Serves a job's output as a JSON array, as newline-delimited JSON while following, or as server-sent
+//! events.
 
 use std::io::Write as _;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::api::{Api, ApiError, Caller, LogQuery, LogReader, Page, source};
 use crate::limits::HEARTBEAT_INTERVAL;
 use crate::parse::quoted;
 
-/// A line, under both names that it has had: clients of 2.4 and older read `Data`.
+/// An output line. The text appears twice, because clients of version 2.4 and older read `Data`.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct LogLine<'a> {
@@ -41,7 +41,7 @@ impl<'a> LogLine<'a> {
     }
 }
 
-/// Answers with what there is at once if that is a page, and page by page otherwise.
+/// Handles `GET /jobs/{id}/logs`. A single page is buffered, and longer output is streamed.
 pub(super) async fn get(
     api: &Arc<Api>,
     caller: &Caller,
@@ -65,8 +65,8 @@ pub(super) async fn get(
     }
 }
 
-/// Each page as bytes, sent when its lines are committed. It has no end if the gateway stops
-/// first, so that nobody takes that for the end of the job.
+/// Streams each page as its lines are committed. If the gateway stops first, the stream is aborted so that
+/// clients do not mistake that for the end of the job.
 fn pages(
     reader: LogReader,
     bytes_of: fn(&Page) -> Vec<u8>,
@@ -86,9 +86,8 @@ fn lines(page: &Page) -> Vec<u8> {
     bytes
 }
 
-/// An event for each line, from the one behind `last_id` on, and one for the end. A client that
-/// comes back after the end is told that there is no more, which browsers take as an order not to
-/// come again.
+/// Sends an event for each line after `last_id`, then an `end` event. A client that reconnects after the end
+/// gets a 204, which makes browsers stop reconnecting.
 async fn events(
     api: &Arc<Api>,
     caller: &Caller,
@@ -105,7 +104,7 @@ async fn events(
         return Ok(answer::empty(StatusCode::NO_CONTENT));
     }
     let end = stream::once(async { Ok(Bytes::from_static(END)) });
-    // The end is said only where the lines came to theirs.
+    // Do not send the `end` event after an error.
     let pieces = pages(reader, line_events).chain(end).scan(false, |has_failed, piece| {
         let is_said = !*has_failed;
         *has_failed |= piece.is_err();
@@ -114,7 +113,7 @@ async fn events(
     Ok(answer::events(Body::from_stream(sse::with_heartbeat(pieces, HEARTBEAT_INTERVAL))))
 }
 
-/// The event that says that all lines have been sent.
+/// The event that marks the end of the output.
 const END: &[u8] = b"event: end\ndata: {}\n\n";
 
 fn line_events(page: &Page) -> Vec<u8> {
@@ -125,7 +124,7 @@ fn line_events(page: &Page) -> Vec<u8> {
     bytes
 }
 
-/// What is left of a query behind the line of this number; `None` if nothing is.
+/// Narrows a query to the lines after `last_id`. Returns `None` if no lines remain.
 fn after(query: LogQuery, last_id: &str) -> Result<Option<LogQuery>, ApiError> {
     if last_id.is_empty() {
         return Ok(Some(query));
@@ -139,7 +138,8 @@ fn after(query: LogQuery, last_id: &str) -> Result<Option<LogQuery>, ApiError> {
 
 const END_OF_ARRAY: &[u8] = b"]\n";
 
-/// An error on the first page is an answer; a later one can only break the answer off.
+/// Responds with a JSON array. An error on the first page becomes an error response. A later one aborts the
+/// response.
 async fn array(mut reader: LogReader) -> Result<Response, ApiError> {
     let first = reader.next().await?;
     let head = elements(b'[', &first.unwrap_or_default());
@@ -162,14 +162,14 @@ async fn array(mut reader: LogReader) -> Result<Response, ApiError> {
     Ok(answer::json_bytes(StatusCode::OK, body))
 }
 
-/// How far an array has been sent.
+/// The next part of a streamed array.
 enum Stage {
     Head(Vec<u8>),
     Rest,
     End,
 }
 
-/// The lines as elements of an array, the first behind `before`.
+/// Renders the byte `before`, followed by the comma-separated lines.
 fn elements(before: u8, page: &Page) -> Vec<u8> {
     let mut bytes = vec![before];
     for (i, (number, line)) in page.iter().enumerate() {
@@ -184,7 +184,7 @@ fn elements(before: u8, page: &Page) -> Vec<u8> {
 fn put(bytes: &mut Vec<u8>, number: u64, line: &Line) {
     let shape = LogLine::of(number, line);
     serde_json::to_writer(bytes.by_ref(), &shape)
-        .expect("a line is a text and numbers, and writing to memory does not fail");
+        .expect("a line always serializes, and writing to memory cannot fail");
 }
 
 #[cfg(test)]

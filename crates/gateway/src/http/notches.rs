@@ -1,4 +1,4 @@
-//! What only builds for tests of upgrades have: something that needs the next feature level.
+//! Routes for a counter that requires the next feature level. Only builds for upgrade tests have them.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! The page for browsers: which requests are about it, and how they are answered.
+//! Serves the web UI: pages, static assets, sign-in and sign-out.
 //!
-//! It is for requests that ask for HTML, so that whoever asks for `/` as ever gets what there ever was.
-//! Documents need no token: who has none is shown where to sign in.
+//! Pages are served only to requests that accept HTML, so API clients see no difference at `/`. A page
+//! request without a valid session is redirected to the sign-in form.
 
 use std::fmt::Write as _;
 
@@ -22,16 +22,16 @@ const ASSETS_PATH: &str = "/assets/";
 const LOGIN_PATH: &str = "/login";
 const LOGOUT_PATH: &str = "/logout";
 
-/// What a document may load: what this replica has, and nothing that stands in the document itself.
+/// The content security policy: only resources from this replica, and nothing inline.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
      connect-src 'self'; worker-src 'self'; form-action 'self'; base-uri 'none'; \
      frame-ancestors 'none'";
 
-/// What a browser asks for.
+/// A request for the web UI.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Visit {
     Page(Page),
-    /// A page that is at this address instead.
+    /// A redirect to the page's current address.
     Moved(String),
     Asset(Asset, bool),
     Login,
@@ -40,7 +40,7 @@ pub(crate) enum Visit {
 }
 
 impl Visit {
-    /// What this request asks for, if it is about the page at all.
+    /// Classifies a request. Returns `None` if it is not for the web UI.
     pub(crate) fn of<B>(request: &Request<B>) -> Option<Self> {
         let path = request.uri().path();
         let is_read = [Method::GET, Method::HEAD].contains(request.method());
@@ -58,7 +58,7 @@ impl Visit {
         if !is_read || !wants_html(request.headers()) {
             return None;
         }
-        // People have bookmarks of filtered lists of jobs at `/`, which itself takes no query.
+        // Old bookmarks have filtered job lists at `/`, which no longer takes a query.
         if let Some(query) = request.uri().query().filter(|query| path == "/" && !query.is_empty())
         {
             return Some(Self::Moved(format!("{}?{query}", Page::Jobs.path()?)));
@@ -77,13 +77,14 @@ fn wants_html(headers: &HeaderMap) -> bool {
     kinds.any(|kinds| kinds.contains("text/html"))
 }
 
-/// Browsers name it without a weight. Whoever gives it one gets plain text, which everybody reads.
+/// Returns whether the client accepts gzip. Browsers send it without a weight. A client that adds one gets
+/// uncompressed text, which is always acceptable.
 fn takes_gzip(headers: &HeaderMap) -> bool {
     let codings = headers.get(header::ACCEPT_ENCODING).and_then(|all| all.to_str().ok());
     codings.is_some_and(|all| all.split(',').any(|coding| coding.trim() == "gzip"))
 }
 
-/// Answers to a browser.
+/// Handles a request for the web UI.
 pub(crate) async fn receive(
     api: &Api,
     session: Session,
@@ -117,7 +118,7 @@ pub(crate) async fn receive(
     response
 }
 
-/// A page for whoever has signed in; for others, where to do that.
+/// Renders a page for a signed-in user, and redirects anyone else to the sign-in form.
 fn show(
     api: &Api,
     page: Page,
@@ -149,7 +150,7 @@ fn show(
     html(StatusCode::OK, frame.html())
 }
 
-/// Takes a token, and begins a session if it is worth something.
+/// Handles the sign-in form, and starts a session if the token is valid.
 async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<Body>) -> Response {
     if matches!(From::of(&request), From::Foreign) {
         return login(api, StatusCode::FORBIDDEN, "The form was sent from another site.", "/");
@@ -181,7 +182,7 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
     }
 }
 
-/// The same path if it is one of this address: a link must lead nobody elsewhere.
+/// Returns `next` if it is a local path and `/` otherwise, to prevent open redirects.
 fn local(next: &str) -> &str {
     let is_local = next.starts_with('/')
         && !next.starts_with("//")
@@ -215,8 +216,8 @@ fn see(path: &str) -> Response {
     response
 }
 
-/// A file. Its address changes with its text, so it may be kept for ever; under the address of another
-/// build it is what this one has, and not to be kept.
+/// Serves a static asset. Its URL changes with its content, so it can be cached forever. A URL from another
+/// build gets this build's file, marked as not cacheable.
 fn serve(asset: Asset, is_current: bool, asked: &HeaderMap) -> Response {
     let is_gzipped = takes_gzip(asked);
     let bytes = if is_gzipped { asset.gzipped() } else { asset.text.as_bytes() };
@@ -233,7 +234,7 @@ fn serve(asset: Asset, is_current: bool, asked: &HeaderMap) -> Response {
     response
 }
 
-/// What a browser is told about a document.
+/// Adds the security and caching headers of an HTML response.
 fn protect(headers: &mut HeaderMap) {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
@@ -249,7 +250,7 @@ fn protect(headers: &mut HeaderMap) {
     headers.insert(name, HeaderValue::from_static("same-origin"));
 }
 
-/// A text as a value of a query.
+/// Percent-encodes a query value.
 fn encode(text: &str) -> String {
     let is_plain =
         |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'/' | b'-' | b'_' | b'.');

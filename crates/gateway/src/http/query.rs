@@ -1,16 +1,16 @@
-//! The part of a path behind the question mark.
+//! Parses query strings.
 
 use std::borrow::Cow;
 
 use crate::api::ApiError;
 use crate::parse::{self, quoted};
 
-/// The pairs of a query. What nobody asks for is ignored.
+/// The decoded pairs of a query string. Unknown parameters are ignored.
 #[derive(Debug)]
 pub(super) struct Query<'a>(Vec<(Cow<'a, str>, Cow<'a, str>)>);
 
 impl<'a> Query<'a> {
-    /// Splits and decodes; what cannot be decoded is an error wherever it stands.
+    /// Splits and decodes a query. Invalid encoding is an error even in an unknown parameter.
     pub(super) fn parse(text: &'a str) -> Result<Self, ApiError> {
         let pairs = text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -21,19 +21,19 @@ impl<'a> Query<'a> {
         pairs.collect::<Result<_, _>>().map(Self)
     }
 
-    /// The first value of this name; empty if there is none, as in Go.
+    /// Returns a parameter's first value, or an empty string if it is missing, as in Go.
     pub(super) fn text(&self, name: &str) -> &str {
         let found = self.0.iter().find(|(known, _)| known == name);
         found.map_or("", |(_, value)| value.as_ref())
     }
 
-    /// All values of this name.
+    /// Returns all values of a parameter.
     pub(super) fn texts(&self, name: &str) -> Vec<&str> {
         let found = self.0.iter().filter(|(known, _)| known == name);
         found.map(|(_, value)| value.as_ref()).collect()
     }
 
-    /// A number; `None` if there is none.
+    /// Parses an optional non-negative integer.
     pub(super) fn number(&self, name: &str) -> Result<Option<u64>, ApiError> {
         let text = self.text(name);
         if text.is_empty() {
@@ -46,7 +46,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// A boolean; false if there is none.
+    /// Parses a boolean, which is false by default.
     pub(super) fn boolean(&self, name: &str) -> Result<bool, ApiError> {
         let text = self.text(name);
         if text.is_empty() { Ok(false) } else { parse::boolean(name, text) }
@@ -57,7 +57,7 @@ fn undecodable(text: &str) -> ApiError {
     ApiError::field("query", "percent-encoded UTF-8", quoted(text))
 }
 
-/// Undoes percent-encoding, and `+` for a space.
+/// Decodes percent escapes, and `+` as a space.
 fn decode(text: &str) -> Option<Cow<'_, str>> {
     if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
         return Some(Cow::Borrowed(text));

@@ -1,4 +1,4 @@
-//! The queues of actions.
+//! Handlers for `/queues`.
 
 use axum::extract::Request;
 use axum::response::Response;

@@ -1,4 +1,4 @@
-//! The settings of the cluster.
+//! Handlers for `/meta/settings`.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -11,7 +11,7 @@ use super::{answer, body};
 use crate::api::{Api, ApiError, Caller};
 use crate::shape;
 
-/// The settings, and the names of unknown ones that a client wanted to change.
+/// The response to a change: all settings, and the unknown fields that were ignored.
 #[derive(Serialize)]
 struct Changed {
     #[serde(flatten)]

@@ -1,4 +1,4 @@
-//! Events as browsers read them: the text of one, the id of the last, and signs of life.
+//! Server-sent events: framing, resumption and heartbeats.
 
 use std::fmt::Display;
 use std::io::Write as _;
@@ -11,13 +11,13 @@ use serde::Serialize;
 
 use crate::api::ApiError;
 
-/// What a client says that it has seen last, when it comes back.
+/// The header in which a reconnecting client sends the id of its last event.
 const LAST_EVENT_ID: &str = "last-event-id";
 
-/// A comment, which no reader hears of.
+/// A comment line, which clients ignore.
 const HEARTBEAT: &[u8] = b": still here\n\n";
 
-/// Appends an event. Its data is JSON, which has no line feed of its own.
+/// Appends an event. Compact JSON contains no newline, so the data fits on one line.
 pub(super) fn put(
     bytes: &mut Vec<u8>,
     id: Option<&dyn Display>,
@@ -33,18 +33,18 @@ pub(super) fn put(
     bytes.extend_from_slice(b"\n\n");
 }
 
-/// The id that the client has seen last; empty if it has seen none.
+/// Returns the `Last-Event-ID` header, or an empty string if it is missing.
 pub(super) fn last_id(headers: &HeaderMap) -> Result<&str, ApiError> {
     let Some(value) = headers.get(LAST_EVENT_ID) else { return Ok("") };
     value.to_str().map_err(|_| wrong_id("non-ASCII bytes"))
 }
 
-/// The refusal of an id that was never given.
+/// Builds the error for an invalid event id.
 pub(super) fn wrong_id(got: &str) -> ApiError {
     ApiError::field("Last-Event-ID", "the id of an event of this stream", got)
 }
 
-/// The same pieces, and a comment whenever none has come for a while.
+/// Inserts a heartbeat comment whenever the stream has been silent for `interval`.
 pub(super) fn with_heartbeat<S>(
     pieces: S,
     interval: Duration,

@@ -1,4 +1,4 @@
-//! The one table of how a "no" looks over HTTP.
+//! Maps API errors to HTTP responses.
 
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
@@ -42,7 +42,7 @@ const fn status(error: &ApiError) -> StatusCode {
     }
 }
 
-/// The error shape of the v0 API.
+/// The error body of the v0 API.
 #[derive(Serialize)]
 struct Errors {
     errors: [Shape; 1],
@@ -55,7 +55,7 @@ struct Shape {
     detail: Detail,
 }
 
-/// An object of texts, or null if there is nothing to say.
+/// Serializes as an object of strings, or as null if it is empty.
 struct Detail(Vec<(&'static str, String)>);
 
 impl Serialize for Detail {
@@ -67,13 +67,13 @@ impl Serialize for Detail {
     }
 }
 
-/// The body of the answer that says this "no".
+/// Returns the response body for an error.
 pub(super) fn shape(error: &ApiError) -> impl Serialize {
     let message = error.to_string();
     Errors { errors: [Shape { code: error.code(), message, detail: Detail(error.detail()) }] }
 }
 
-/// All bytes of the answer that says this "no" to who may have no connection.
+/// Renders an error as a raw HTTP/1.1 response, for a connection that is being refused.
 pub(super) fn last_answer(error: &ApiError) -> Vec<u8> {
     let body = answer::text(&shape(error));
     let head = format!(
@@ -86,7 +86,7 @@ pub(super) fn last_answer(error: &ApiError) -> Vec<u8> {
     [head.into_bytes(), body].concat()
 }
 
-/// The answer that says this "no".
+/// Converts an error to a response.
 pub(super) fn response(error: &ApiError) -> Response {
     let mut response = answer::json(status(error), &shape(error));
     if error.is_passing() {
@@ -94,7 +94,7 @@ pub(super) fn response(error: &ApiError) -> Response {
         response.headers_mut().insert(header::RETRY_AFTER, seconds);
     }
     if let ApiError::NotAuthenticated(_) = error {
-        // Old clients speak Basic, and only once they are asked for it.
+        // Old clients use Basic, and send it only after a challenge.
         let ways = [r#"Basic realm="stint", charset="UTF-8""#, r#"Bearer realm="stint""#];
         for way in ways.map(HeaderValue::from_static) {
             response.headers_mut().append(header::WWW_AUTHENTICATE, way);

@@ -1,4 +1,4 @@
-//! Instants as RFC 3339 texts. The one place of the gateway that knows a calendar.
+//! Parses RFC 3339 timestamps in requests.
 
 use chrono::DateTime;
 use stint_core::Timestamp;
@@ -6,10 +6,10 @@ use stint_core::Timestamp;
 use crate::api::ApiError;
 use crate::parse::quoted;
 
-/// The time that nobody set, as strictly typed clients in Go send it: their type has no empty value.
+/// Go's zero time, which strictly typed clients send for an unset time.
 const GO_ZERO: &str = "0001-01-01T00:00:00Z";
 
-/// An instant with any offset; empty is none. Fractions below a millisecond are cut off.
+/// Parses a time with any offset, truncating it to milliseconds. An empty string means unset.
 pub(super) fn parse(field: &str, text: &str) -> Result<Option<Timestamp>, ApiError> {
     if text.is_empty() || text == GO_ZERO {
         return Ok(None);
@@ -38,11 +38,7 @@ mod tests {
             assert_eq!(parse("t", text), Ok(Some(Timestamp::from_ms(ms))), "{text}");
         }
         assert_eq!(parse("t", ""), Ok(None));
-        assert_eq!(
-            parse("t", "0001-01-01T00:00:00Z"),
-            Ok(None),
-            "what Go's zero time is written as"
-        );
+        assert_eq!(parse("t", "0001-01-01T00:00:00Z"), Ok(None), "Go's zero time");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Who may call.
+//! Handlers for `/tokens`, `/caller` and `/auth/token`.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -21,7 +21,7 @@ pub(super) fn caller(caller: &Caller) -> Response {
     answer::json(StatusCode::OK, &shape::who_calls(caller.who()))
 }
 
-/// Where clients of v0 exchange a user and a password for a token, which here is that password.
+/// The path at which v0 clients exchange a user and password for a token. Here the password is the token.
 pub(super) const EXCHANGE_PATH: &str = "/auth/token";
 
 pub(super) async fn exchange(headers: HeaderMap) -> Response {
@@ -29,7 +29,7 @@ pub(super) async fn exchange(headers: HeaderMap) -> Response {
     not_kept(answer::json(StatusCode::OK, &json!({"token": token})))
 }
 
-/// An answer that nobody on the way may keep (RFC 9111, 5.2.2.5).
+/// Marks a response as not cacheable (RFC 9111, 5.2.2.5).
 fn not_kept(mut answer: Response) -> Response {
     answer.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     answer

@@ -1,4 +1,4 @@
-//! What happens in the cluster, a JSON object a line or as events.
+//! Serves a watch as newline-delimited JSON or as server-sent events.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::limits::HEARTBEAT_INTERVAL;
 use crate::parse::{first_index, quoted};
 use crate::shape;
 
-/// Answers with all that happens. An error after the beginning is the last that is sent.
+/// Handles `GET /watch`. An error after the response has started is sent as the last message.
 pub(super) async fn get(
     api: &Arc<Api>,
     caller: &Caller,
@@ -41,7 +41,7 @@ pub(super) async fn get(
     })
 }
 
-/// From where to go on after the event of this id.
+/// Builds the query that resumes after the event with this id.
 fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
     let wrong = || sse::wrong_id(&quoted(id));
     let parsed = match id.split_once('.') {
@@ -85,7 +85,7 @@ fn put(bytes: &mut Vec<u8>, message: &Message, kind: Kind) {
         Kind::Json => put_line(bytes, &shape),
         Kind::Events => {
             let Position { index, number } = message.place;
-            // Of an entry that is not complete yet the number says what has been seen of it.
+            // If more events of the entry follow, the id must include the event's number.
             let is_complete = message.next > index;
             let id = if is_complete { index.to_string() } else { format!("{index}.{number}") };
             sse::put(bytes, Some(&id), message.kind, &shape);
@@ -102,7 +102,7 @@ fn put_error(bytes: &mut Vec<u8>, error: &ApiError, kind: Kind) {
 
 fn put_line(bytes: &mut Vec<u8>, value: &impl serde::Serialize) {
     serde_json::to_writer(&mut *bytes, value)
-        .expect("the shapes of the API have texts for names, and writing to memory does not fail");
+        .expect("API types have string keys, and writing to memory cannot fail");
     bytes.push(b'\n');
 }
 

@@ -1,4 +1,4 @@
-//! What a request says of its sender: the header `authorization`, the same by both protocols.
+//! Parses the `authorization` header, which is the same for HTTP and gRPC.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -8,30 +8,30 @@ use stint_core::TokenHash;
 
 use crate::identity::{Secret, run_token_hash};
 
-/// Who somebody says to be, and the token that is to prove it.
+/// The unverified credentials of a request.
 #[derive(Debug)]
 pub(crate) struct Credentials {
-    /// The user, where the way in which it is said has one.
+    /// The user name. Only Basic authentication has one.
     pub(crate) user: Option<String>,
     pub(crate) token: Sent,
 }
 
-/// What was sent as a token, of which no more than the hash is kept.
+/// A token that a client presented. Only its hash is kept.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Sent {
-    /// A user's, and the same as it is known where its file was hashed.
+    /// A user token: its hash, and the hash of a file that contains it (see [`Secret::hash_of_file`]).
     User(TokenHash, TokenHash),
-    /// That of a run of a job.
+    /// A run token.
     Run(TokenHash),
 }
 
 impl Sent {
-    /// The token of a user.
+    /// Hashes a user token.
     pub(crate) fn of(secret: &Secret) -> Self {
         Self::User(secret.hash(), secret.hash_of_file())
     }
 
-    /// Reads the text of one; `None` if it is none.
+    /// Parses a run token or a user token.
     fn parse(text: &str) -> Option<Self> {
         let of_user = || Secret::parse(text).map(|secret| Self::of(&secret));
         run_token_hash(text).map(Self::Run).or_else(of_user)
@@ -39,21 +39,21 @@ impl Sent {
 }
 
 impl Credentials {
-    /// Whether these are none that a browser sends by itself: once it has sent a name and a password to a
-    /// host, it does so for pages of elsewhere too, and a page may put them into an address.
+    /// Returns whether the request has a bearer token, which browsers never send automatically. They do
+    /// resend Basic credentials, even for other sites' pages, and a page can embed those in a URL.
     pub(crate) fn are_of_program(headers: &HeaderMap) -> bool {
         let value = headers.get(header::AUTHORIZATION).map_or(&b""[..], HeaderValue::as_bytes);
         value.get(..7).is_some_and(|way| way.eq_ignore_ascii_case(b"bearer "))
     }
 
-    /// `Bearer TOKEN`, or `Basic` with the user and the token (RFC 6750, RFC 7617). Anything else,
-    /// and more than one, is nobody.
+    /// Parses `Bearer TOKEN` (RFC 6750) or `Basic` with a user and token (RFC 7617). Returns `None` for
+    /// anything else, including a repeated header.
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         let (user, token) = Self::texts(headers)?;
         Some(Self { user, token: Sent::parse(&token)? })
     }
 
-    /// The same as it was sent: the user, if one is said, and what stands for the token.
+    /// Returns the optional user name and the token as they were sent.
     pub(crate) fn texts(headers: &HeaderMap) -> Option<(Option<String>, String)> {
         let mut values = headers.get_all(header::AUTHORIZATION).iter();
         let (value, more) = (values.next()?, values.next());
@@ -75,7 +75,7 @@ impl Credentials {
 mod tests {
     use super::*;
 
-    /// The user, `-` if only a token is said; `None` if it is nobody.
+    /// Returns the parsed user, `-` for a token without a user, or `None` for invalid credentials.
     fn user(values: &[&str]) -> Option<String> {
         let mut headers = HeaderMap::new();
         for value in values {
@@ -106,6 +106,6 @@ mod tests {
             assert_eq!(user(&[value]), None, "{value}");
         }
         assert_eq!(user(&[]), None);
-        assert_eq!(user(&[&bearer, &ann]), None, "two are one too many");
+        assert_eq!(user(&[&bearer, &ann]), None, "a repeated header");
     }
 }

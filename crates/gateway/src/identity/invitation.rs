@@ -1,23 +1,22 @@
-//! The text of an invitation: all that a new replica needs to be taken in by a cluster.
+//! The text form of an invitation, which holds everything needed to join a cluster.
 
 use stint_core::WorkerId;
 
 use crate::identity::Secret;
 
-/// What a new replica is told: a secret that is good once, which cluster it is, and where its members
-/// are reached by their peers.
+/// An invitation for a new replica or remote worker: a secret, the cluster's id and its members' addresses.
 #[derive(Debug, Clone)]
 pub struct Invitation {
-    /// The secret.
+    /// The secret that authorizes joining.
     pub secret: Secret,
     /// The cluster's id.
     pub cluster: [u8; 16],
-    /// The members, and where peers reach them.
+    /// The id and address of each member.
     pub peers: Vec<(WorkerId, String)>,
 }
 
 impl Invitation {
-    /// The text, which whoever has it can join with. Not `Display`, so that it is never written by
+    /// Returns the text, which is a credential. It is not a `Display` impl, so that it cannot be logged by
     /// accident.
     pub fn reveal(&self) -> String {
         let peers: Vec<_> = self.peers.iter().map(|(id, at)| format!("{id}={at}")).collect();
@@ -25,7 +24,7 @@ impl Invitation {
         format!("{}/{cluster:032x}/{}", self.secret.reveal(), peers.join(","))
     }
 
-    /// Reads the text of one, and says what is wrong with it if it is none.
+    /// Parses an invitation. The error describes what is malformed.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let parts: Vec<&str> = text.trim().split('/').collect();
         let [secret, cluster, peers] = parts[..] else {

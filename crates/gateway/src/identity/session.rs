@@ -1,10 +1,8 @@
-//! The session of a browser: a cookie that holds the token with which somebody has signed in, and what
-//! keeps other pages from using it.
+//! Browser sessions: a cookie that holds the user's token, and protection against cross-site request forgery.
 //!
-//! Whoever has a cookie sends it without knowing, and so may be made to (cross-site request forgery). A
-//! cookie therefore counts only where the browser says that the request comes from a page of this very
-//! address, or, for what changes nothing, that the user has typed it; and a change also needs a header
-//! that no page of elsewhere can send without being asked first.
+//! A browser sends cookies automatically, so another site can make it send them. The cookie is therefore
+//! accepted only if the browser reports a same-origin request or, for reads, direct navigation by the user.
+//! Writes also need a custom header, which another site cannot send without a preflight.
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
 
@@ -12,34 +10,34 @@ use crate::api_error::ApiError;
 use crate::identity::{Credentials, Secret, Sent};
 use crate::limits;
 
-/// The cookie where the connection is encrypted. Browsers take one with this prefix only over such a
-/// connection, for the host itself and the whole of it (RFC 6265bis, 4.1.3.2).
+/// The cookie name over TLS. Browsers accept this prefix only on a secure connection, and only for a cookie
+/// that is scoped to exactly this host (RFC 6265bis, 4.1.3.2).
 const ENCRYPTED_NAME: &str = "__Host-stint";
 
-/// The cookie on a plain connection.
+/// The cookie name without TLS.
 const PLAIN_NAME: &str = "stint";
 
-/// What our own modules send with each change. A page of elsewhere that sent it would be asked for by a
-/// preflight, which does not allow it.
+/// The header that the web UI sends with every write. From another site it triggers a preflight, which
+/// rejects it.
 const PAGE_HEADER: HeaderName = HeaderName::from_static("x-stint-page");
 
 const SITE_HEADER: &str = "sec-fetch-site";
 
-/// From where a browser says that a request comes.
+/// The origin of a request, as the browser reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum From {
-    /// It says nothing: most likely it is no browser.
+    /// Not reported, so the client is probably not a browser.
     Unsaid,
-    /// A page of this address.
+    /// A page with the same origin.
     Own,
-    /// Nowhere: the user has typed the address, or opened a bookmark.
+    /// Direct navigation: the user typed the address or opened a bookmark.
     Typed,
-    /// A page of another address.
+    /// A page with another origin.
     Foreign,
 }
 
 impl From {
-    /// What the headers say. Scripts of a page can write neither of the two.
+    /// Reads `Sec-Fetch-Site` or `Origin`. Page scripts cannot set either header.
     pub(crate) fn of<B>(request: &Request<B>) -> Self {
         let headers = request.headers();
         if let Some(site) = headers.get(SITE_HEADER) {
@@ -49,7 +47,7 @@ impl From {
                 _ => Self::Foreign,
             };
         }
-        // Older browsers, and all of them on a plain connection to other machines.
+        // Older browsers send only `Origin`, as do all browsers over plain HTTP to a remote host.
         let Some(origin) = headers.get(header::ORIGIN) else { return Self::Unsaid };
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
         let host = request.uri().authority().map(http::uri::Authority::as_str).or(host);
@@ -61,9 +59,9 @@ impl From {
     }
 }
 
-/// Whether no browser can have sent this, and so no page of elsewhere can have made one send it. Browsers
-/// say where a request comes from, old ones not always, but each says its name and what its user reads;
-/// and none sends a token by itself.
+/// Returns whether the request cannot have been forged through a browser: it has none of the typical browser
+/// headers, or it has a bearer token. Old browsers do not always report the origin, but all send `User-Agent`
+/// and `Accept-Language`.
 pub(crate) fn is_of_program(headers: &HeaderMap) -> bool {
     let of_browsers = [
         HeaderName::from_static(SITE_HEADER),
@@ -77,12 +75,12 @@ pub(crate) fn is_of_program(headers: &HeaderMap) -> bool {
     !is_browser || Credentials::are_of_program(headers)
 }
 
-/// Whether a method changes nothing.
+/// Returns whether a method is read-only.
 pub(crate) fn is_safe(method: &Method) -> bool {
     [Method::GET, Method::HEAD, Method::OPTIONS].contains(method)
 }
 
-/// Cookies of this replica.
+/// Reads and writes this replica's session cookie.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Session {
     pub(crate) is_encrypted: bool,
@@ -93,7 +91,8 @@ impl Session {
         if self.is_encrypted { ENCRYPTED_NAME } else { PLAIN_NAME }
     }
 
-    /// What the cookie says of its sender, if there is one and nothing else says it.
+    /// Returns the credentials in the cookie, unless the request has an `Authorization` header. Fails for a
+    /// request that may be forged.
     pub(crate) fn credentials<B>(
         self,
         request: &Request<B>,
@@ -105,7 +104,7 @@ impl Session {
         let is_safe = is_safe(request.method());
         let is_ours = match From::of(request) {
             From::Own => true,
-            // A browser says nothing only where nothing is changed.
+            // Browsers always report the origin of a write.
             From::Typed | From::Unsaid => is_safe,
             From::Foreign => false,
         };
@@ -119,8 +118,8 @@ impl Session {
         Ok(Some(Credentials { user: None, token: Sent::of(&secret) }))
     }
 
-    /// The same for a document, which a link of elsewhere may lead to: it says nothing but who has signed
-    /// in, and no page of elsewhere can read it.
+    /// Returns the cookie's credentials for an HTML page, without the origin check, so that links from other
+    /// sites work. The page reveals only who is signed in, and other sites cannot read it.
     pub(crate) fn of_document(self, headers: &HeaderMap) -> Option<Credentials> {
         let secret = self.secret(headers)?;
         Some(Credentials { user: None, token: Sent::of(&secret) })
@@ -134,12 +133,12 @@ impl Session {
         found.and_then(|(_, value)| Secret::parse(value))
     }
 
-    /// The header that begins a session.
+    /// Returns the `Set-Cookie` value that starts a session.
     pub(crate) fn begin(self, secret: &Secret) -> HeaderValue {
         self.cookie(&secret.reveal(), limits::SESSION_AGE.as_secs())
     }
 
-    /// The header that ends it.
+    /// Returns the `Set-Cookie` value that ends a session.
     pub(crate) fn end(self) -> HeaderValue {
         self.cookie("", 0)
     }
@@ -149,8 +148,7 @@ impl Session {
         let secure = if self.is_encrypted { "; Secure" } else { "" };
         let text =
             format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
-        let mut header =
-            HeaderValue::try_from(text).expect("letters, digits and signs are a header value");
+        let mut header = HeaderValue::try_from(text).expect("the cookie is printable ASCII");
         header.set_sensitive(true);
         header
     }

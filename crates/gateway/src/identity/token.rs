@@ -1,4 +1,4 @@
-//! The text of a token: what a user keeps secret, and what the cluster keeps of it.
+//! Token secrets, their text form and their hashes.
 
 use std::fmt;
 
@@ -7,48 +7,48 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use sha2::{Digest as _, Sha256};
 use stint_core::{RUN_TOKEN_PREFIX, TokenHash};
 
-/// The secret of a token: 256 random bits. The cluster keeps its SHA-256 and nothing else; so many
-/// random bits need no slow hash and no salt, since nobody can try them all.
+/// A token's secret: 256 random bits. The cluster stores only its SHA-256. With this much entropy, no salt or
+/// slow hash is needed.
 #[derive(Clone, Copy)]
 pub struct Secret([u8; 32]);
 
 impl Secret {
-    /// How the text of each begins, so that people and scanners know one when they see one.
+    /// The prefix of every token, so that people and secret scanners can recognize one.
     pub const PREFIX: &str = "stint_";
 
-    /// Draws a new one from the randomness of the operating system.
+    /// Generates a secret with the operating system's random number generator.
     pub fn draw() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 32];
         getrandom::fill(&mut bytes)?;
         Ok(Self(bytes))
     }
 
-    /// Reads the text of one, which has one spelling; `None` if it is none.
+    /// Parses a token. Only the canonical encoding is accepted.
     pub fn parse(text: &str) -> Option<Self> {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text.strip_prefix(Self::PREFIX)?).ok()?;
         bytes.try_into().ok().map(Self)
     }
 
-    /// The text, which whoever has it can call with. Not `Display`, so that it is never written by
+    /// Returns the text, which is a credential. It is not a `Display` impl, so that it cannot be logged by
     /// accident.
     pub fn reveal(&self) -> String {
         format!("{}{}", Self::PREFIX, BASE64_URL_SAFE_NO_PAD.encode(self.0))
     }
 
-    /// What the cluster keeps: the SHA-256 of the text.
+    /// Returns the SHA-256 of the text, which is what the cluster stores.
     pub fn hash(&self) -> TokenHash {
         TokenHash(Sha256::digest(self.reveal()).into())
     }
 
-    /// What the cluster may keep instead where an operator has hashed the file of a token, `sha256sum FILE`,
-    /// and with it the line feed at its end.
+    /// Returns the SHA-256 of the text plus a newline. The cluster stores this instead if an operator hashed
+    /// the token's file with `sha256sum FILE`.
     pub(crate) fn hash_of_file(&self) -> TokenHash {
         TokenHash(Sha256::digest(self.reveal() + "\n").into())
     }
 }
 
-/// What the cluster keeps of the token of a run, which its worker has drawn: the SHA-256 of the text,
-/// which has one spelling; `None` if it is none.
+/// Returns the SHA-256 of a run token, which a worker generates. Returns `None` unless the text is a run
+/// token in canonical form.
 pub(crate) fn run_token_hash(text: &str) -> Option<TokenHash> {
     let digits = text.strip_prefix(RUN_TOKEN_PREFIX)?.as_bytes();
     let is_one = digits.len() == RUN_TOKEN_DIGITS
@@ -56,7 +56,7 @@ pub(crate) fn run_token_hash(text: &str) -> Option<TokenHash> {
     is_one.then(|| TokenHash(Sha256::digest(text).into()))
 }
 
-/// 256 random bits, four to a digit.
+/// 256 random bits in hexadecimal.
 const RUN_TOKEN_DIGITS: usize = 64;
 
 impl fmt::Debug for Secret {
@@ -109,7 +109,7 @@ mod tests {
             format!("{good}="),
             format!("{good}A"),
             good.get(..good.len() - 1).unwrap().to_owned(),
-            // The last letter has two bits that say nothing, and have to be zero.
+            // The last character has two unused bits, which must be zero.
             format!("stint_{}9", "_".repeat(42)),
         ] {
             assert!(Secret::parse(&text).is_none(), "{text}");

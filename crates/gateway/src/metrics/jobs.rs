@@ -1,4 +1,4 @@
-//! What becomes of jobs, by action: counted from the events of the log.
+//! Per-action job counters, updated from log events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,43 +11,42 @@ use stint_measure::Times;
 use crate::limits::METRICS_ACTIONS_MAX;
 use crate::reason;
 
-/// The actions beyond the bound.
+/// The label shared by actions beyond the limit.
 pub(super) const OTHER: &str = "other";
 
-/// All actions that have been heard of, up to a bound.
+/// The counters of all actions seen so far, up to a limit.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
     pub(super) by_action: BTreeMap<String, OfAction>,
-    /// Jobs that retention has removed from the history.
+    /// The number of jobs that retention has removed from history.
     pub(super) compacted: u64,
-    /// How often the log was faster than the counting, so that some of it is not in the numbers.
+    /// How often the event stream fell behind the log, so that some events were not counted.
     pub(super) missed: u64,
 }
 
-/// The jobs of one action.
+/// The counters of one action.
 #[derive(Debug)]
 pub(super) struct OfAction {
     pub(super) submitted: u64,
     pub(super) retried: u64,
-    /// By status.
+    /// Finished jobs by status.
     pub(super) ended: BTreeMap<&'static str, u64>,
-    /// Of these, those that have failed and that nothing retries.
+    /// Jobs that failed and will not be retried.
     pub(super) failed: u64,
     pub(super) claimed: u64,
-    /// By how they ended.
+    /// Finished runs by outcome.
     pub(super) runs: BTreeMap<&'static str, u64>,
     pub(super) lines: u64,
-    /// From when a job was due to its first claim.
+    /// The time from a job becoming due to its first claim.
     pub(super) waits: Times,
-    /// From a claim to the end of the run.
+    /// The time from the claim to the end of a run.
     pub(super) run_times: Times,
-    /// What became of the ticks of the action's cron.
     pub(super) ticks: Ticks,
 }
 
 impl Default for OfAction {
-    /// What is usual is counted from nothing on: a number that appears with its first job is no change to
-    /// whoever watches it.
+    /// Starts the common statuses at zero. Prometheus sees no increase in a series that first appears with
+    /// the value 1.
     fn default() -> Self {
         let usual = [Status::Done, Status::Error, Status::Cancel];
         Self {
@@ -65,31 +64,30 @@ impl Default for OfAction {
     }
 }
 
-/// What became of ticks.
+/// The outcomes of an action's cron ticks.
 #[derive(Debug, Default)]
 pub(super) struct Ticks {
-    /// How many became jobs.
     pub(super) fired: u64,
-    /// How many became none, by the reason.
+    /// Skipped ticks by reason.
     pub(super) skipped: BTreeMap<&'static str, u64>,
-    /// From when a tick was due to when its job was there.
+    /// The time from a tick to the creation of its job.
     pub(super) lateness: Times,
 }
 
 impl Jobs {
-    /// Under which name an action is counted.
+    /// Returns the label for an action: its name, or `other` beyond the limit.
     pub(super) fn name<'a>(&self, action: &'a str) -> &'a str {
         let has_room = self.by_action.len() < METRICS_ACTIONS_MAX;
         if has_room || self.by_action.contains_key(action) { action } else { OTHER }
     }
 
-    /// What was counted of an action, or of all that are beyond the bound.
+    /// Returns the counters for an action's label, creating them if necessary.
     pub(super) fn of(&mut self, action: &str) -> &mut OfAction {
         let name = self.name(action).to_owned();
         self.by_action.entry(name).or_default()
     }
 
-    /// Begins to count what can happen in this cluster.
+    /// Creates zeroed counters for all offered actions and all crons.
     pub(super) fn expect(&mut self, state: &State) {
         for action in state.workers().flat_map(|worker| worker.actions.keys()) {
             if self.by_action.len() < METRICS_ACTIONS_MAX && !self.by_action.contains_key(action) {
@@ -104,11 +102,12 @@ impl Jobs {
         }
     }
 
-    /// Counts one event, if it is for this replica to count. `counts` says of which workers runs are.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are nothing to it")]
+    /// Counts an event if this replica is responsible for it. `counts` selects the workers whose runs it
+    /// counts.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no counter")]
     pub(super) fn note(&mut self, event: &Event, counts: impl Fn(WorkerId) -> bool, leads: bool) {
         if let Some((job, (run, (at, end)))) = event.job().zip(event.ended_run()) {
-            // That of a dead worker has nobody else to count it than the leader.
+            // A dead worker's replica may be down, so the leader counts its lost runs.
             let is_ours = if *end == AttemptEnd::WorkerDead { leads } else { counts(run.worker) };
             if is_ours {
                 let of = self.of(&job.spec.action);
@@ -138,7 +137,7 @@ impl Jobs {
     fn submitted(&mut self, job: &Job) {
         let of = self.of(&job.spec.action);
         if job.retry_from != job.id {
-            // It has the tick of what it retries, but is late by its backoff.
+            // A retry inherits the original's tick, but its backoff is not cron lateness.
             of.retried += 1;
             return;
         }

@@ -1,4 +1,4 @@
-//! Families of numbers as a page in the text format of Prometheus.
+//! Encodes metric families in the Prometheus text format.
 
 use std::fmt;
 
@@ -8,13 +8,12 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use stint_measure::Distribution;
 
-/// How the page is to be read.
 pub(crate) const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
-/// All families: name, kind, and what it says.
+/// The name, type and help text of every family, one per line.
 const FAMILIES: &str = include_str!("families.txt");
 
-/// One family. It is on the page even if it has no numbers, so that whoever looks for it by name finds it.
+/// A metric family. It is listed even without samples, so that its name can be discovered.
 #[derive(Debug)]
 struct Family {
     name: &'static str,
@@ -26,21 +25,21 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 #[derive(Debug)]
 enum Numbers {
     Plain(Vec<(Labels, f64)>),
-    /// They are spread.
+    /// Histograms.
     Times(Vec<(Labels, Distribution)>),
 }
 
-/// All families of one scrape.
+/// The families of one scrape.
 #[derive(Debug, Default)]
 pub(super) struct Page(Vec<Family>);
 
 impl Page {
-    /// One number; none if it is not known.
+    /// Adds a family with one unlabeled sample, or with none if the value is unknown.
     pub(super) fn one(&mut self, name: &'static str, value: impl Into<Option<f64>>) {
         self.each(name, value.into().map(|value| (Labels::new(), value)));
     }
 
-    /// One for each value of a label.
+    /// Adds a family with one label.
     pub(super) fn by(
         &mut self,
         name: &'static str,
@@ -51,7 +50,7 @@ impl Page {
         self.each(name, numbers);
     }
 
-    /// Likewise by labels.
+    /// Adds a family with arbitrary labels.
     pub(super) fn each(
         &mut self,
         name: &'static str,
@@ -60,7 +59,7 @@ impl Page {
         self.0.push(Family { name, numbers: Numbers::Plain(numbers.into_iter().collect()) });
     }
 
-    /// How long something took, by labels.
+    /// Adds a histogram of durations.
     pub(super) fn times(
         &mut self,
         name: &'static str,
@@ -73,7 +72,7 @@ impl Page {
         let mut registry = Registry::default();
         registry.register_collector(Box::new(self));
         let mut text = String::new();
-        prometheus_text::encode(&mut text, &registry).expect("a String takes whatever is written");
+        prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
         text
     }
 }
@@ -88,7 +87,7 @@ impl Family {
     fn encode(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let mut lines = FAMILIES.lines().filter_map(|line| line.strip_prefix(self.name));
         let about = lines.find_map(|rest| rest.strip_prefix(' ')?.split_once(' '));
-        let (kind, help) = about.expect("each family is in the list");
+        let (kind, help) = about.expect("every family is listed in families.txt");
         let is_counter = kind == "counter";
         let kind = match &self.numbers {
             Numbers::Plain(_) if is_counter => MetricType::Counter,

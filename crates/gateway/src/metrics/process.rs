@@ -1,8 +1,8 @@
-//! This process, as the kernel sees it.
+//! Process metrics from `/proc`.
 
 use std::fs;
 
-/// What there is to know of it; parts that cannot be read are not shown.
+/// The resource use of this process. Values that cannot be read are `None`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Process {
     pub(super) cpu_seconds: Option<f64>,
@@ -15,11 +15,11 @@ pub(super) struct Process {
 impl Process {
     pub(super) fn read() -> Self {
         let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        // The name of the program is in parentheses, and may have blanks.
+        // The program name is in parentheses and may contain spaces.
         let fields: Vec<&str> =
             stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
         let field = |number: usize| {
-            // The manual counts from 1, and the first after the name is the third.
+            // proc(5) numbers the fields from 1, and the first after the name is field 3.
             fields.get(number - 3)?.parse::<f64>().ok()
         };
         let ticks =
@@ -39,7 +39,7 @@ impl Process {
     }
 }
 
-/// A count as Prometheus has numbers.
+/// Converts a count to the `f64` that Prometheus uses.
 pub(super) fn number(count: impl TryInto<u64>) -> f64 {
     let count = count.try_into().unwrap_or(u64::MAX);
     let (high, low) = (count >> 32, count & u64::from(u32::MAX));

@@ -1,4 +1,4 @@
-//! Requests by what they asked for and how they were answered, counted without a lock.
+//! Lock-free request counters by route and status code.
 
 use std::time::Duration;
 
@@ -6,33 +6,30 @@ use stint_measure::{Count, Times};
 
 use crate::operation::Operation;
 
-/// What a request asked for, as far as it is told apart.
+/// The `route` label of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// One of the API.
     Operation(Operation),
-    /// How this replica is.
+    /// A health probe.
     Probe,
-    /// Something else, or somebody who was not let in as far as to say what.
+    /// Any other path, or a request that was rejected before routing.
     Other,
 }
 
-/// How it was answered.
+/// The status of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Code {
-    /// The status of HTTP.
     Http(u16),
-    /// The code of gRPC.
     Grpc(tonic::Code),
 }
 
-/// The statuses that the gateway answers with; all others are counted together.
+/// The HTTP statuses with their own counter. The final 0 stands for all others.
 const STATUSES: [u16; 20] = [
     200, 201, 202, 204, 400, 401, 403, 404, 405, 406, 408, 409, 410, 413, 415, 429, 500, 503, 507,
     0,
 ];
 
-/// The codes of gRPC in the order of their numbers.
+/// The names of the gRPC codes, indexed by number.
 const CODES: [&str; 17] = [
     "OK",
     "CANCELLED",
@@ -53,7 +50,7 @@ const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-/// One route.
+/// The counters of one route.
 #[derive(Debug, Default)]
 struct OfRoute {
     statuses: [Count; STATUSES.len()],
@@ -61,7 +58,7 @@ struct OfRoute {
     times: Times,
 }
 
-/// All routes.
+/// The counters of all routes.
 #[derive(Debug)]
 pub(crate) struct Requests(Vec<(Route, OfRoute)>);
 
@@ -74,7 +71,7 @@ impl Default for Requests {
 }
 
 impl Requests {
-    /// An answer has begun, so long after its request came.
+    /// Records a response and the time until its headers were ready.
     pub(crate) fn note(&self, route: Route, code: Code, time: Duration) {
         let Some((_, of)) = self.0.iter().find(|(known, _)| *known == route) else { return };
         let count = match code {
@@ -90,7 +87,7 @@ impl Requests {
         of.times.note(time);
     }
 
-    /// Route, code and count of all that there were.
+    /// Returns the route, code and count of every non-zero counter.
     pub(super) fn counts(&self) -> Vec<(&'static str, String, u64)> {
         let mut all = Vec::new();
         for (route, of) in &self.0 {
@@ -105,7 +102,7 @@ impl Requests {
         all
     }
 
-    /// How long the routes took that somebody has asked for.
+    /// Returns the latency histograms of the routes that have had requests.
     pub(super) fn times(&self) -> Vec<(&'static str, stint_measure::Distribution)> {
         let all = self.0.iter().map(|(route, of)| (route.name(), of.times.read()));
         all.filter(|(_, times)| times.count > 0).collect()
@@ -113,7 +110,7 @@ impl Requests {
 }
 
 impl Code {
-    /// As it is known: `202`, `NOT_FOUND`.
+    /// Returns the code as a label, such as `202` or `NOT_FOUND`.
     pub(crate) fn text(self) -> String {
         match self {
             Self::Http(status) => status.to_string(),
@@ -124,7 +121,7 @@ impl Code {
         }
     }
 
-    /// Whether it says that the client asks for too much.
+    /// Returns whether the request was rejected by a limit.
     pub(crate) fn is_too_many(self) -> bool {
         match self {
             Self::Http(status) => status == http::StatusCode::TOO_MANY_REQUESTS.as_u16(),
@@ -132,7 +129,7 @@ impl Code {
         }
     }
 
-    /// Whether it says that this replica could not do what it should have done.
+    /// Returns whether the code is a server error.
     pub(crate) fn is_failure(self) -> bool {
         match self {
             Self::Http(status) => status >= 500,
@@ -147,7 +144,7 @@ impl Code {
 impl Route {
     pub(crate) fn name(self) -> &'static str {
         match self {
-            // The name of the method is that of the operation.
+            // An operation has the name of its gRPC method.
             Self::Operation(operation) => operation.grpc().1,
             Self::Probe => "probe",
             Self::Other => "other",

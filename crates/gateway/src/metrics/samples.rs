@@ -1,5 +1,5 @@
-//! What happened lately, in steps of half a minute, for pages that plot it: the bounded memory of one
-//! replica, from its start on.
+//! A bounded in-memory history of job activity in 30-second intervals, for charts. It begins when the replica
+//! starts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,26 +7,26 @@ use stint_core::{Event, QueueStatus, Timestamp};
 
 use crate::limits::SAMPLES_MAX;
 
-/// One step.
+/// The statistics of one interval.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sample {
-    /// Its end.
+    /// The end of the interval.
     pub(crate) at: Timestamp,
-    /// Jobs that were submitted within it.
+    /// Jobs submitted during the interval.
     pub(crate) submitted: u64,
-    /// Jobs that ended within it, by status.
+    /// Jobs finished during the interval, by status.
     pub(crate) ended: BTreeMap<&'static str, u64>,
-    /// Jobs that were due and not claimed at its end.
+    /// Jobs that were due but unclaimed at the end.
     pub(crate) due: u64,
-    /// Jobs that ran then.
+    /// Jobs that were running at the end.
     pub(crate) running: u64,
-    /// Jobs that were scheduled for later.
+    /// Jobs that were scheduled for later at the end.
     pub(crate) scheduled: u64,
-    /// For how many milliseconds the one had been due that had been due for longest.
+    /// How long the oldest due job had been waiting.
     pub(crate) oldest_due_ms: u64,
 }
 
-/// The latest steps, and the one that goes on.
+/// The completed samples and the one in progress.
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     all: VecDeque<Sample>,
@@ -34,9 +34,8 @@ pub(super) struct Samples {
 }
 
 impl Samples {
-    /// Counts an event.
     pub(super) fn note(&mut self, event: &Event) {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "all others are no job's begin or end")]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "only submissions and ends are sampled")]
         match event {
             Event::Submitted(_) => self.current.submitted += 1,
             Event::Ended(job) => {
@@ -46,7 +45,7 @@ impl Samples {
         }
     }
 
-    /// Ends the step with what the queues are now.
+    /// Completes the current sample with the state of the queues.
     pub(super) fn close(&mut self, at: Timestamp, queues: &[QueueStatus]) {
         let sum = |of: fn(&QueueStatus) -> usize| {
             u64::try_from(queues.iter().map(of).sum::<usize>()).unwrap_or(u64::MAX)
@@ -66,7 +65,7 @@ impl Samples {
         }
     }
 
-    /// The steps that ended later than this, oldest first.
+    /// Returns the samples that ended after `since`, oldest first.
     pub(super) fn since(&self, since: Option<Timestamp>) -> Vec<Sample> {
         let is_later = |sample: &&Sample| since.is_none_or(|since| sample.at > since);
         self.all.iter().filter(is_later).cloned().collect()

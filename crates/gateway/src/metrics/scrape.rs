@@ -1,4 +1,4 @@
-//! All that is on the page, read from where it is. What each number says stands in `families.txt`.
+//! Collects all metrics for a scrape. Their help texts are in `families.txt`.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::{Metrics, workers};
 use crate::VERSION;
 
 impl Metrics {
-    /// The page. What it costs does not depend on how many jobs there are.
+    /// Renders all metrics. The cost does not depend on the number of jobs.
     pub(crate) fn text(&self) -> String {
         let status = self.replica.status();
         let now = self.replica.now();
@@ -52,10 +52,10 @@ impl Metrics {
     }
 }
 
-/// The part of this replica in Raft.
+/// Adds this replica's Raft state.
 fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
     let flag = |is: bool| if is { 1.0 } else { 0.0 };
-    // Each member once in the cluster: as the leader knows it, and itself.
+    // Only the leader reports on other members, to avoid duplicate series.
     let leads = status.leader == Some(status.id);
     let lags = status.members.iter().filter_map(|member| {
         let lag = member.lag.filter(|_| leads && member.id != status.id)?;
@@ -78,7 +78,7 @@ fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
     page.by("stint_raft_member_reachable", "member", reachable);
 }
 
-/// The log of this replica, and what is proposed to it.
+/// Adds the metrics of the log and of proposals.
 fn log(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
     page.one("stint_log_last_index", number(status.last_log_index));
     page.one("stint_log_committed_index", number(status.committed_index));
@@ -90,7 +90,7 @@ fn log(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
     page.one("stint_proposals_failed", number(measures.proposals_failed));
 }
 
-/// What its disk and its memory have, and what is wrong with it.
+/// Adds disk and memory use, and the number of warnings.
 fn disk(page: &mut Page, status: &ClusterStatus) {
     let disk = status.disk;
     let own = status.members.iter().find(|member| member.id == status.id);
@@ -109,13 +109,13 @@ fn disk(page: &mut Page, status: &ClusterStatus) {
     page.by("stint_disk_file_bytes", "file", files);
 }
 
-/// The state of the cluster as this replica has applied it.
+/// Adds gauges of the applied cluster state.
 fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     let mut due: BTreeMap<String, (f64, f64)> =
         jobs.by_action.keys().map(|action| (action.clone(), (0.0, 0.0))).collect();
     for (action, count, since) in state.due_by_action() {
         let age = seconds_between(since, now);
-        // It is one of the counted from now on, and not sometimes there and sometimes not.
+        // Register the action, so that its series stay present when its queue is empty.
         jobs.of(action);
         let (sum, oldest) = due.entry(jobs.name(action).to_owned()).or_default();
         *sum += number(count);
@@ -130,7 +130,7 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     page.one("stint_crons", number(state.crons().len()));
 }
 
-/// What was counted of jobs.
+/// Adds the job counters.
 fn counted(page: &mut Page, jobs: &Jobs) {
     let all = || jobs.by_action.iter().map(|(action, of)| (("action", action.clone()), of));
     let count =
@@ -156,7 +156,7 @@ fn counted(page: &mut Page, jobs: &Jobs) {
     page.each("stint_output_lines", count(|all| all.lines));
     page.one("stint_jobs_compacted", number(jobs.compacted));
     page.one("stint_events_missed", number(jobs.missed));
-    // Only those of actions that have a cron, or had one.
+    // Only for actions that have or had a cron.
     let is_ticking = |all: &OfAction| all.ticks.fired > 0 || !all.ticks.skipped.is_empty();
     let fired = all().filter(|(_, all)| is_ticking(all));
     let fired = fired.map(|(label, all)| (vec![label], number(all.ticks.fired)));

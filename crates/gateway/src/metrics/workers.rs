@@ -1,5 +1,5 @@
-//! Gauges of workers. Nobody scrapes a machine, and a series for each would be thousands: replicas show the
-//! sums over all workers, and the details of their own.
+//! Worker gauges. Remote workers are not scraped, and there can be thousands, so each replica reports totals
+//! for all workers and details only for its own.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::scrape::seconds_between;
 use crate::limits::{METRICS_ACTIONS_MAX, METRICS_CAPACITIES_MAX, SHAPES_LOOKED_AT};
 use crate::offers::Offers;
 
-/// All workers together.
+/// Adds the totals over all workers.
 pub(super) fn all(page: &mut Page, state: &State) {
     let with = |status| state.workers().filter(move |worker| worker.status == status);
     let statuses = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
@@ -31,7 +31,7 @@ pub(super) fn all(page: &mut Page, state: &State) {
     page.by("stint_capacity_in_use", "name", sums(live().map(|worker| &worker.capacity_in_use)));
 }
 
-/// The work that none of them can do.
+/// Adds the jobs and actions that no worker can run.
 pub(super) fn lacking(page: &mut Page, state: &State, offers: &Offers) {
     let stuck = state.stuck(SHAPES_LOOKED_AT).into_iter().take(METRICS_ACTIONS_MAX);
     let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
@@ -39,7 +39,7 @@ pub(super) fn lacking(page: &mut Page, state: &State, offers: &Offers) {
     page.by("stint_action_unoffered", "action", unoffered.map(|action| (action, 1.0)));
 }
 
-/// The worker of this replica, while it lives.
+/// Adds the gauges of this replica's worker, if it is running.
 pub(super) fn own(page: &mut Page, state: &State, me: WorkerId, now: Timestamp) {
     let own = state.worker(me).filter(|worker| worker.status == WorkerStatus::Running);
     let own: Option<&Worker> = own.map(AsRef::as_ref);

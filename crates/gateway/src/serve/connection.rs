@@ -1,5 +1,5 @@
-//! One connection: HTTP/1.1 or HTTP/2 by prior knowledge, watched so that it cannot be held for
-//! nothing.
+//! Serves one connection, either HTTP/1.1 or HTTP/2 with prior knowledge, and closes it if it is idle or too
+//! slow.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -24,29 +24,30 @@ use crate::serve::inbound::LargeBody;
 use crate::serve::wire::Wire;
 use crate::stopping::stopped;
 
-/// What a connection is doing, as far as it matters for cutting it off.
+/// The activity of a connection, from which its timeouts are evaluated.
 #[derive(Debug)]
 pub(crate) struct Activity {
     peer: SocketAddr,
     opened: Instant,
-    /// Whether the other side has shown a worker's certificate.
+    /// Whether the peer presented a valid worker certificate.
     is_certified: bool,
     places: Arc<Connections>,
     place: Mutex<Connected>,
     followers: Arc<Semaphore>,
     requests: AtomicUsize,
-    /// Of these the streams of workers. A proxy may bring several, among other requests.
+    /// The number of `requests` that are worker streams. A proxy may multiplex several with other requests.
     workers: AtomicUsize,
     has_asked: AtomicBool,
-    /// Milliseconds from `opened` to the end of the last request.
+    /// When the last request ended, in milliseconds since `opened`.
     quiet_since: AtomicU64,
-    /// Milliseconds from `opened` to the first byte after that, and one; 0 while there is none.
+    /// When the first byte of the next request arrived, in milliseconds since `opened` plus one. 0 if none
+    /// has.
     head_since: AtomicU64,
     has_read: AtomicBool,
     is_http2: AtomicBool,
 }
 
-/// A request that is under way, until its answer is sent.
+/// A guard that counts a request as active until its response has been sent.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     activity: Arc<Activity>,
@@ -56,14 +57,14 @@ pub(crate) struct InFlight {
     is_worker: bool,
 }
 
-/// What becomes of a connection.
+/// The result of checking a connection's timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
-    /// It is used, or has not been idle for long.
+    /// The connection is in use or has been idle only briefly.
     Fine,
-    /// Nothing has been asked for a long time.
+    /// The idle timeout has expired.
     Idle,
-    /// The head of a request does not come to its end.
+    /// The timeout for a request's headers has expired.
     Slow,
 }
 
@@ -86,7 +87,6 @@ impl Activity {
         }
     }
 
-    /// Who is at the other end.
     pub(crate) const fn peer(&self) -> SocketAddr {
         self.peer
     }
@@ -95,12 +95,12 @@ impl Activity {
         self.is_certified
     }
 
-    /// The places of those who follow or watch by this connection.
+    /// Returns the connection's permits for log streams and watches.
     pub(crate) fn followers(&self) -> Arc<Semaphore> {
         Arc::clone(&self.followers)
     }
 
-    /// Whether several answers are still to come.
+    /// Returns whether more than one request is active.
     pub(crate) fn is_busy(&self) -> bool {
         self.requests.load(Ordering::Relaxed) > 1
     }
@@ -110,8 +110,9 @@ impl Activity {
         workers > 0 && workers >= self.requests.load(Ordering::Relaxed)
     }
 
-    /// Whether it is time to ask the client to move. Those that came together differ by their ports, and so
-    /// do not move together. HTTP/1.1 has no way to ask that cannot cross a request.
+    /// Returns whether to ask the client to reconnect. The peer's port provides jitter, so that connections
+    /// opened together do not reconnect together. This applies only to HTTP/2: closing an HTTP/1.1 connection
+    /// can race with a request.
     fn is_old(&self, age: Duration) -> bool {
         let extra = age / 256 * u32::from(self.peer.port() % 64);
         self.is_http2.load(Ordering::Relaxed)
@@ -119,8 +120,9 @@ impl Activity {
             && self.opened.elapsed() >= age.saturating_add(extra)
     }
 
-    /// Bytes go out. h2 resets a request whose `:authority` is no host before we see it, and has no option
-    /// to take it. So it is known only by the frame: `RST_STREAM` with `PROTOCOL_ERROR` (RFC 9113, 6.4).
+    /// Inspects outgoing bytes for a reset of the first request. h2 resets a request with an invalid
+    /// `:authority` before we see it, and has no option to accept it. The only trace is the frame:
+    /// `RST_STREAM` with `PROTOCOL_ERROR` (RFC 9113, 6.4).
     pub(crate) fn writes(&self, bytes: &[u8]) {
         let is_reset = |frame: &[u8]| matches!(frame, [0, 0, 4, 3, 0, _, _, _, _, 0, 0, 0, 1]);
         if !self.has_asked.load(Ordering::Relaxed) && bytes.windows(13).any(is_reset) {
@@ -132,25 +134,26 @@ impl Activity {
         u64::try_from(self.opened.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Bytes came in. The first ones of a connection say which HTTP it speaks.
+    /// Records incoming bytes. The first bytes of a connection identify the HTTP version.
     pub(crate) fn has_read(&self, bytes: &[u8]) {
         if !self.has_read.swap(true, Ordering::Relaxed) {
             self.is_http2.store(bytes.starts_with(b"PRI"), Ordering::Relaxed);
         }
         if self.requests.load(Ordering::Relaxed) == 0 && !self.is_http2.load(Ordering::Relaxed) {
             let now = self.elapsed_ms().saturating_add(1);
-            // Only the first byte of a head counts, so whoever was first is right.
+            // Only the first byte of a request starts the timer, so keep an existing value.
             let _first =
                 self.head_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
         }
     }
 
-    /// The head of a request is complete.
+    /// Starts tracking a request whose headers have arrived.
     pub(crate) fn begin(self: &Arc<Self>, request: Option<OwnedSemaphorePermit>) -> Arc<InFlight> {
         self.count(request, false)
     }
 
-    /// A worker was let in. Its stream has no place among requests, nor its connection among clients'.
+    /// Starts tracking an accepted worker stream. It does not count against the limits on client requests and
+    /// connections.
     pub(crate) fn begin_to_work(self: &Arc<Self>) -> Arc<InFlight> {
         if let Some(place) = self.places.of_worker() {
             *self.place.lock() = place;
@@ -194,30 +197,29 @@ impl Activity {
 }
 
 impl InFlight {
-    /// Its connection.
     pub(crate) fn activity(&self) -> &Activity {
         &self.activity
     }
 
-    /// Holds the right to a large body until the request is over.
+    /// Holds a large-body permit until the request ends.
     pub(crate) fn keep(&self, large_body: LargeBody) {
-        // A body turns large once, so the place is empty.
+        // A body becomes large at most once, so the cell is empty.
         let _unused = self.large_body.set(large_body);
     }
 
-    /// Who asks, as far as it is known: somebody without a token is an address.
+    /// Returns the admitted client, or the peer's address if the request has not been admitted.
     pub(crate) fn client(&self) -> Client {
         let stranger = || Client::new(None, self.activity.peer.ip());
         self.place.get().map_or_else(stranger, |place| place.client().clone())
     }
 
-    /// Holds a place among the requests of the client until the request is over, and pays for it.
+    /// Holds the client's concurrency permit until the request ends, and charges its rate limit.
     pub(crate) fn occupy(&self, place: Permit) -> Result<(), ApiError> {
-        // A request is admitted once, so there is none yet.
+        // A request is admitted only once, so the cell is empty.
         self.place.get_or_init(|| place).pay(Instant::now())
     }
 
-    /// Whether it is one of the client's own requests that are under way.
+    /// Returns whether the request holds one of its client's concurrency permits.
     pub(crate) fn has_place(&self) -> bool {
         self.place.get().is_some()
     }
@@ -233,7 +235,7 @@ impl Drop for InFlight {
     }
 }
 
-/// Serves a connection until it ends, is cut off, or the gateway stops and its requests are done.
+/// Serves a connection until it closes or times out, or until its requests finish after shutdown.
 pub(crate) async fn serve(
     stream: Socket,
     peer: SocketAddr,
@@ -246,12 +248,13 @@ pub(crate) async fn serve(
     let wire = Wire::new(stream, Arc::clone(&activity), config.write_timeout);
     let service = service_fn(|request| {
         let (frontend, activity) = (Arc::clone(&frontend), Arc::clone(&activity));
-        // A connection keeps the place of its last request; of one that follows it is then small.
+        // The connection keeps its last request's future allocated. Boxing keeps that small for long-lived
+        // streams.
         Box::pin(frontend.answer(activity, request))
     });
     let builder = builder();
     let mut connection = pin!(builder.serve_connection(TokioIo::new(wire), service));
-    // Half of the shortest limit: whatever is over its limit is seen within half as long again.
+    // Checking at half the shortest timeout detects any expiry within 1.5 times that timeout.
     let shortest = config.head_timeout.min(config.idle_timeout).min(config.connection_age);
     let period = (shortest / 2).max(Duration::from_millis(1));
     let mut look = pin!(tokio::time::sleep(period));
@@ -273,7 +276,7 @@ pub(crate) async fn serve(
             },
         }
         let pause = match (is_stopping, activity.has_only_workers()) {
-            // Their streams never end, and their leases run out while they stay.
+            // Worker streams never end by themselves, and their leases would expire if they stayed here.
             (true, true) => return,
             (true, false) => limits::STOPPING_LOOK_INTERVAL,
             (false, true) => config.idle_timeout,
@@ -287,8 +290,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// The bounds of both protocols. The timeouts for heads are ours: those of hyper cannot tell a
-/// slow head from a connection that is kept for later.
+/// Configures the limits of both HTTP versions. hyper's header timeout is disabled, because it cannot
+/// distinguish slow headers from an idle keep-alive connection.
 fn builder() -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().header_read_timeout(None).max_buf_size(limits::HEAD_BYTES_MAX);

@@ -1,11 +1,9 @@
-//! Which pages in browsers may read answers: those of the origins that an operator has listed, and
-//! none by default (CORS, of the Fetch standard).
+//! CORS (Fetch standard). Only the origins that an operator lists may read responses, and none by default.
 //!
-//! No cookie counts that a page of elsewhere sends, so nothing is allowed that would take
-//! `Allow-Credentials`; and there is no
-//! `*`: a list is short. It stands before the question who calls, which preflights cannot answer, and
-//! around the answer to it, so that a page can read why it was refused. That is why it is not one of
-//! the layers there are for routers, which also answer every `OPTIONS`.
+//! Cross-origin cookies are never accepted, so `Allow-Credentials` is not needed. `*` is not supported,
+//! because origins are easy to list. CORS runs before authentication, because preflights carry no token, and
+//! it also marks authentication errors so that a page can read them. The existing router layers do not fit
+//! that order, and they would answer every `OPTIONS` request.
 
 use std::fmt;
 use std::str::FromStr;
@@ -18,14 +16,14 @@ use thiserror::Error;
 use crate::limits;
 use crate::operation::Operation;
 
-/// What a page may send beyond what any page may.
+/// The request headers allowed in addition to the CORS-safelisted ones.
 const ALLOWED_HEADERS: &str =
     "authorization, content-type, idempotency-key, last-event-id, x-request-id";
 
-/// What a page may read beyond the body and what it may always read.
+/// The response headers exposed in addition to the CORS-safelisted ones.
 const EXPOSED_HEADERS: &str = "retry-after, www-authenticate, x-request-id";
 
-/// By what a preflight is answered, so that no cache gives one page the answer to another.
+/// The `Vary` header of a preflight, so that a cache does not serve it to another origin.
 const PREFLIGHT_VARY: &str =
     "origin, access-control-request-method, access-control-request-headers";
 
@@ -34,20 +32,20 @@ static METHODS: LazyLock<HeaderValue> = LazyLock::new(|| {
     let mut methods: Vec<_> = Operation::ALL.map(|operation| operation.http().0.to_string()).into();
     methods.sort();
     methods.dedup();
-    HeaderValue::try_from(methods.join(", ")).expect("names of methods are a header value")
+    HeaderValue::try_from(methods.join(", ")).expect("method names are valid in a header")
 });
 
-/// An origin as browsers write it: `https://host`, with a port if it is not the scheme's own.
+/// An origin as browsers serialize it: `https://host`, with a port unless it is the scheme's default.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Origin(HeaderValue);
 
-/// Why a text is no origin.
+/// The reason why a string is not a valid origin.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum BadOrigin {
-    /// All origins at once.
+    /// The string contains a wildcard.
     #[error("* would let any website read responses; list each origin instead")]
     All,
-    /// Something else.
+    /// The string is malformed or not in canonical form.
     #[error(
         "\"{0}\" is not an origin: write https://host or http://host in lower case, with :port unless it \
          is the default, and without a trailing slash"
@@ -70,7 +68,7 @@ impl FromStr for Origin {
         let host = uri.host().filter(|host| !host.is_empty()).ok_or_else(other)?;
         let port = uri.port_u16().filter(|port| *port != own_port);
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-        // There is one way to write it, since browsers and this are compared byte by byte.
+        // Require the canonical form, because origins are compared byte by byte.
         if text != format!("{scheme}://{host}{port}").to_ascii_lowercase() {
             return Err(other());
         }
@@ -84,7 +82,7 @@ impl fmt::Debug for Origin {
     }
 }
 
-/// The origins whose pages may read answers.
+/// The allowed origins.
 #[derive(Debug, Clone)]
 pub(crate) struct Cors(Arc<[Origin]>);
 
@@ -93,19 +91,19 @@ impl Cors {
         Self(origins)
     }
 
-    /// The origin of the page that asks, if it is one of ours.
+    /// Returns the request's origin if it is allowed.
     fn origin<'a>(&self, headers: &'a HeaderMap) -> Option<&'a HeaderValue> {
         let mut sent = headers.get_all(header::ORIGIN).iter();
         let origin = sent.next().filter(|_| sent.next().is_none())?;
         self.0.iter().any(|Origin(known)| known == origin).then_some(origin)
     }
 
-    /// Whether a request comes from a page of a listed origin.
+    /// Returns whether the request comes from an allowed origin.
     pub(crate) fn lists(&self, headers: &HeaderMap) -> bool {
         self.origin(headers).is_some()
     }
 
-    /// The answer to the question of a browser whether a page may ask, if it is one and may.
+    /// Returns the preflight response if the request is a preflight from an allowed origin.
     pub(crate) fn preflight<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let is_asked = *request.method() == Method::OPTIONS
             && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
@@ -124,17 +122,17 @@ impl Cors {
         Some(response)
     }
 
-    /// Who may read the answer to a request; `None` if no origin is listed, and nothing is to be said.
+    /// Returns the CORS headers for the response, or `None` if no origins are configured.
     pub(crate) fn readable_by(&self, asked: &HeaderMap) -> Option<Readable> {
         (!self.0.is_empty()).then(|| Readable(self.origin(asked).cloned()))
     }
 }
 
-/// Who may read an answer: pages of this origin, or none.
+/// The origin that may read a response, if any.
 pub(crate) struct Readable(Option<HeaderValue>);
 
 impl Readable {
-    /// Says it in the answer, and that it depends on who asks.
+    /// Adds the CORS headers and `Vary` to a response.
     pub(crate) fn mark(self, answer: &mut HeaderMap) {
         if !answer.contains_key(header::VARY) {
             answer.insert(header::VARY, HeaderValue::from_static("origin"));

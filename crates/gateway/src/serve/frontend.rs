@@ -1,4 +1,4 @@
-//! What every request passes, whichever protocol it takes: an id, a span, a permit, and a guard against panics.
+//! The middleware for both protocols: request ids, tracing, admission, authentication and panic recovery.
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
@@ -42,14 +42,14 @@ use crate::serve::protocol::Protocol;
 use crate::serve::workers::{self, Workers};
 use crate::{grpc, limits};
 
-/// Where a request stands in the trace of its client.
+/// The W3C trace context header.
 const TRACE_PARENT: &str = "traceparent";
 
-/// The call that comes by the ten thousand a second. Its span would take a twentieth of a leader's time, so it
-/// has one only where requests are logged, or once it has failed by this replica's fault.
+/// The hottest call, at tens of thousands a second. Its span would cost 5% of a leader's time, so it gets one
+/// only with debug logging or after an internal error.
 const SUBMIT_PATH: &str = "/stint.v0.Jobs/SubmitJob";
 
-/// Both protocols, and what is shared by all requests.
+/// The routers of both protocols, and the state that all requests share.
 pub(crate) struct Frontend {
     api: Arc<Api>,
     http: Router,
@@ -96,12 +96,11 @@ impl Frontend {
         &self.config
     }
 
-    /// The places for connections.
     pub(crate) fn connections(&self) -> Arc<Connections> {
         Arc::clone(&self.api.metrics.connections)
     }
 
-    /// The answer to a request. There always is one.
+    /// Handles one request. Errors become responses.
     pub(crate) async fn answer(
         self: Arc<Self>,
         activity: Arc<Activity>,
@@ -161,8 +160,8 @@ impl Frontend {
             });
         }
         if code.is_too_many() && in_flight.has_place() {
-            // It keeps its place meanwhile: who repeats what was refused, again and again, has all of
-            // his places full of that.
+            // The request keeps its permit during the delay, so a client that retries in a loop exhausts its
+            // own concurrency limit.
             tokio::time::sleep(self.refusals.delay(body_bytes)).await;
         }
         if protocol == Protocol::Grpc
@@ -178,7 +177,7 @@ impl Frontend {
         Ok(response.map(|body| Outbound { body, _in_flight: in_flight }))
     }
 
-    /// Hands the request to its protocol. A panic there is this request's alone.
+    /// Runs the request with its deadline. A panic fails only this request.
     async fn carry_out(
         &self,
         protocol: Protocol,
@@ -200,7 +199,7 @@ impl Frontend {
         if let Some(deadline) = deadline {
             request.extensions_mut().insert(deadline);
         }
-        // Pinned here, it is not copied into each future that wraps it.
+        // Pin the future here, so that it is not copied into each future that wraps it.
         let answer = pin!(self.pass(protocol, whence, request, in_flight));
         let answer = AssertUnwindSafe(answer).catch_unwind();
         if let Err(why) = failpoint!("gateway::frontend::request") {
@@ -223,8 +222,8 @@ impl Frontend {
 }
 
 impl Frontend {
-    /// Answers browsers that ask for the page or for permission themselves, and lets the others through
-    /// their protocol, if they may.
+    /// Routes a request. Preflights, workers, check URLs and the web UI are handled directly. All other
+    /// requests are authenticated and passed to their protocol's router.
     async fn pass(
         &self,
         protocol: Protocol,
@@ -250,7 +249,7 @@ impl Frontend {
         if let Some(preflight) = preflight {
             return preflight;
         }
-        // What is rare is boxed, or each request would carry the room for it.
+        // Box the rare paths, or their futures would enlarge that of every request.
         if is_worker {
             let answer = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
             return answer.unwrap_or_else(|error| protocol.refusal(&error));
@@ -273,7 +272,7 @@ impl Frontend {
                     Protocol::Http => self.http.clone(),
                     Protocol::Grpc => self.grpc.clone(),
                 };
-                // Reflection is asked by one message after the other, and is no such operation.
+                // Only API operations are buffered. Reflection has a streaming request.
                 let of_one_message = Operation::of_grpc(request.uri().path());
                 match (caller, of_one_message.filter(|_| protocol == Protocol::Grpc)) {
                     (Some(caller), Some(operation)) => {
@@ -291,9 +290,9 @@ impl Frontend {
         }
     }
 
-    /// What a request says of its sender. A browser says some of it without its user's knowledge, so a
-    /// page of elsewhere may neither use a session nor change anything, be it in an open cluster or with a
-    /// name and a password that the browser remembers.
+    /// Extracts the request's credentials and rejects cross-site forgery. A page of an unlisted origin may
+    /// not use the session cookie, and may not write at all: neither to an open cluster nor with Basic
+    /// credentials that the browser has cached.
     fn credentials(
         &self,
         protocol: Protocol,
@@ -318,9 +317,8 @@ impl Frontend {
         self.session.credentials(request)
     }
 
-    /// Who asks, for all but what anybody may ask, unless it is more than one client may. Whether
-    /// that user may is looked up here for gRPC, whose paths are the operations, and where the path
-    /// is known for HTTP.
+    /// Applies the per-client limits and authenticates the caller. Returns `None` for public paths. For gRPC
+    /// it also authorizes the operation; HTTP does that after routing.
     async fn admit(
         &self,
         protocol: Protocol,
@@ -332,8 +330,8 @@ impl Frontend {
         if protocol.is_probe(path) {
             return Ok(None);
         }
-        // Who is not known yet is counted by his address before the cluster is asked about him: to
-        // try out tokens is not free.
+        // Charge an unrecognized caller to its address before running a barrier for it, so that guessing
+        // tokens is rate limited.
         let known = self.api.recognize(&whence, credentials.as_ref());
         let client = Client::new(known.as_ref().and_then(Caller::user), whence.remote.ip());
         in_flight.occupy(self.clients.admit(client, Instant::now())?)?;
@@ -356,7 +354,7 @@ fn span(id: &str, method: &Method, path: &str) -> Span {
     tracing::info_span!("request", id, job = tracing::field::Empty, %method, path)
 }
 
-/// The body of an answer. The request is under way until it is sent.
+/// A response body that keeps its request active until it has been sent.
 pub(crate) struct Outbound {
     body: Body,
     _in_flight: Arc<InFlight>,
@@ -382,14 +380,12 @@ impl HttpBody for Outbound {
     }
 }
 
-/// Spreads answers that somebody asks for too much: of many that were refused at once, each comes back
-/// at its own time.
+/// Adds jitter to the delay of 429 responses, so that requests rejected together do not retry together.
 #[derive(Default)]
 struct Refusals(AtomicU64);
 
 impl Refusals {
-    /// Half to one and a half of [`limits::REFUSAL_DELAY`], or of that for a large body, in steps that are
-    /// far from each other.
+    /// Returns 0.5 to 1.5 times the mean delay for this body size. Consecutive results are far apart.
     fn delay(&self, body_bytes: u64) -> Duration {
         let is_small =
             usize::try_from(body_bytes).is_ok_and(|bytes| bytes <= limits::SMALL_BODY_BYTES_MAX);

@@ -1,4 +1,4 @@
-//! The listener, the tasks behind it, and their end.
+//! The client listener, its background tasks and their shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::serve::frontend::Frontend;
 use crate::stopping::stopped;
 use crate::{grpc, http, limits};
 
-/// The listener for clients. Dropping it closes it at once; [`Self::shutdown`] lets requests end.
+/// The running gateway. Dropping it stops it immediately, while [`Self::shutdown`] lets requests finish.
 pub struct Gateway {
     local_addr: SocketAddr,
     stop: watch::Sender<bool>,
@@ -36,8 +36,7 @@ impl std::fmt::Debug for Gateway {
 }
 
 impl Gateway {
-    /// Serves HTTP and gRPC on `listener`, encrypted by `tls`, or in plain text without it. To be
-    /// called within a Tokio runtime.
+    /// Serves HTTP and gRPC on `listener`, with TLS if `tls` is given. Must be called within a Tokio runtime.
     pub fn start(
         listener: impl Into<BoundListener>,
         replica: Replica,
@@ -69,19 +68,19 @@ impl Gateway {
         Ok(Self { local_addr, stop, api: of_gateway, tasks })
     }
 
-    /// Where it listens.
+    /// Returns the address that the gateway listens on.
     pub const fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// Says that this replica is not ready any more, and goes on: whoever balances load sends requests
-    /// elsewhere from now on, before there is nobody who takes them.
+    /// Fails readiness probes but keeps serving, so that load balancers can move traffic away before the
+    /// shutdown.
     pub fn leave(&self) {
         self.api.leave();
     }
 
-    /// Accepts no more connections, lets requests that are under way end for as long as
-    /// [`Config::shutdown_grace`], ends those that follow, and returns when all is closed.
+    /// Stops accepting connections, ends all streams, and gives active requests [`Config::shutdown_grace`] to
+    /// finish. Returns when all connections are closed.
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
         while let Some(outcome) = self.tasks.join_next().await {
@@ -92,7 +91,7 @@ impl Gateway {
     }
 }
 
-/// Accepts connections until the gateway stops, and then waits for those that there are.
+/// Accepts connections until the gateway stops, then drains them.
 async fn accept(
     listener: Listener,
     tls: Option<Server>,
@@ -115,7 +114,7 @@ async fn accept(
             Ok((stream, peer)) => match places.admit(room, peer.ip()) {
                 Ok(place) => {
                     let opened = open(stream, peer, tls.clone(), config.handshake_timeout);
-                    // A handshake takes kilobytes, which a connection that lasts should not keep.
+                    // Box the handshake, so that a long-lived connection does not keep its kilobytes.
                     let (opened, frontend) = (Box::pin(opened), Arc::clone(&frontend));
                     connections.spawn(serve(opened, peer, place, frontend, stopping.clone()));
                 }
@@ -124,7 +123,7 @@ async fn accept(
                         turn_away(&stream, &why);
                     }
                 }
-                // A handshake for nothing is what it wants.
+                // Do not spend a TLS handshake on a connection that is over the limit.
                 Err(_) => {}
             },
             Err(error) => {
@@ -138,7 +137,7 @@ async fn accept(
     drain(connections, config.shutdown_grace).await;
 }
 
-/// Serves a connection once it is open.
+/// Waits for the handshake, then serves the connection.
 async fn serve(
     opened: impl Future<Output = Option<Socket>>,
     peer: SocketAddr,
@@ -155,7 +154,7 @@ async fn serve(
     }
 }
 
-/// Does the handshake, if there is one to do. It counts as a connection while it lasts.
+/// Performs the TLS handshake, if any. The connection holds its slot meanwhile.
 async fn open(
     stream: Either<TcpStream, Box<dyn Carrier>>,
     peer: SocketAddr,
@@ -169,14 +168,15 @@ async fn open(
     tune(&stream);
     let Some(tls) = tls else { return Some(Socket::Left(Stream::Left(stream))) };
     let accepted = tls.accept(stream, timeout).await;
-    // Anyone can cause it as often as he likes, so it is not for the usual log.
+    // Any client can trigger this at will, so log it only at debug level.
     accepted
         .inspect_err(|why| tracing::debug!(%peer, %why, "TLS handshake failed"))
         .ok()
         .map(Socket::Left)
 }
 
-/// Small answers leave at once, and a peer that has vanished is noticed.
+/// Disables Nagle's algorithm so that small responses are sent at once, and enables keepalive to detect dead
+/// peers.
 fn tune(stream: &TcpStream) {
     let keepalive =
         TcpKeepalive::new().with_time(limits::PING_INTERVAL).with_interval(limits::PING_ANSWER_MAX);
@@ -198,8 +198,8 @@ async fn drain(mut connections: JoinSet<()>, grace: Duration) {
     }
 }
 
-/// Says why, to who speaks plain HTTP, and closes the connection. It is never waited for: who does
-/// not read the answer is only cut off.
+/// Writes an error to a refused plain-text connection. It never blocks, so a client that is not reading is
+/// simply disconnected.
 fn turn_away(stream: &TcpStream, why: &ApiError) {
     let answer = http::last_answer(why);
     if let Err(error) = stream.try_write(&answer) {

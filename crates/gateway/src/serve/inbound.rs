@@ -1,4 +1,4 @@
-//! The body of a request on its way in: bounded in time, and in how much of all bodies is held.
+//! Wraps request bodies with a timeout and a limit on concurrent large bodies.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,30 +17,31 @@ use crate::grpc;
 use crate::limits;
 use crate::serve::connection::InFlight;
 
-/// A body that ends in time, or in an error.
+/// A request body that fails if it does not arrive in time.
 pub(crate) struct Inbound {
     incoming: Incoming,
     timeout: Duration,
-    /// Made when the client is first waited for: most bodies come together with their head.
+    /// Created on the first wait, because most bodies arrive together with their headers.
     timer: Option<Pin<Box<Sleep>>>,
     bytes: usize,
-    /// Whether it has been looked at before.
+    /// Whether the body has been polled.
     is_begun: bool,
-    /// Whether it has room as a large one, or was refused it.
+    /// Whether a large-body permit has been requested, successfully or not.
     is_large: bool,
     large_bodies: Arc<Shares>,
     in_flight: Arc<InFlight>,
 }
 
-/// The right to hold a large body, for as long as its request is under way.
+/// A permit to hold a large body until its request ends.
 pub(crate) type LargeBody = Share;
 
-/// Why a body did not come in whole. gRPC finds its status as the source.
+/// A failure to read a body. tonic finds the gRPC status in its source chain.
 #[derive(Debug, Error)]
 #[error("{message}")]
 pub(crate) struct InboundError {
     message: String,
-    /// It has the refusal as its own source. `None` if the connection broke, and then nobody reads the answer.
+    /// The status, whose own source is the `ApiError`. `None` if the connection broke, when no response can
+    /// be sent.
     #[source]
     status: Option<Box<Status>>,
 }
@@ -58,7 +59,7 @@ impl InboundError {
 }
 
 impl Inbound {
-    /// Reads `incoming` for at most `timeout` from the first look at it on.
+    /// Wraps `incoming`. The timeout starts when reading first has to wait.
     pub(crate) fn new(
         incoming: Incoming,
         timeout: Duration,
@@ -77,7 +78,7 @@ impl Inbound {
         }
     }
 
-    /// Asks for room before anything is read, if the client says that it sends a large body.
+    /// Takes a large-body permit before reading, if the declared length requires one.
     fn begin(&mut self) -> Result<(), InboundError> {
         if std::mem::replace(&mut self.is_begun, true) {
             return Ok(());
@@ -90,7 +91,7 @@ impl Inbound {
         self.take_room()
     }
 
-    /// Counts what came in, and asks for room when the body turns out to be a large one.
+    /// Counts received bytes, and takes a large-body permit once they exceed the threshold.
     fn count(&mut self, bytes: usize) -> Result<(), InboundError> {
         self.bytes = self.bytes.saturating_add(bytes);
         if self.is_large || self.bytes <= limits::SMALL_BODY_BYTES_MAX {

@@ -1,7 +1,7 @@
-//! The headers of every answer: which request it was, who answers, and who leads.
+//! The headers on every response: the request id, the responding replica and the leader.
 //!
-//! Replicas are named by id. The addresses that the cluster knows may not be those by which a client gets
-//! there, and a client should send its token nowhere but where it was told to.
+//! Replicas are identified by id, not address. The addresses that the cluster knows may be unreachable for
+//! the client, and a client should send its token only to addresses that it was configured with.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,13 +12,13 @@ use uuid::Uuid;
 
 use crate::limits;
 
-/// Names a request in answers and in logs.
+/// Identifies a request in responses and logs.
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
 const REPLICA: HeaderName = HeaderName::from_static("stint-replica");
 const LEADER: HeaderName = HeaderName::from_static("stint-leader");
 
-/// Puts them on answers.
+/// Adds these headers to responses.
 pub(super) struct Marks {
     replica: Replica,
     own: HeaderValue,
@@ -30,7 +30,7 @@ impl Marks {
         Self { own: name(replica.id()), replica, ids: RequestIds::new() }
     }
 
-    /// The id of the request with these headers.
+    /// Returns the id for a request with these headers.
     pub(super) fn id(&self, request: &HeaderMap) -> HeaderValue {
         self.ids.of(request)
     }
@@ -46,10 +46,10 @@ impl Marks {
 }
 
 fn name(id: WorkerId) -> HeaderValue {
-    HeaderValue::try_from(id.to_string()).expect("digits are a header value")
+    HeaderValue::try_from(id.to_string()).expect("hex digits are valid in a header")
 }
 
-/// Draws ids for requests that bring none: random for the process, counted for the request.
+/// Generates request ids from a random per-process prefix and a counter.
 struct RequestIds {
     prefix: String,
     next: AtomicU64,
@@ -62,15 +62,15 @@ impl RequestIds {
         Self { prefix, next: AtomicU64::new(1) }
     }
 
-    /// The client's own id if it is a sane token, else a new one.
+    /// Returns the client's own id if it is valid, otherwise a new one.
     fn of(&self, headers: &HeaderMap) -> HeaderValue {
         if let Some(id) = headers.get(REQUEST_ID).filter(|id| is_sane(id.as_bytes())) {
             return id.clone();
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let mut id = HeaderValue::try_from([&self.prefix, "-", &number.to_string()].concat())
-            .expect("digits and a hyphen are a header value");
-        // It never comes again: in the table of HTTP/2 it would only push out headers that do.
+            .expect("hex digits and a hyphen are valid in a header");
+        // The id never repeats, so keep it from evicting useful headers from the HPACK table.
         id.set_sensitive(true);
         id
     }

@@ -1,4 +1,4 @@
-//! Where HTTP and gRPC differ on the way in.
+//! The differences between HTTP and gRPC that the middleware needs.
 
 use axum::body::Body;
 use http::Response;
@@ -9,7 +9,7 @@ use crate::metrics::{Code, Route};
 use crate::operation::Operation;
 use crate::{grpc, http as rest};
 
-/// The two ways in.
+/// The protocol of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocol {
     Http,
@@ -17,7 +17,7 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    /// Whether a path asks how this replica is.
+    /// Returns whether the path is a health probe.
     pub(super) fn is_probe(self, path: &str) -> bool {
         match self {
             Self::Http => probes::is_probe(path),
@@ -25,7 +25,7 @@ impl Protocol {
         }
     }
 
-    /// Whether a path tells nothing that strangers should not know.
+    /// Returns whether the path needs no authentication.
     pub(super) fn is_public(self, path: &str) -> bool {
         match self {
             Self::Http => probes::is_public(path),
@@ -33,7 +33,8 @@ impl Protocol {
         }
     }
 
-    /// How a request and its answer are counted. What a stream of gRPC ends with is not known yet.
+    /// Returns the metric labels of a response. A gRPC stream counts as OK, because its final status is not
+    /// known yet.
     pub(super) fn sort(self, path: &str, response: &Response<Body>) -> (Route, Code) {
         let route = |operation: Option<Operation>| match operation {
             Some(operation) => Route::Operation(operation),

@@ -1,4 +1,4 @@
-//! The bytes of a connection: it notes when some come, and breaks off when none are taken.
+//! A socket wrapper that records reads and times out stalled writes.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -13,25 +13,24 @@ use tokio::time::Sleep;
 use crate::limits;
 use crate::serve::connection::Activity;
 
-/// A connection whose client must take what is there for it.
+/// A client socket with a write timeout.
 pub(crate) struct Wire {
     stream: Socket,
     activity: Arc<Activity>,
     write_timeout: Duration,
-    /// Runs while the client takes nothing.
+    /// Runs while a write is blocked.
     stalled: Option<Pin<Box<Sleep>>>,
-    /// Whether the next write has let others go first.
+    /// Whether the pending write has already yielded once.
     has_yielded: bool,
 }
 
 impl Wire {
-    /// Wraps an accepted connection.
     pub(crate) fn new(stream: Socket, activity: Arc<Activity>, write_timeout: Duration) -> Self {
         Self { stream, activity, write_timeout, stalled: None, has_yielded: false }
     }
 
-    /// Lets the tasks that are ready run before a small write. One commit answers many requests, and each wakes
-    /// its connection, which would run next and make a system call for that answer alone.
+    /// Yields once before a small write, so that other ready responses can be batched with it. One commit
+    /// completes many requests, and each would otherwise wake the connection for its own system call.
     fn gather(&mut self, cx: &Context<'_>, slices: &[IoSlice<'_>]) -> Poll<()> {
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
         self.has_yielded = !self.has_yielded
@@ -48,7 +47,7 @@ impl Wire {
         Poll::Ready(())
     }
 
-    /// Lets a write wait for so long, and no longer.
+    /// Fails a write that has been blocked for longer than the timeout.
     fn watch<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<Result<T>>) -> Poll<Result<T>> {
         if outcome.is_ready() {
             self.stalled = None;
@@ -103,7 +102,7 @@ impl AsyncWrite for Wire {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        // Where the bytes are encrypted, a write may only have put them into a buffer.
+        // With TLS a write may only fill a buffer, so the flush can be what blocks.
         let outcome = Pin::new(&mut self.stream).poll_flush(cx);
         self.watch(cx, outcome)
     }

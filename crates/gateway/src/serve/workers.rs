@@ -1,4 +1,4 @@
-//! The way of workers on other machines to their service, which knows by itself who they are.
+//! Forwards requests from remote workers to their gRPC service, which authenticates them itself.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use crate::api::ApiError;
 use crate::config::Config;
 use crate::serve::connection::Activity;
 
-/// Where the service stands.
+/// The path prefix of the service.
 pub(super) const PATH: &str = "/stint.work.v1.Work/";
 
-/// Its call that goes on in both directions for as long as the worker is there.
+/// The bidirectional stream that stays open while a worker is attached.
 pub(super) const STREAM_PATH: &str = "/stint.work.v1.Work/Attach";
 
 pub(super) struct Workers {
     router: Option<Router>,
     need_certificates: bool,
-    /// How long a caller may keep the service from answering.
+    /// How long a slow caller may delay the service's response headers.
     timeout: Duration,
 }
 
@@ -54,7 +54,7 @@ impl Workers {
     }
 }
 
-/// Whether this answer of gRPC begins a stream. A refusal has its status in the head.
+/// Returns whether a gRPC response starts a stream. A rejection has its status in the headers.
 pub(super) fn is_let_in(answer: &Response<Body>) -> bool {
     answer.status().is_success() && !answer.headers().contains_key(tonic::Status::GRPC_STATUS)
 }

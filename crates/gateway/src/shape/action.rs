@@ -1,4 +1,4 @@
-//! Actions as messages.
+//! Converts actions to messages.
 
 use stint_core::{Declaration, OnWorkerLoss, Timeout};
 use stint_proto::v0;

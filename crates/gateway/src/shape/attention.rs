@@ -1,4 +1,4 @@
-//! What needs somebody, checks and notifiers.
+//! Converts attention items, checks and notifiers to messages.
 
 use stint_core::Health;
 use stint_proto::v0;
@@ -61,7 +61,7 @@ pub(crate) fn check(check: &CheckView) -> v0::Check {
     }
 }
 
-/// The URL of a check, which is told this once.
+/// Includes the check's secret, which is returned only once.
 pub(crate) fn check_url(path: String) -> v0::CreateCheckUrlResponse {
     v0::CreateCheckUrlResponse { path }
 }
@@ -85,7 +85,7 @@ pub(crate) fn notifiers(all: Vec<NotifierView>) -> v0::ListNotifiersResponse {
 }
 
 pub(crate) fn notifications(jobs: &[JobView]) -> v0::ListJobNotificationsResponse {
-    // This list has no pages, and with their results its jobs might not fit into one message.
+    // This list is not paginated, and with results its jobs might not fit into one message.
     let jobs =
         jobs.iter().map(|view| v0::Job { result: None, result_reference: None, ..job(view) });
     v0::ListJobNotificationsResponse { jobs: jobs.collect() }

@@ -1,4 +1,4 @@
-//! The jobs of a batch, as they are sent and as they are answered.
+//! Converts batch submissions and their results to messages.
 
 use stint_core::Accepted;
 use stint_proto::v0;
@@ -11,7 +11,7 @@ pub(crate) fn submitted(jobs: &[Accepted]) -> v0::SubmitJobsResponse {
     v0::SubmitJobsResponse { jobs: jobs.iter().map(one).collect() }
 }
 
-/// The message that asks for this.
+/// Converts a parsed submission back to a gRPC request.
 pub(crate) fn submission(submission: Submission) -> v0::SubmitJobRequest {
     let Submission { spec, retries, scheduled_at, policy, key } = submission;
     let (r#where, prefer) = placement(policy.placement.as_deref());

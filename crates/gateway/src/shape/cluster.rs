@@ -1,4 +1,4 @@
-//! The cluster, and what a replica knows of itself.
+//! Converts cluster status, diagnostics and statistics to messages.
 
 use stint_consensus::MemberStatus;
 use stint_core::Level;
@@ -57,7 +57,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
     }
 }
 
-/// What is left of a member's disk, and what there is in all.
+/// Returns a member's free and total disk space.
 fn room(member: &MemberStatus) -> Option<(u64, u64)> {
     member.condition.as_ref()?.disk
 }

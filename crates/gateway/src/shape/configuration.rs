@@ -1,4 +1,4 @@
-//! What operators configure through the API: crons, action configs, settings.
+//! Converts crons, action configs, declarations and settings to messages.
 
 use stint_core::{ActionConfig, Fate, Status, TickRecord};
 use stint_proto::v0;
@@ -77,7 +77,6 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
     v0::GetDeclarationsResponse { text }
 }
 
-/// What declarations have changed, or would.
 pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
     let Declared { set, is_dry_run, differences, left_out, plan, warnings } = declared;
     let difference = |difference| {
@@ -103,7 +102,7 @@ pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
     }
 }
 
-/// No bound is 0 and the empty text, as in JSON.
+/// Represents unlimited settings as 0 and the empty string, as v0 does.
 pub(crate) fn settings(view: &SettingsView) -> v0::ClusterSettings {
     let settings = &view.settings;
     v0::ClusterSettings {
@@ -118,14 +117,13 @@ pub(crate) fn settings(view: &SettingsView) -> v0::ClusterSettings {
     }
 }
 
-/// The latest ticks of a cron, newest first.
+/// Lists a cron's latest ticks, newest first.
 pub(crate) fn history(runs: &CronRuns) -> v0::GetCronHistoryResponse {
     let ticks = runs.cron.history.records.iter().rev().zip(&runs.ticks);
     let history = ticks.map(|(record, status)| tick(record, *status)).collect();
     v0::GetCronHistoryResponse { history }
 }
 
-/// Ticks to come.
 pub(crate) fn preview(preview: Preview) -> v0::PreviewScheduleResponse {
     let ticks = preview.ticks.into_iter().map(timestamp).collect();
     v0::PreviewScheduleResponse { ticks, time_zone: preview.time_zone.unwrap_or_default() }

@@ -1,4 +1,4 @@
-//! Queues, and what became of a bulk.
+//! Converts queues and bulk results to messages.
 
 use stint_core::QueueStatus;
 use stint_proto::v0;

@@ -1,4 +1,4 @@
-//! Answers against the literal JSON of the v0 documentation.
+//! Compares responses with the literal JSON of the v0 documentation.
 
 use std::collections::BTreeSet;
 
@@ -152,7 +152,7 @@ static POLICY: CronPolicy = CronPolicy {
     everywhere: false,
 };
 
-/// What comes after the fields of the documentation.
+/// The fields that stint adds after the documented ones.
 const OURS: &str = concat!(
     r#""missed":"one","missedWindow":"10s","overlap":"allow","jitter":"","#,
     r#""isPaused":false,"fired":0,"skipped":{},"noRetries":false}"#

@@ -1,4 +1,4 @@
-//! Who may come in by which protocol, and what for.
+//! Authentication and authorization over both protocols.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -16,7 +16,7 @@ use tonic_types::StatusExt as _;
 use crate::grpc::channel;
 use crate::harness::{House, propose};
 
-/// A closed house, and an `authorization` for each role.
+/// Starts a cluster that requires tokens, and returns an `authorization` header for each role.
 async fn with_roles() -> (House, [(Role, String); 3]) {
     let (house, admin) = House::closed().await;
     let mut bearers = Vec::new();
@@ -28,7 +28,7 @@ async fn with_roles() -> (House, [(Role, String); 3]) {
     (house, bearers.try_into().expect("three roles"))
 }
 
-/// A closed house with these bounds, and two of its users.
+/// Starts a cluster that requires tokens, and returns the tokens of two operators.
 pub(crate) async fn with_two(config: Config) -> (House, Secret, Secret) {
     let (house, _) = House::closed_with(config).await;
     let ann = give(&house, "ann", Role::Operator, None).await;
@@ -36,7 +36,7 @@ pub(crate) async fn with_two(config: Config) -> (House, Secret, Secret) {
     (house, ann, bob)
 }
 
-/// Gives a user a token.
+/// Creates a token for a user.
 pub(crate) async fn give(
     house: &House,
     user: &str,
@@ -59,13 +59,13 @@ pub(crate) fn bearer(secret: &Secret) -> String {
     format!("Bearer {}", secret.reveal())
 }
 
-/// `Basic` of a user and a token.
+/// Builds a Basic `authorization` header.
 pub(crate) fn basic(user: &str, secret: &Secret) -> String {
     format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{}", secret.reveal())))
 }
 
-/// Calls a method with a message that nobody can answer for ever: what expects an id gets nobody's,
-/// and what expects a number is garbled.
+/// Calls a method with a message that fails quickly, so that streams end: an unknown id for methods that take
+/// one, and the wrong wire type for those that take a number.
 async fn call(house: &House, path: &str, authorization: &str) -> Result<(), Status> {
     let channel = channel(house).await;
     let mut grpc = tonic::client::Grpc::new(channel);
@@ -85,7 +85,7 @@ async fn http(house: &House, operation: Operation, authorization: &str) -> (u16,
     let id = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
     let mut path = format!("{}{}", Operation::BASE_PATH, path.replace("{id}", id));
     if operation == Operation::Watch {
-        // A watch of what there is has no end.
+        // A valid watch would never end.
         path.push_str("?kinds=none");
     }
     let answer = house.ask_as(method.as_str(), &path, authorization, "").await;
@@ -108,7 +108,7 @@ async fn grpc(house: &House, operation: Operation, authorization: &str) -> Code 
     code
 }
 
-/// Some clients of v0 do not send a password with each call.
+/// Some v0 clients exchange their password for a token first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_asks_for_a_token_by_a_user_and_a_token_gets_that() {
     let (house, _) = House::closed().await;
@@ -127,7 +127,7 @@ async fn each_role_may_do_what_the_table_says_by_both_protocols() {
     let (house, bearers) = with_roles().await;
     for operation in Operation::ALL {
         let stranger = (http(&house, operation, "").await.0, grpc(&house, operation, "").await);
-        assert_eq!(stranger, (401, Code::Unauthenticated), "{operation:?} by a stranger");
+        assert_eq!(stranger, (401, Code::Unauthenticated), "{operation:?} without a token");
         for (role, bearer) in &bearers {
             let by_http = http(&house, operation, bearer).await.0;
             let by_grpc = grpc(&house, operation, bearer).await;
@@ -181,7 +181,7 @@ async fn strangers_learn_whether_a_replica_lives_and_what_can_be_asked_and_nothi
     assert_eq!(
         call(&house, "/grpc.health.v1.Health/Check", "").await.err().map(|s| s.code()),
         Some(Code::NotFound),
-        "health is told, and no service has that name"
+        "health needs no token, and reports the unknown service"
     );
     for path in [
         "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -289,7 +289,7 @@ async fn no_replica_opens_a_closed_cluster_by_its_configuration() {
     let hash = Secret::draw().expect("a secret").hash();
     propose(&house, Command::Close { hash }).await;
 
-    assert_eq!(house.get("/api/v0/jobs").await.status, 401, "it was started as an open one");
+    assert_eq!(house.get("/api/v0/jobs").await.status, 401, "despite starting with is_open");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let config = Config { is_open: true, ..Config::default() };
     let other = Gateway::start(listener, house.replica.clone(), config, None).expect("a gateway");
@@ -316,7 +316,7 @@ async fn the_audit_log_says_who_changed_what_by_which_protocol_and_how_it_ended(
         Ok(request)
     });
     jobs.cancel_job(v0::CancelJobRequest { id: id.clone() }).await.expect("an answer");
-    // Reading leaves no trace, and neither does what a role does not allow.
+    // Neither reads nor unauthorized requests are recorded.
     assert_eq!(house.ask_as("GET", "/api/v0/tokens", operator, "").await.status, 403);
 
     let read = async |query: &str| {
@@ -327,7 +327,7 @@ async fn the_audit_log_says_who_changed_what_by_which_protocol_and_how_it_ended(
     let all = read("").await;
 
     let shown = |record: &serde_json::Value| {
-        let text = |name: &str| record[name].as_str().expect("a text").to_owned();
+        let text = |name: &str| record[name].as_str().expect("a string").to_owned();
         [text("user"), text("operation"), text("result")]
     };
     let expected = [

@@ -1,4 +1,4 @@
-//! Action configs in literal requests and answers, by both protocols.
+//! Action configs over both protocols, with literal requests and responses.
 
 use serde_json::json;
 use stint_proto::v0;
@@ -17,13 +17,13 @@ async fn an_action_config_from_its_first_put_to_its_deletion() {
     let answer = house.post(PATH, r#"{"action":"noop","parameters":{"A":"b"}}"#).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let id = answer.json()["id"].as_str().expect("an id").to_owned();
-    assert_eq!(id.as_bytes()[14], b'7', "{id} is no UUID of version 7");
+    assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     let literal = format!(r#"{{"id":"{id}","action":"noop","parameters":{{"A":"b"}}}}"#);
     assert_eq!(answer.body, literal);
     assert_eq!(house.get(&format!("{PATH}/noop/")).await.body, literal);
     assert_eq!(house.get(PATH).await.body, format!(r#"{{"actionConfigs":[{literal}]}}"#));
 
-    // Each job is told what it says, unless the job says otherwise.
+    // Jobs inherit the config's parameters unless they set their own.
     for (own, expected) in [("null", "b"), (r#"{"A":"own"}"#, "own")] {
         let body = format!(r#"{{"action":"noop","parameters":{own}}}"#);
         let job = house.post("/api/v0/jobs", &body).await.json();

@@ -1,4 +1,4 @@
-//! Whatever comes in wrongly gets the error of the contract, whole and with its code.
+//! Invalid requests get the documented error body and code.
 
 use std::fmt::Write as _;
 
@@ -106,7 +106,7 @@ async fn a_body_over_a_mebibyte_is_too_large_however_it_is_sent() {
             .await;
         assert_eq!(answer.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
     }
-    // Who asks first is told before it sends, and never hears "continue".
+    // A client that sends `Expect` is rejected before it sends the body, without a `100 Continue`.
     let answer = house
         .ask(
             "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n\
@@ -258,7 +258,7 @@ async fn every_operation_answers_with_and_without_a_slash_at_its_end() {
             let mut path =
                 format!("{}{}{slash}", Operation::BASE_PATH, path.replace("{id}", UNKNOWN));
             if operation == Operation::Watch {
-                // An answer without an end is none that this test waits for.
+                // A valid watch would never end.
                 path.push_str("?kinds=none");
             }
             let answer = house

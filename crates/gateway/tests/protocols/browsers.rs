@@ -1,4 +1,4 @@
-//! The page for browsers: who gets it, how one signs in, and who cannot use a session.
+//! The web UI: content negotiation, sign-in and cross-site request forgery.
 
 use stint_core::{Command, Role, TokenId};
 use stint_gateway::Secret;
@@ -26,7 +26,7 @@ async fn sign_in(house: &House, secret: &str, next: &str) -> Answer {
     ask(house, "POST", "/login", &headers, &form).await
 }
 
-/// The session of this token, as the header that a browser sends with it.
+/// Builds the session cookie header for a token.
 fn cookie(secret: &Secret) -> String {
     format!("Cookie: stint={}\r\n", secret.reveal())
 }
@@ -112,7 +112,7 @@ async fn a_page_of_elsewhere_can_use_no_session() {
     }
     let read = format!("{bob}Sec-Fetch-Site: cross-site\r\n");
     assert_eq!(ask(&house, "GET", "/api/v0/jobs", &read, "").await.status, 403);
-    // Neither does a cookie make a token wrong, nor right.
+    // A valid cookie does not make up for an invalid token.
     let both = format!("{bob}Authorization: Bearer stint_x\r\n");
     assert_eq!(ask(&house, "GET", "/api/v0/jobs", &both, "").await.status, 401);
     let leave = format!("{BROWSER}{bob}Content-Type: application/x-www-form-urlencoded\r\n");
@@ -140,7 +140,7 @@ async fn an_open_cluster_takes_no_change_from_a_page_of_elsewhere() {
     house.stop().await;
 }
 
-/// A browser that has once sent a name and a password sends them for whatever page asks.
+/// A browser caches Basic credentials and resends them for requests from any page.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_page_of_elsewhere_changes_nothing_with_the_password_that_a_browser_remembers() {
     let (house, _) = House::closed().await;
@@ -164,7 +164,7 @@ async fn a_page_of_elsewhere_changes_nothing_with_the_password_that_a_browser_re
     let read = format!("Authorization: {basic}\r\nSec-Fetch-Site: cross-site\r\n");
     assert_eq!(ask(&house, "GET", "/api/v0/jobs", &read, "").await.status, 200);
     house.stop().await;
-    // Not even where nobody needs one: a page can write any into the address that it has asked.
+    // The same holds in an open cluster, where a page can put made-up credentials into the URL.
     let house = House::start().await;
     let made_up = "Authorization: Basic YTpi\r\nOrigin: http://evil.example\r\n";
     assert_eq!(ask(&house, "POST", "/api/v0/jobs", made_up, job).await.status, 403);

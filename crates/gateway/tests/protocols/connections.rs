@@ -1,4 +1,4 @@
-//! How many connections one address has.
+//! The per-address connection limit.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroU32;
@@ -11,20 +11,20 @@ use tokio::net::{TcpSocket, TcpStream};
 use crate::encrypted::Encrypted;
 use crate::harness::{Answer, House, read_some, soon, until};
 
-/// Connections that one address may have here.
+/// The per-address limit in these tests.
 const EACH: u32 = 3;
 
 fn narrow() -> Config {
     Config {
         connections_per_address: NonZeroU32::new(EACH).expect("some"),
-        // Nobody is cut off for something else.
+        // Keep timeouts from closing connections.
         handshake_timeout: Duration::from_mins(10),
         idle_timeout: Duration::from_mins(10),
         ..Config::default()
     }
 }
 
-/// A connection from another address of this machine than tests usually come from.
+/// Connects from a different loopback address than the other requests.
 async fn connect_from_elsewhere(to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind((Ipv4Addr::new(127, 0, 0, 9), 0).into()).expect("an address");
@@ -33,7 +33,7 @@ async fn connect_from_elsewhere(to: SocketAddr) -> TcpStream {
 
 async fn get(mut stream: TcpStream, path: &str) -> (Answer, TcpStream) {
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n");
-    // Who is turned away is told so before it has asked.
+    // A refused connection may be closed before the request is written.
     let _turned_away = stream.write_all(request.as_bytes()).await.is_err();
     (Answer::read(&mut stream).await, stream)
 }
@@ -42,8 +42,8 @@ async fn get(mut stream: TcpStream, path: &str) -> (Answer, TcpStream) {
 async fn one_address_has_so_many_connections_and_others_have_theirs() {
     let house = House::with(narrow()).await;
     let mut held = Vec::new();
-    // Those by which the house was seen to be ready may be about to end.
-    until("as many connections as one address may have", async || {
+    // Connections from the readiness check may still be closing.
+    until("the per-address limit to be reached", async || {
         let (answer, stream) = get(house.connect().await, "/healthz").await;
         if answer.status == 200 {
             held.push(stream);
@@ -52,7 +52,7 @@ async fn one_address_has_so_many_connections_and_others_have_theirs() {
     })
     .await;
 
-    // An answer that nobody has asked for is there as soon as the connection is.
+    // The error arrives without a request.
     let mut one_more = house.connect().await;
     let answer = Answer::read(&mut one_more).await;
     assert_eq!(answer.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
@@ -73,7 +73,7 @@ async fn one_address_has_so_many_connections_and_others_have_theirs() {
     assert!(number("stint_connections_refused_total ") >= 1.0);
 
     held.pop();
-    until("the place that was given back", async || {
+    until("the released slot", async || {
         get(house.connect().await, "/healthz").await.0.status == 200
     })
     .await;
@@ -84,7 +84,7 @@ async fn one_address_has_so_many_connections_and_others_have_theirs() {
 async fn one_that_is_encrypted_is_closed_before_its_handshake() {
     let encrypted = Encrypted::start(narrow()).await;
     let address = encrypted.house.address;
-    // They are accepted in the order in which they come, and no handshake ends.
+    // Connections are accepted in order, and these never complete their handshake.
     let mut held = Vec::new();
     for _ in 0..EACH {
         held.push(TcpStream::connect(address).await.expect("a connection"));

@@ -1,4 +1,4 @@
-//! Pages in browsers: which of them may read answers.
+//! CORS: which origins may read responses.
 
 use stint_core::Role;
 use stint_gateway::{Config, Origin};
@@ -47,7 +47,7 @@ async fn no_page_may_read_answers_unless_its_origin_is_listed() {
     for origin in ["https://evil.example", "null", "https://console.example.org.evil.example", "*"]
     {
         let answer = ask(&house, "GET", "/api/v0/jobs", &from(origin)).await;
-        assert_eq!(answer.status, 200, "it is asked, and the page does not see the answer");
+        assert_eq!(answer.status, 200, "served, but the browser hides the response");
         assert_eq!(answer.header("access-control-allow-origin"), None, "{origin}");
         assert_eq!(answer.header("vary"), Some("origin"), "{origin}");
         let answer = ask(&house, "OPTIONS", "/api/v0/jobs", &preflight(origin)).await;
@@ -64,7 +64,7 @@ async fn no_page_may_read_answers_unless_its_origin_is_listed() {
 async fn a_page_of_a_listed_origin_may_ask_and_read_everything_even_why_it_was_refused() {
     let (house, _) = House::closed_with(config()).await;
     let ann = bearer(&give(&house, "ann", Role::Viewer, None).await);
-    // A preflight carries no token, and asks about every path alike.
+    // A preflight carries no token, and gets the same response for every path.
     for path in ["/api/v0/jobs", "/api/v0/jobs/x/cancel", "/api/v0/docs.json"] {
         let answer = ask(&house, "OPTIONS", path, &preflight(PAGE)).await;
         assert_eq!((answer.status, answer.body.as_str()), (204, ""), "{answer:?}");
@@ -89,7 +89,7 @@ async fn a_page_of_a_listed_origin_may_ask_and_read_everything_even_why_it_was_r
         let exposed = answer.header("access-control-expose-headers").expect("headers");
         assert!(exposed.contains("x-request-id") && exposed.contains("retry-after"), "{exposed}");
     }
-    // OPTIONS that no browser has sent is what it was.
+    // An OPTIONS request that is not a preflight gets no special treatment.
     let answer = ask(&house, "OPTIONS", "/api/v0/jobs", &from(PAGE)).await;
     assert_eq!(answer.refusal(), (401, "NOT_AUTHENTICATED".to_owned()));
     house.stop().await;

@@ -1,4 +1,4 @@
-//! Crons in literal requests and answers, by both protocols.
+//! Crons over both protocols, with literal requests and responses.
 
 use std::time::{Duration, SystemTime};
 
@@ -12,7 +12,7 @@ use tonic_types::StatusExt as _;
 use crate::grpc::{channel, reason};
 use crate::harness::House;
 
-/// What a cron that nobody said more of has after the fields of v0, before its first tick.
+/// The fields that follow the v0 ones in a cron with default options, before its first tick.
 const OURS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overlap\":\"allow\",\
     \"jitter\":\"\",\"isPaused\":false,\"fired\":0,\"skipped\":{},\"noRetries\":false}";
 
@@ -44,7 +44,7 @@ async fn a_cron_from_its_first_put_to_its_deletion() {
     assert_eq!(answer.header("content-type"), Some("application/json; charset=utf-8"));
     let cron = answer.json();
     let id = cron["id"].as_str().expect("an id").to_owned();
-    assert_eq!(id.as_bytes()[14], b'7', "{id} is no UUID of version 7");
+    assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     let next = next_run(&cron);
     assert_eq!((next.hour(), next.minute(), next.second(), next.nanosecond()), (3, 54, 57, 0));
     assert!(next > before && next <= now() + DAY, "{next} is not the next 03:54:57");
@@ -58,7 +58,7 @@ async fn a_cron_from_its_first_put_to_its_deletion() {
     assert_eq!(house.get("/api/v0/crons/noop").await.body, literal);
     assert_eq!(house.get("/api/v0/crons").await.body, format!(r#"{{"crons":[{literal}]}}"#));
 
-    // It is changed, and keeps its name.
+    // An update keeps the cron's id.
     risen(&house).await;
     let answer = house
         .post(
@@ -100,7 +100,7 @@ async fn a_cron_from_its_first_put_to_its_deletion() {
     house.stop().await;
 }
 
-/// Waits until the cluster has agreed on all that this version knows.
+/// Waits until the cluster has raised its feature level.
 pub(crate) async fn risen(house: &House) {
     let is_risen = async {
         let level = async || {
@@ -140,7 +140,7 @@ async fn a_cron_that_is_put_again_stays_paused_and_one_that_is_changed_does_too(
 
 type IsRight = fn(DateTime<Utc>) -> bool;
 
-/// What clients write, how many days it may take to come, and what it is to be.
+/// Schedules from real clients, each with the maximum days until its next run and a check of that time.
 const WRITTEN: [(&str, u32, IsRight); 9] = [
     ("0 0 1 * * 0", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
     ("0 0 1 * * 7", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
@@ -194,7 +194,7 @@ async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_protocols() {
         let answer = house.post("/api/v0/crons", &body.to_string()).await;
         assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{schedule}");
         let error = answer.json()["errors"][0].clone();
-        let message = error["message"].as_str().expect("a text").to_owned();
+        let message = error["message"].as_str().expect("a string").to_owned();
         assert!(message.starts_with(&format!("{field}: ")), "{message}");
         assert!(message.contains(problem) && message.len() < 300, "{message}");
         assert_eq!(error["detail"]["field"], field, "{error}");
@@ -320,7 +320,7 @@ async fn crons_too_large_for_one_message_come_in_several_and_in_json_piece_by_pi
     let registered = house.replica.propose(stint_core::Command::Register(registration)).await;
     registered.expect("an outcome").expect("a registration");
     for action in &actions {
-        // A process takes no more in one of them.
+        // A single parameter for a process cannot be much larger.
         let [one, other] = ["x", "y"].map(|letter| letter.repeat(125 << 10));
         let parameters = json!({"P": one, "Q": other});
         let body = json!({"action": action, "schedule": "@daily", "parameters": parameters});

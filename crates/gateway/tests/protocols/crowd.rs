@@ -1,4 +1,4 @@
-//! One client among others: what it may ask, and how long it may listen.
+//! Per-client rate and concurrency limits, and streams whose token becomes invalid.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::harness::{Answer, House, Puppet, propose, read_some, soon, until};
 
 const JOBS: &str = "/api/v0/jobs";
 
-/// A closed house where a client may ask so much, and two of its users.
+/// Starts a cluster with these per-client limits, and returns the tokens of two users.
 async fn with_bounds(per_second: u32, at_once: u32) -> (House, Secret, Secret) {
     let nonzero = |number| NonZeroU32::new(number).expect("a bound");
     with_two(Config {
@@ -37,14 +37,14 @@ async fn list(house: &House, secret: &Secret) -> Answer {
     house.ask_as("GET", JOBS, &bearer(secret), "").await
 }
 
-/// What comes back, if it is that this is too much for one client.
+/// Asserts that an HTTP response reports the per-client limit `key`.
 fn assert_refused(answer: &Answer, key: &str) {
     assert_eq!(answer.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
     assert_eq!(answer.header("retry-after"), Some("1"));
     assert!(answer.body.contains("user ann") && answer.body.contains(key), "{answer:?}");
 }
 
-/// The same by the other protocol.
+/// Asserts that a gRPC status reports the per-client limit `key`.
 fn assert_exhausted(status: &Status, key: &str) {
     assert_eq!(status.code(), Code::ResourceExhausted, "{status:?}");
     assert!(status.message().contains("user ann") && status.message().contains(key), "{status:?}");
@@ -75,7 +75,7 @@ async fn watch_by_grpc(
     Ok(events.watch(request(secret, message)).await?.into_inner())
 }
 
-/// Asks for what goes on, and reads the first of it.
+/// Starts a streaming request and reads its first bytes.
 pub(crate) async fn listen(house: &House, path: &str, secret: &Secret) -> (TcpStream, Vec<u8>) {
     let mut stream = house.connect().await;
     let authorization = bearer(secret);
@@ -86,7 +86,7 @@ pub(crate) async fn listen(house: &House, path: &str, secret: &Secret) -> (TcpSt
     (stream, seen)
 }
 
-/// Reads on until the connection ends, or the answer does.
+/// Reads until the response or the connection ends.
 async fn rest(mut stream: TcpStream, mut seen: Vec<u8>) -> String {
     let is_whole = |seen: &[u8]| seen.ends_with(b"\r\n0\r\n\r\n");
     soon("the end of an answer", async {
@@ -120,16 +120,16 @@ async fn one_that_shouts_is_refused_until_it_has_waited_and_another_is_served() 
     })
     .await;
     list_by_grpc(&channel, &bob).await.expect("a list");
-    // Who asks how the replica is does not take from what its address may ask.
+    // Probes do not count against the address's rate limit.
     let probes = join_all((0..20).map(|_| house.get("/readyz"))).await;
     assert!(probes.iter().all(|probe| probe.status == 200), "{probes:?}");
 
-    // As long as `Retry-After` said: the promise is about time, so the test waits for time.
+    // `Retry-After` promises a duration, so the test has to sleep.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(list(&house, &ann).await.status, 200, "after the wait that it was told");
-    // The same, by what `RetryInfo` says.
+    assert_eq!(list(&house, &ann).await.status, 200, "after waiting for Retry-After");
+    // Likewise for `RetryInfo`.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    list_by_grpc(&channel, &ann).await.expect("after the wait that it was told");
+    list_by_grpc(&channel, &ann).await.expect("success after waiting for RetryInfo");
     house.stop().await;
 }
 
@@ -145,7 +145,7 @@ async fn strangers_are_counted_by_their_address_before_their_tokens_are_looked_u
         refused.is_some_and(|answer| answer.body.contains("address 127.0.0.1"))
     })
     .await;
-    assert_eq!(list(&house, &ann).await.status, 200, "who is known is not a stranger");
+    assert_eq!(list(&house, &ann).await.status, 200, "a valid token has its own limit");
     house.stop().await;
 }
 
@@ -163,7 +163,7 @@ async fn what_one_client_has_under_way_is_bounded_by_both_protocols_together() {
     list_by_grpc(&channel, &bob).await.expect("a list");
 
     drop(following);
-    until("a place to be free", async || list(&house, &ann).await.status == 200).await;
+    until("a free permit", async || list(&house, &ann).await.status == 200).await;
     drop(watching);
     house.stop().await;
 }
@@ -189,7 +189,7 @@ async fn a_followed_log_and_a_watch_end_when_their_token_is_revoked_and_others_g
     propose(&house, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
 
     let log = rest(log, log_seen).await;
-    assert!(log.contains("one") && !log.ends_with("\r\n0\r\n\r\n"), "it has no end: {log}");
+    assert!(log.contains("one") && !log.ends_with("\r\n0\r\n\r\n"), "not aborted: {log}");
     let watch = rest(watch, watch_seen).await;
     assert!(watch.contains("NOT_AUTHENTICATED"), "{watch}");
     let status = soon("the end", log_by_grpc.message()).await.expect_err("an end");
@@ -197,7 +197,7 @@ async fn a_followed_log_and_a_watch_end_when_their_token_is_revoked_and_others_g
     let status = soon("the end", async {
         loop {
             match watch_by_grpc.message().await {
-                Ok(message) => assert!(message.is_some(), "the watch ended as if all were said"),
+                Ok(message) => assert!(message.is_some(), "the watch ended with OK"),
                 Err(status) => break status,
             }
         }
@@ -216,7 +216,7 @@ async fn a_followed_log_and_a_watch_end_when_their_token_is_revoked_and_others_g
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_when_its_token_expires() {
     let (house, _, _) = with_bounds(1_000, 100).await;
-    // On a slow machine a short life may be over before the watch begins: then a longer one.
+    // On a slow machine the token may expire before the watch starts, so retry with a longer lifetime.
     for seconds in [2, 4, 8] {
         let end = Timestamp::from_ms(house.replica.now().as_ms() + seconds * 1_000);
         let secret = give(&house, &format!("guest-{seconds}"), Role::Operator, Some(end)).await;

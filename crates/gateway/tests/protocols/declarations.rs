@@ -1,4 +1,4 @@
-//! A text of declarations at the gateway: it becomes true as a whole and once, or all that is wrong is said.
+//! Applying declarations: atomic, idempotent, and with all errors reported at once.
 
 use chrono::{TimeDelta, Utc};
 use serde_json::{Value, json};
@@ -40,7 +40,7 @@ async fn declare(house: &House, text: &str, more: &Value) -> Value {
     answer.json()
 }
 
-/// What is different, as `add action backup`.
+/// Summarizes each difference, as in `add action backup`.
 fn told(declared: &Value) -> Vec<String> {
     let differences = declared["differences"].as_array().expect("a list").iter();
     let words = |difference: &Value| {
@@ -54,7 +54,7 @@ fn told(declared: &Value) -> Vec<String> {
 
 async fn text(house: &House, query: &str) -> String {
     let answer = house.get(&format!("/api/v0/declarations{query}")).await.json();
-    answer.get("text").and_then(Value::as_str).expect("a text").to_owned()
+    answer.get("text").and_then(Value::as_str).expect("a string").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -73,7 +73,7 @@ async fn a_text_becomes_true_as_a_whole_and_once() {
         (told(&planned), &planned["set"]),
         (all.map(str::to_owned).to_vec(), &json!("shop"))
     );
-    assert!(!text(&house, "").await.contains('['), "nothing was done");
+    assert!(!text(&house, "").await.contains('['), "the dry run changed something");
     assert_eq!(told(&declare(&house, &shop, &json!({})).await), all);
 
     let crons = house.get("/api/v0/crons?all=true").await.json();
@@ -109,7 +109,7 @@ async fn only_what_came_with_the_set_is_pruned() {
         r#"{"action":"backup","name":"mine","schedule":"@yearly","parameters":{"database":"x"}}"#;
     assert_eq!(house.post("/api/v0/crons", mine).await.status, 202);
 
-    assert_eq!(told(&declare(&house, BACKUP, &json!({})).await), [""; 0], "nothing asks to prune");
+    assert_eq!(told(&declare(&house, BACKUP, &json!({})).await), [""; 0], "without prune");
     let pruned = declare(&house, BACKUP, &json!({"prune": true})).await;
     assert_eq!(told(&pruned), ["remove schedule backup weekly"]);
 
@@ -150,7 +150,7 @@ async fn one_action_of_a_set_is_read_and_changed_alone() {
 
     let mut client = DeclarationsClient::new(channel(&house).await);
     let get = v0::GetDeclarationsRequest { set: "shop".into(), action: "backup".into() };
-    let by_grpc = client.get_declarations(get).await.expect("a text").into_inner().text;
+    let by_grpc = client.get_declarations(get).await.expect("a string").into_inner().text;
     assert_eq!(by_grpc, text(&house, "?set=shop&action=backup").await);
     let nothing = v0::DeclareRequest {
         text: "set = 'shop'".into(),
@@ -261,7 +261,7 @@ async fn a_text_may_be_longer_than_other_requests_by_either_protocol() {
     let mut many = vec!["[actions.a]\nshell = 'a'\nretries = 'often'\n".to_owned()];
     many.extend((0..200).map(|n| format!("[actions.b{n}]\ncommand = 1\n")));
     let request = v0::DeclareRequest { text: many.concat(), ..Default::default() };
-    let refused = client.declare(request).await.expect_err("it is wrong");
+    let refused = client.declare(request).await.expect_err("the file is invalid");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused:?}");
     assert!(refused.message().contains("text:3:11: ") && refused.message().contains(" more"));
     house.stop().await;
@@ -293,7 +293,7 @@ async fn a_cron_leaves_out_the_days_of_a_calendar_and_runs_next_on_another() {
     let foretold = house.get("/api/v0/schedules/next?action=noop&n=1").await.json();
     assert_eq!(foretold["ticks"], json!([next]));
     let again = put(cron.clone()).await.json();
-    assert_eq!(again, cron, "what was read and is put again stays");
+    assert_eq!(again, cron, "posting a cron back must not change it");
 
     let mut client = CronsClient::new(channel(&house).await);
     let request = v0::GetCronRequest { action: "noop".to_owned(), ..Default::default() };

@@ -1,4 +1,4 @@
-//! Connections that are encrypted: what is bounded stays bounded.
+//! Limits and timeouts also apply to TLS connections.
 
 use std::fs;
 use std::path::Path;
@@ -25,7 +25,7 @@ const HEALTH: &[u8] = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\
 const SUBMISSION: &[u8] = b"POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\
     Content-Length: 16\r\n\r\n{\"action\":\"say\"}";
 
-/// An encrypted house, and those who believe it.
+/// A cluster that serves TLS, and a connector that trusts its certificate.
 pub(crate) struct Encrypted {
     pub(crate) house: House,
     connector: TlsConnector,
@@ -58,12 +58,12 @@ impl Encrypted {
         self.encrypt(self.house.connect().await).await
     }
 
-    /// What comes back for these bytes, until the end.
+    /// Sends bytes and returns everything received until the connection closes.
     async fn ask(&self, bytes: &[u8]) -> String {
         let mut stream = self.connect().await;
         stream.write_all(bytes).await.expect("a request");
         let mut said = Vec::new();
-        // The end of an answer is said by the connection in one way or another.
+        // The connection may end with or without an error.
         drop(soon("an answer", stream.read_to_end(&mut said)).await);
         String::from_utf8_lossy(&said).into_owned()
     }
@@ -88,7 +88,7 @@ async fn a_handshake_holds_a_place_until_its_time_is_over() {
     let mut silent = encrypted.house.connect().await;
     let second = encrypted.ask(HEALTH);
     let early = tokio::time::timeout(Duration::from_millis(200), second).await;
-    assert!(early.is_err(), "the second was served beside the first");
+    assert!(early.is_err(), "the second connection was served despite the limit");
     assert!(encrypted.ask(HEALTH).await.starts_with("HTTP/1.1 200"));
     let end = soon("the end", silent.read(&mut [0; 1])).await;
     assert!(matches!(end, Ok(0)), "{end:?}");
@@ -125,8 +125,8 @@ async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
     let mut stream = encrypted.encrypt(stream).await;
     stream.write_all(&get(&format!("/api/v0/jobs/{job}/logs"))).await.expect("a request");
     let is_free = async || encrypted.ask(&get("/version")).await.contains("200 OK");
-    until("the only place to be taken", async || !is_free().await).await;
-    until("the place to be free", is_free).await;
+    until("the only permit to be taken", async || !is_free().await).await;
+    until("the permit to be released", is_free).await;
     drop(stream);
     encrypted.house.stop().await;
 }
@@ -135,7 +135,7 @@ fn get(path: &str) -> Vec<u8> {
     format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").into_bytes()
 }
 
-/// Writes a key for its owner alone: replicas take no other.
+/// Writes a key file that only its owner can read, as replicas require.
 pub(crate) fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 

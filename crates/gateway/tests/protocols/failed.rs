@@ -1,4 +1,4 @@
-//! A replica whose disk has failed, while its gateway still listens.
+//! A replica whose disk has failed while its gateway is still serving.
 
 use std::io;
 use std::path::Path;
@@ -10,7 +10,7 @@ use stint_storage::{Disk, Tap};
 
 use crate::harness::{House, until};
 
-/// A disk that accepts nothing any more once it is broken.
+/// A disk that fails all writes once the flag is set.
 #[derive(Debug, Default, Clone)]
 struct Breakable(Arc<AtomicBool>);
 
@@ -50,7 +50,7 @@ async fn a_replica_whose_disk_fails_is_not_ready_says_why_and_answers_no_read() 
     until("the replica to be ready", async || house.get("/readyz").await.status == 200).await;
     assert_eq!(house.get("/api/v0/crons").await.status, 200);
     breakable.0.store(true, Ordering::Release);
-    // What is written next meets it; what is told of that is a matter of when it is met.
+    // The next write hits the failure. Its exact error depends on timing.
     let settings = r#"{"jobHistoryToKeep":7}"#;
     let refused = house.post("/api/v0/meta/settings", settings).await;
     assert!(refused.status >= 500, "{refused:?}");
@@ -64,5 +64,5 @@ async fn a_replica_whose_disk_fails_is_not_ready_says_why_and_answers_no_read() 
     let read = house.get("/api/v0/crons").await;
     assert_eq!(read.status, 500, "{read:?}");
     assert!(read.body.contains("this replica has failed"), "{read:?}");
-    assert_eq!(house.get("/healthz").await.status, 200, "it lives until it stops");
+    assert_eq!(house.get("/healthz").await.status, 200, "the process is still alive");
 }

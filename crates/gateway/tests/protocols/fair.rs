@@ -1,5 +1,5 @@
-//! One client that takes all it can get, and what is left for another. By counts: how long it takes
-//! is a matter of the machine.
+//! Fairness between a flooding client and a normal one. The tests count responses, because timing depends on
+//! the machine.
 
 use std::future::poll_fn;
 use std::io::Write as _;
@@ -26,21 +26,21 @@ use crate::harness::{Answer, House, Puppet, soon, until};
 
 const JOBS: &str = "/api/v0/jobs";
 
-/// Requests that the shouting one has under way at any time.
+/// The number of concurrent requests of the flooding client.
 const SHOUTS: u64 = 300;
 
-/// How often the other asks, one after the other.
+/// The number of sequential requests of the normal client.
 const ASKED: u64 = 30;
 
-/// Of the answers to the shouts that come while the other waits for one, how many at most. Were all
-/// served in the order in which they come, they would be all of [`SHOUTS`].
+/// The maximum number of flood responses per normal request. First-come, first-served scheduling would allow
+/// [`SHOUTS`].
 const ANSWERS_BETWEEN_MAX: u64 = 100;
 
-/// Messages that take long to read, of which the shouting one has as many under way: fewer, since each
-/// takes as long as many others.
+/// The number of concurrent requests when flooding with expensive messages. Each costs as much as many
+/// ordinary ones.
 const MESSAGES: u64 = 40;
 
-/// The number of the status in gRPC.
+/// gRPC status codes.
 const INVALID_ARGUMENT: &str = "3";
 const UNAVAILABLE: &str = "14";
 
@@ -52,14 +52,14 @@ fn head(method: &str, path: &str, who: &Secret, length: usize) -> String {
     )
 }
 
-/// Asks on a connection that is kept.
+/// Sends a request on a keep-alive connection.
 async fn ask(stream: &mut TcpStream, request: &str) -> Answer {
     stream.write_all(request.as_bytes()).await.expect("a request");
     Answer::read(stream).await
 }
 
-/// Has the first one shout `request` and the second ask for it, and counts the answers to shouts
-/// while the second waits.
+/// Floods with one request while sending another sequentially. Returns the average number of flood responses
+/// per sequential request.
 async fn answers_between(house: &House, shout: &str, asked: &str, status: u16) -> u64 {
     let (answers, is_over) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
     let mut shouts = JoinSet::new();
@@ -84,8 +84,8 @@ async fn answers_between(house: &House, shout: &str, asked: &str, status: u16) -
     }
     let between = answers.load(Ordering::Relaxed) - before;
     is_over.store(true, Ordering::Relaxed);
-    while let Some(shout) = soon("the shouts to end", shouts.join_next()).await {
-        shout.expect("answers to all shouts");
+    while let Some(shout) = soon("the flood to end", shouts.join_next()).await {
+        shout.expect("every flood request succeeds");
     }
     between / ASKED
 }
@@ -98,7 +98,7 @@ async fn a_flood_of_submissions_makes_others_wait_for_a_turn_and_not_for_the_flo
     let body = r#"{"action":"say"}"#;
     let request = |who| format!("{}{body}", head("POST", JOBS, who, body.len()));
     let between = answers_between(&house, &request(&ann), &request(&bob), 202).await;
-    assert!(between <= ANSWERS_BETWEEN_MAX, "{between} answers for each that was waited for");
+    assert!(between <= ANSWERS_BETWEEN_MAX, "{between} flood responses per request");
     house.stop().await;
 }
 
@@ -112,7 +112,7 @@ async fn a_flood_of_lists_makes_others_wait_for_a_turn_and_not_for_the_flood() {
     }
     let request = |who| head("GET", JOBS, who, 0);
     let between = answers_between(&house, &request(&ann), &request(&bob), 200).await;
-    assert!(between <= ANSWERS_BETWEEN_MAX, "{between} answers for each that was waited for");
+    assert!(between <= ANSWERS_BETWEEN_MAX, "{between} flood responses per request");
     house.stop().await;
 }
 
@@ -128,7 +128,7 @@ async fn one_that_begins_to_watch_again_and_again_has_to_wait_long_before_one_th
             break String::from_utf8_lossy(&seen).into_owned();
         }
         begun += 1;
-        assert!(begun < 60, "as often as somebody who asks for something small");
+        assert!(begun < 60, "watches cost no more than ordinary requests");
     };
     assert!(refused.starts_with("HTTP/1.1 429"), "{refused}");
     for _ in 0..60 {
@@ -167,7 +167,7 @@ async fn one_that_sends_large_bodies_without_end_leaves_room_for_those_of_others
     let refused = loop {
         let mut stream = house.connect().await;
         let request = whole(&ann);
-        // All but the end, which does not come.
+        // Withhold the last byte, so that the body keeps its permit.
         stream.write_all(&request.as_bytes()[..request.len() - 1]).await.expect("a request");
         held.push(stream);
         let mut stream = house.connect().await;
@@ -184,8 +184,7 @@ async fn one_that_sends_large_bodies_without_end_leaves_room_for_those_of_others
     house.stop().await;
 }
 
-/// A submission as gRPC frames it: of so many parameters that it is refused, and some kilobytes on the
-/// wire.
+/// Builds a compressed gRPC submission of a few kilobytes, with so many parameters that it is rejected.
 fn packed(count: u32) -> Bytes {
     let entries = (0..count).map(|n| (format!("{n:05}"), "x".to_owned())).collect();
     let message = v0::SubmitJobRequest {
@@ -200,7 +199,7 @@ fn packed(count: u32) -> Bytes {
     [&[1], length.to_be_bytes().as_slice(), &bytes].concat().into()
 }
 
-/// Sends it, and gives the status of gRPC.
+/// Sends a compressed message and returns the gRPC status code.
 async fn submit_packed(channel: &mut Channel, who: &Secret, message: Bytes) -> String {
     let request = http::Request::post("http://x/stint.v0.Jobs/SubmitJob")
         .header("content-type", "application/grpc")
@@ -221,7 +220,7 @@ async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of
     let _worker = Puppet::register(&house, &[]).await;
     let (answers, is_over) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
     let message = packed(8_000);
-    assert!(message.len() < 64 * 1024, "{} bytes are no small body", message.len());
+    assert!(message.len() < 64 * 1024, "{} bytes count as a large body", message.len());
     let mut shouts = JoinSet::new();
     for _ in 0..MESSAGES {
         let (mut channel, ann, message) = (channel(&house).await, ann, message.clone());
@@ -229,7 +228,7 @@ async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of
         shouts.spawn(async move {
             while !is_over.load(Ordering::Relaxed) {
                 let status = submit_packed(&mut channel, &ann, message.clone()).await;
-                // Whose turn does not come in time is told to come again.
+                // A request that gets no slot in time fails with UNAVAILABLE.
                 assert!([INVALID_ARGUMENT, UNAVAILABLE].contains(&status.as_str()), "{status}");
                 answers.fetch_add(u64::from(status == INVALID_ARGUMENT), Ordering::Relaxed);
             }
@@ -244,12 +243,12 @@ async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of
     }
     let between = answers.load(Ordering::Relaxed) - before;
     is_over.store(true, Ordering::Relaxed);
-    while let Some(shout) = soon("the shouts to end", shouts.join_next()).await {
-        shout.expect("answers to all shouts");
+    while let Some(shout) = soon("the flood to end", shouts.join_next()).await {
+        shout.expect("every flood request gets a response");
     }
     let between = between / ASKED;
-    assert!(between <= MESSAGES / 8, "{between} messages were read for each that was waited for");
-    // In the log, each read would wait for those before it.
+    assert!(between <= MESSAGES / 8, "{between} flood messages were decoded per request");
+    // The submissions must not reach the log, where they would delay every read.
     let admin = give(&house, "cat", stint_core::Role::Admin, None).await;
     let audit = house.ask_as("GET", "/api/v0/audit", &bearer(&admin), "").await;
     assert!(audit.status == 200 && !audit.body.contains("Submit"), "{audit:?}");

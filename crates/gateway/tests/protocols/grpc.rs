@@ -1,4 +1,4 @@
-//! The same API by gRPC.
+//! The gRPC API, compared with HTTP.
 
 use std::time::{Duration, Instant};
 
@@ -142,7 +142,8 @@ async fn every_method_of_the_table_is_served_and_no_other() {
         client.ready().await.expect("a connection");
         let path = format!("/{service}/{method}").parse().expect("a path");
         let codec = tonic_prost::ProstCodec::<v0::GetJobRequest, v0::CancelJobResponse>::default();
-        // Nobody's id, and to those who expect a number garbled: a watch would have no end.
+        // An unknown id, or the wrong wire type for methods that take a number. A valid watch would never
+        // end.
         let request = v0::GetJobRequest { id: "nobody".to_owned() };
         let outcome = client.unary(Request::new(request), path, codec).await;
         let code = outcome.err().map_or(Code::Ok, |status| status.code());
@@ -183,7 +184,7 @@ async fn a_deadline_ends_what_would_go_on() {
     let mut jobs = JobsClient::new(channel(&house).await);
     let follow = v0::GetJobLogsRequest { id: job.to_string(), stream: true, ..Default::default() };
     let mut request = Request::new(follow);
-    // Set by hand, so that it is the server that ends it.
+    // Set the header directly, so that the server enforces the deadline and not the client.
     request.metadata_mut().insert("grpc-timeout", "200m".parse().expect("a value"));
     let ended = soon("the deadline", async {
         match jobs.get_job_logs(request).await {
@@ -208,7 +209,7 @@ async fn messages_may_be_compressed_and_are_bounded() {
     };
     let job = jobs.submit_job(noop(1_000)).await.expect("a job").into_inner();
     assert_eq!(job.parameters.expect("parameters").entries["P"].len(), 1_000);
-    // Small on the wire, and more than a message may be.
+    // Small when compressed, but over the limit when decompressed.
     assert!(jobs.submit_job(noop(64 << 20)).await.is_err());
     let mut plain = JobsClient::new(channel(&house).await);
     let status = plain.submit_job(noop(5 << 20)).await.expect_err("a refusal");
@@ -231,20 +232,20 @@ async fn health_follows_the_leader_and_ends_with_the_gateway() {
     let request = HealthCheckRequest { service: String::new() };
     let mut watch = health.watch(request).await.expect("a watch").into_inner();
     assert_eq!(watch.message().await.expect("a status").expect("a status").status, 1);
-    // Of a service that is unknown a client hears at once, and waits for it to come.
+    // A watch of an unknown service reports that at once, and then stays open.
     let request = HealthCheckRequest { service: "stint.v1.Jobs".to_owned() };
     let mut unknown = health.watch(request).await.expect("a watch").into_inner();
     assert_eq!(unknown.message().await.expect("a status").expect("a status").status, 3);
     let next = tokio::time::timeout(Duration::from_millis(100), unknown.message()).await;
     assert!(next.is_err(), "the watch has ended: {next:?}");
     house.leave();
-    let news = soon("the news", watch.message()).await.expect("a status").expect("a status");
+    let news = soon("the update", watch.message()).await.expect("a status").expect("a status");
     assert_eq!(news.status, 2, "not serving, before the gateway closes");
     let start = Instant::now();
     let ((), last) = tokio::join!(house.shut_down(), soon("the end", watch.message()));
     assert!(matches!(last, Ok(None) | Err(_)), "{last:?}");
     assert!(start.elapsed() < Duration::from_secs(5), "a watch holds the gateway open");
-    house.replica.shutdown().await.expect("a clean end");
+    house.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,4 @@
-//! A replica with its gateway, and the simplest possible client.
+//! A single-replica cluster with its gateway, and a minimal HTTP client.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,10 +16,10 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The longest that anything in these tests may take.
+/// The timeout for every wait in these tests.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// One replica that is a cluster of its own, and its gateway.
+/// A single-replica cluster and its gateway.
 pub(crate) struct House {
     pub(crate) replica: Replica,
     pub(crate) address: SocketAddr,
@@ -29,22 +29,22 @@ pub(crate) struct House {
 }
 
 impl House {
-    /// Starts it, and waits until it is ready.
+    /// Starts an open cluster and waits until it is ready.
     pub(crate) async fn start() -> Self {
         Self::with(Config::default()).await
     }
 
-    /// The same with other bounds. It is open: tokens are not what most tests are about.
+    /// Starts an open cluster with this configuration. Most tests do not need tokens.
     pub(crate) async fn with(config: Config) -> Self {
         Self::ready(Config { is_open: true, ..config }).await
     }
 
-    /// A closed one, and the secret of its first token.
+    /// Starts a cluster that requires tokens, and returns its first admin token.
     pub(crate) async fn closed() -> (Self, Secret) {
         Self::closed_with(Config::default()).await
     }
 
-    /// The same with other bounds.
+    /// Like `closed`, with this configuration.
     pub(crate) async fn closed_with(config: Config) -> (Self, Secret) {
         let house = Self::ready(config).await;
         let secret = Secret::draw().expect("a secret");
@@ -58,12 +58,12 @@ impl House {
         house
     }
 
-    /// A house as it is, encrypted if `tls` says how, and perhaps not ready.
+    /// Starts a cluster, optionally with TLS, without waiting until it is ready.
     pub(crate) async fn open(config: Config, tls: Option<stint_tls::Server>) -> Self {
         Self::open_on(config, tls, &Disk::default()).await
     }
 
-    /// The same on a disk that is not quite the machine's.
+    /// Like `open`, on a disk that can inject faults.
     pub(crate) async fn open_on(
         config: Config,
         tls: Option<stint_tls::Server>,
@@ -100,8 +100,8 @@ impl House {
         Self { replica, address: gateway.local_addr(), gateway: Some(gateway), output, _dir: dir }
     }
 
-    /// Takes the output of a job away from under the replica, as a damaged disk does, but for the
-    /// batches that begin with these lines.
+    /// Simulates disk damage by deleting a job's output, except for the batches that start at the `kept`
+    /// lines.
     pub(crate) async fn lose_output_but(&self, job: JobId, kept: &[u64]) {
         let record = self.replica.job(job).await.expect("an answer").expect("a job");
         let (period, id) = (record.created_at.day(), job.to_bytes());
@@ -115,25 +115,25 @@ impl House {
 
     /// Stops the gateway, and then the replica.
     pub(crate) async fn stop(mut self) {
-        self.gateway.take().expect("it stops once").shutdown().await;
-        self.replica.shutdown().await.expect("a clean end");
+        self.gateway.take().expect("the gateway is running").shutdown().await;
+        self.replica.shutdown().await.expect("a clean shutdown");
     }
 
-    /// It is about to stop.
+    /// Marks the replica as not ready, as before a shutdown.
     pub(crate) fn leave(&self) {
-        self.gateway.as_ref().expect("it has not stopped").leave();
+        self.gateway.as_ref().expect("the gateway is running").leave();
     }
 
-    /// Stops the gateway alone.
+    /// Stops only the gateway.
     pub(crate) async fn shut_down(&mut self) {
-        self.gateway.take().expect("it stops once").shutdown().await;
+        self.gateway.take().expect("the gateway is running").shutdown().await;
     }
 
     pub(crate) async fn get(&self, path: &str) -> Answer {
         self.ask(&format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
     }
 
-    /// Asks another gateway than its own.
+    /// Sends a GET to the gateway at `address`.
     pub(crate) async fn get_at(address: SocketAddr, path: &str) -> Answer {
         let mut stream = TcpStream::connect(address).await.expect("a connection");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -154,7 +154,7 @@ impl House {
         .await
     }
 
-    /// Asks with this header `authorization`, if any.
+    /// Sends a request with this `authorization` header, unless it is empty.
     pub(crate) async fn ask_as(
         &self,
         method: &str,
@@ -175,10 +175,10 @@ impl House {
         .await
     }
 
-    /// Sends literal bytes, and reads the answer to its end.
+    /// Sends raw bytes and reads the whole response.
     pub(crate) async fn ask(&self, bytes: impl AsRef<[u8]>) -> Answer {
         let mut stream = self.connect().await;
-        // A server that refuses early may close before all is sent; what counts is the answer.
+        // A server that rejects early may close the connection before everything is written.
         let _refused = stream.write_all(bytes.as_ref()).await.is_err();
         Answer::read(&mut stream).await
     }
@@ -187,7 +187,7 @@ impl House {
         TcpStream::connect(self.address).await.expect("a connection")
     }
 
-    /// Submits a job, and gives its id.
+    /// Submits a job and returns its id.
     pub(crate) async fn submit(&self, body: &str) -> JobId {
         let answer = self.post("/api/v0/jobs", body).await;
         assert_eq!(answer.status, 202, "{answer:?}");
@@ -195,7 +195,7 @@ impl House {
     }
 }
 
-/// A worker that does what a test says.
+/// A fake worker that the test drives directly.
 pub(crate) struct Puppet<'a> {
     house: &'a House,
     pub(crate) id: WorkerId,
@@ -223,7 +223,7 @@ impl<'a> Puppet<'a> {
         Self { house, id, epoch }
     }
 
-    /// Claims one job, and gives its lease.
+    /// Claims a job and returns its lease.
     pub(crate) async fn claim(&self, job: JobId) -> LeaseId {
         let (worker, epoch) = (self.id, self.epoch);
         propose(self.house, Command::Claim { worker, epoch, max: 1 }).await;
@@ -231,7 +231,7 @@ impl<'a> Puppet<'a> {
         lease.expect("the job runs")
     }
 
-    /// Hands in lines of output.
+    /// Appends output lines.
     pub(crate) async fn print(&self, job: JobId, lease: LeaseId, first: u64, texts: &[&str]) {
         let lines = texts
             .iter()
@@ -241,7 +241,7 @@ impl<'a> Puppet<'a> {
         propose(self.house, Command::AppendLines { worker, epoch, job, lease, first, lines }).await;
     }
 
-    /// Says that a job has ended with this exit code.
+    /// Finishes a job with this exit code.
     pub(crate) async fn finish(&self, job: JobId, lease: LeaseId, code: i32) {
         let exit = Exit { cause: ExitCause::Own, code, signal: None };
         let (worker, epoch) = (self.id, self.epoch);
@@ -249,14 +249,14 @@ impl<'a> Puppet<'a> {
         propose(self.house, Command::Finish { worker, epoch, runs }).await;
     }
 
-    /// Runs a job from its claim to its end, with these lines of output.
+    /// Claims a job, appends its output and finishes it.
     pub(crate) async fn run(&self, job: JobId, texts: &[&str], code: i32) {
         let lease = self.claim(job).await;
         self.print(job, lease, 0, texts).await;
         self.finish(job, lease, code).await;
     }
 
-    /// What it has, as the state says.
+    /// Returns the worker's capacity in the cluster state.
     pub(crate) fn capacity(&self) -> CapacityMap {
         self.house.replica.with_state(|state| {
             state.worker(self.id).map(|worker| worker.capacity().clone()).unwrap_or_default()
@@ -277,27 +277,27 @@ pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "waited in vain for {what}");
+    assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "timed out waiting for {what}");
 }
 
-/// Waits for a future, but not for ever.
+/// Awaits a future, and panics on timeout.
 pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
     let outcome = tokio::time::timeout(PATIENCE, future).await;
-    outcome.unwrap_or_else(|_| panic!("waited in vain for {what}"))
+    outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
-/// An answer as it came.
+/// A parsed HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
     headers: Vec<(String, String)>,
     pub(crate) body: String,
-    /// Whether the body came to its end.
+    /// Whether the body was received completely.
     pub(crate) is_whole: bool,
 }
 
 impl Answer {
-    /// Reads one answer.
+    /// Reads one response.
     pub(crate) async fn read(stream: &mut TcpStream) -> Self {
         soon("an answer", Self::read_at_leisure(stream)).await
     }
@@ -337,7 +337,7 @@ impl Answer {
             }
             answer.body = String::from_utf8(rest).expect("UTF-8");
         }
-        // JSON is a line, which literals in tests leave out.
+        // JSON bodies end in a newline, which the tests' literals omit.
         let is_json =
             answer.header("content-type").is_some_and(|it| it.starts_with("application/json"));
         if is_json && answer.is_whole {
@@ -356,14 +356,14 @@ impl Answer {
         serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The status, and the code in the error shape.
+    /// Returns the status and the error code in the body.
     pub(crate) fn refusal(&self) -> (u16, String) {
         let code = self.json()["errors"][0]["code"].as_str().map(str::to_owned);
         (self.status, code.unwrap_or_else(|| panic!("no code: {self:?}")))
     }
 }
 
-/// Appends what comes next; false at the end, or when the connection breaks.
+/// Appends the next bytes from the stream. Returns false when the connection closes or breaks.
 pub(crate) async fn read_some(stream: &mut TcpStream, bytes: &mut Vec<u8>) -> bool {
     matches!(stream.read_buf(bytes).await, Ok(count) if count > 0)
 }
@@ -372,7 +372,7 @@ fn position(bytes: &[u8], what: &[u8]) -> Option<usize> {
     bytes.windows(what.len()).position(|window| window == what)
 }
 
-/// The contents of the chunks that are there, as text; a backup is none, and nobody here reads it.
+/// Decodes a chunked body as text. A backup is binary and is replaced by a placeholder.
 fn dechunk(mut bytes: &[u8]) -> String {
     let mut whole = Vec::new();
     while let Some(end) = position(bytes, b"\r\n") {

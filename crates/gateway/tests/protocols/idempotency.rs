@@ -1,4 +1,4 @@
-//! Submissions with a key: made twice, they are one job.
+//! Idempotency keys: a repeated submission creates only one job.
 
 use serde_json::{Value, json};
 use stint_core::{JobId, Level, Role, State};
@@ -12,7 +12,7 @@ use crate::harness::{Answer, House, Puppet, soon, until};
 
 const LATER: &str = r#"{"action":"noop","scheduledAt":"2099-01-01T00:00:00Z"}"#;
 
-/// POSTs a submission with these lines of the head.
+/// Posts a submission with extra header lines.
 async fn post(house: &House, lines: &str, body: &str) -> Answer {
     let length = body.len();
     house
@@ -33,7 +33,7 @@ fn id(answer: &Answer) -> JobId {
     json.get("id").and_then(Value::as_str).expect("an id").parse().expect("an id")
 }
 
-/// The refusal of a key that is in use, which says why.
+/// Asserts that a key was rejected as already used, for the given reason.
 fn assert_conflict(answer: &Answer, why: &str) {
     assert_eq!(answer.refusal(), (409, "CONFLICT".to_owned()), "{answer:?}");
     assert!(answer.body.contains("idempotency key") && answer.body.contains(why), "{answer:?}");
@@ -49,7 +49,7 @@ async fn one_key_is_one_job_by_both_protocols_and_another_submission_is_a_confli
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let first = id(&submit(&house, "build-42", LATER).await);
-    assert_eq!(first.to_string().as_bytes()[14], b'8', "{first} is no UUID of version 8");
+    assert_eq!(first.to_string().as_bytes()[14], b'8', "{first} is not a UUID of version 8");
     assert_eq!(id(&submit(&house, "build-42", LATER).await), first);
     let same = v0::SubmitJobRequest {
         action: "noop".to_owned(),
@@ -89,12 +89,12 @@ async fn the_job_of_a_key_is_found_in_history_until_it_is_deleted() {
     let say = r#"{"action":"say","parameters":{"A":"b"}}"#;
     let first = id(&submit(&house, "k", say).await);
     worker.run(first, &["one"], 0).await;
-    // Its rise is a command, too.
+    // Raising the feature level is a command too, so wait for it before counting commands.
     until("the level", async || house.replica.with_state(State::level) == Level::NEWEST).await;
     let commands = house.replica.with_state(State::sequence);
     let again = submit(&house, "k", say).await;
     assert_eq!((id(&again), again.json()["status"].clone()), (first, json!("done")));
-    // The state, which forgets in the end, was not asked.
+    // The job was found in history, without a proposal.
     assert_eq!(house.replica.with_state(State::sequence), commands);
     assert_conflict(&submit(&house, "k", r#"{"action":"say"}"#).await, "submitted differently");
 

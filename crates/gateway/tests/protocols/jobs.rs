@@ -1,4 +1,4 @@
-//! The life of jobs and workers in literal requests and answers.
+//! The life cycle of jobs and workers, with literal requests and responses.
 
 use serde_json::{Value, json};
 
@@ -21,7 +21,7 @@ async fn a_job_from_submission_to_its_tombstone() {
     assert_eq!((answer.status, answer.header("content-type")), (202, Some(JSON)));
     let job = answer.json();
     let id = job["id"].as_str().expect("an id").to_owned();
-    assert_eq!(id.as_bytes()[14], b'7', "{id} is no UUID of version 7");
+    assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     assert_eq!(job["retryFromID"], id.as_str());
     let path = format!("/api/v0/jobs/{id}");
     let times = ["scheduledAt", "lastUpdated"].map(|name| job[name].as_str().unwrap().to_owned());
@@ -76,7 +76,7 @@ async fn what_real_clients_send_is_enough_and_null_is_as_good_as_nothing() {
         r#"{"action":"noop"}"#,
         r#"{"action":"noop","parameters":null,"retries":null,"capacityMap":null,"deadline":null,
             "stopTimeout":null,"scheduledAt":null}"#,
-        // What a client in Go makes of a form in which nobody has set anything.
+        // A Go client sends this for a struct with no fields set.
         r#"{"action":"noop","parameters":null,"retries":0,"capacityMap":null,"deadline":"",
             "stopTimeout":"","scheduledAt":"0001-01-01T00:00:00Z"}"#,
     ] {
@@ -197,7 +197,7 @@ async fn a_replica_says_what_it_is_and_how_it_is() {
     assert_eq!((&member["isVoter"], &member["isLeader"]), (&json!(true), &json!(true)));
     assert_eq!(member["clientAddress"], house.address.to_string());
     let issue = json!({"critical": false, "description": json["clusterWarnings"][0]});
-    assert_eq!(json["current_issues"], json!([issue]), "one replica is one too few");
+    assert_eq!(json["current_issues"], json!([issue]), "the single-replica warning");
     assert!(json["appliedIndex"].as_u64() <= json["lastLogIndex"].as_u64(), "{json}");
 
     assert_eq!(house.get("/healthz").await.body, "ok\n");
@@ -258,7 +258,7 @@ async fn a_page_of_large_jobs_is_whole_and_in_no_memory_as_a_whole() {
     let mut newest_first = Vec::new();
     for number in 0..24 {
         let job = house.submit(&large).await;
-        // Some are over, and stand in history.
+        // Finish half of the jobs, so that they move to history.
         if number < 12 {
             worker.run(job, &[], 0).await;
         }
@@ -269,10 +269,7 @@ async fn a_page_of_large_jobs_is_whole_and_in_no_memory_as_a_whole() {
     assert_eq!(ids, newest_first.iter().collect::<Vec<_>>());
     let empty = house.get("/api/v0/jobs?action=noop").await;
     assert_eq!(empty.body, r#"{"jobs":[]}"#);
-    assert!(
-        empty.header("content-length").is_some(),
-        "what is small comes in one piece: {empty:?}"
-    );
+    assert!(empty.header("content-length").is_some(), "a small page is not chunked: {empty:?}");
 
     let all = stint_consensus::List { limit: 1_000, ..Default::default() };
     let mut page = house.replica.page_jobs(&all).await.expect("a page");

@@ -1,4 +1,4 @@
-//! Output: pages, and lines as they come.
+//! Reading and following job output.
 
 use serde_json::{Value, json};
 use stint_core::JobId;
@@ -20,7 +20,7 @@ async fn ask_to_follow(house: &House, job: JobId, query: &str) -> TcpStream {
     stream
 }
 
-/// A line as clients get it.
+/// Builds the JSON of an output line.
 fn line(text: &str, number: u64, source: &str) -> Value {
     json!({"data": text, "lineNum": number, "source": source, "Data": text})
 }
@@ -143,16 +143,16 @@ async fn followers_are_few_and_one_that_hangs_up_makes_room() {
     let job = house.submit(SAY).await;
     let mut first = ask_to_follow(&house, job, "").await;
     let mut head = Vec::new();
-    // The head does not wait for the first line.
+    // The response headers are sent before the first line.
     assert!(soon("the head of an answer", read_some(&mut first, &mut head)).await);
     assert!(head.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&head));
     let path = format!("/api/v0/jobs/{job}/logs");
     let second = house.get(&format!("{path}?stream=true")).await;
     assert_eq!(second.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
-    assert_eq!(house.get(&path).await.body, "[]", "to look is not to follow");
+    assert_eq!(house.get(&path).await.body, "[]", "a plain read needs no permit");
     drop(first);
     assert_eq!(house.post(&format!("/api/v0/jobs/{job}/cancel"), "").await.status, 204);
-    until("the place to be free", async || {
+    until("the permit to be released", async || {
         house.get(&format!("{path}?stream=true")).await.status == 200
     })
     .await;
@@ -238,7 +238,7 @@ async fn lines_behind_a_gap_are_shown_while_a_job_runs_and_when_it_is_over() {
     let expected = [&expected[..], &[line("i", 8, "stdout")]].concat();
     assert_eq!(objects(&followed.body), expected);
     assert_eq!(house.get(&path).await.json(), json!(expected));
-    // Who comes back behind the gap does not hear of it again.
+    // A client that resumes after the gap is not told about it again.
     assert_eq!(
         house.get(&format!("{path}?offset=8")).await.json(),
         json!([line("i", 8, "stdout")])
@@ -246,7 +246,7 @@ async fn lines_behind_a_gap_are_shown_while_a_job_runs_and_when_it_is_over() {
     house.stop().await;
 }
 
-/// The answer as events, to a client that has seen the line of this id last.
+/// Requests server-sent events, resuming after `last_id` unless it is empty.
 async fn events(house: &House, job: JobId, query: &str, last_id: &str) -> Answer {
     let last_id =
         if last_id.is_empty() { String::new() } else { format!("Last-Event-ID: {last_id}\r\n") };
@@ -285,7 +285,7 @@ async fn lines_come_as_events_and_go_on_behind_the_last_id() {
     let again = events(&house, job, "stream=true&offset=1", "2").await;
     assert_eq!(again.body, [event(3, "four"), end.to_owned()].concat());
     let part = events(&house, job, "offset=0&limit=2", "0").await;
-    assert_eq!(part.body, [event(1, "two"), end.to_owned()].concat(), "the limit counts all");
+    assert_eq!(part.body, [event(1, "two"), end.to_owned()].concat(), "seen lines count too");
     for (query, last_id) in [("stream=true", "3"), ("limit=2", "1"), ("stream=true", "99")] {
         let answer = events(&house, job, query, last_id).await;
         assert_eq!((answer.status, answer.body.as_str()), (204, ""), "{query} after {last_id}");

@@ -1,5 +1,4 @@
-//! Both protocols from outside: literal bytes on sockets, against a real replica that is a cluster of
-//! its own.
+//! Black-box tests of both protocols, over real sockets against a single-replica cluster.
 
 mod access;
 mod action_configs;

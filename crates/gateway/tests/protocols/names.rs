@@ -1,4 +1,4 @@
-//! Several crons of one action: whoever says no name sees and changes the one without.
+//! Named crons. A request without a name sees and changes only the unnamed cron.
 
 use serde_json::{Value, json};
 use stint_proto::v0;
@@ -29,7 +29,7 @@ async fn who_knows_no_names_is_never_shown_two_crons_of_one_action() {
     let names =
         |cron: &Value| (cron["name"].as_str().map(str::to_owned), cron.get("name").is_some());
     assert_eq!(names(&weekly), (Some("weekly".to_owned()), true));
-    assert_eq!(names(&first), (None, false), "as clients know it");
+    assert_eq!(names(&first), (None, false), "the unnamed cron has no name field");
 
     assert_eq!(house.get("/api/v0/crons").await.json(), json!({"crons": [first]}));
     let all = house.get("/api/v0/crons?all=true").await.json();
@@ -59,7 +59,7 @@ async fn each_cron_is_handled_by_its_name() {
     put(&house, &json!({})).await;
     let weekly = put(&house, &json!({"name": "weekly", "paused": true})).await;
     assert_eq!((&weekly["isPaused"], weekly.get("nextRun")), (&json!(true), None));
-    assert_eq!(put(&house, &json!({"name": "weekly"})).await, weekly, "it stays as it is");
+    assert_eq!(put(&house, &json!({"name": "weekly"})).await, weekly, "the cron stays paused");
     let resumed = house.post("/api/v0/crons/noop/resume?name=weekly", "").await.json();
     assert_eq!((&resumed["id"], &resumed["isPaused"]), (&weekly["id"], &json!(false)));
     assert_eq!(house.post("/api/v0/crons/noop/pause?name=weekly", "").await.status, 202);
@@ -79,7 +79,7 @@ async fn each_cron_is_handled_by_its_name() {
 
     let mut crons = CronsClient::new(channel(&house).await);
     let delete = || v0::DeleteCronRequest { action: "noop".into(), name: "weekly".into() };
-    crons.delete_cron(delete()).await.expect("it is there");
+    crons.delete_cron(delete()).await.expect("the cron exists");
     assert_eq!(crons.delete_cron(delete()).await.expect_err("it is gone").code(), Code::NotFound);
     let all = v0::ListCronsRequest { all: true, ..Default::default() };
     let left = crons.list_crons(all).await.expect("a list").into_inner().crons;

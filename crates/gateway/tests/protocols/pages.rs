@@ -1,4 +1,4 @@
-//! Lists that are too large for one answer come in several.
+//! Pagination of lists that are too large for one response.
 
 use stint_consensus::Origin;
 use stint_core::{
@@ -12,10 +12,10 @@ use stint_proto::v0::workers_client::WorkersClient;
 use crate::grpc::channel;
 use crate::harness::{House, propose};
 
-/// Workers with a quarter of a megabyte of names each: more than the four of one message.
+/// With 250 kB of action names each, this many workers exceed the 4 MiB of one message.
 const WORKERS: u64 = 18;
 
-/// Actions of each of them.
+/// The number of actions per worker.
 const ACTIONS: usize = 2_000;
 
 async fn register(house: &House, worker: u64) {
@@ -32,7 +32,7 @@ async fn register(house: &House, worker: u64) {
     propose(house, Command::Register(registration)).await;
 }
 
-/// The names that a list in JSON has, in its order.
+/// Returns the field `name` of each item in a JSON list.
 async fn names(house: &House, path: &str, list: &str, name: &str) -> Vec<String> {
     let answer = house.get(path).await;
     assert_eq!(answer.status, 200);
@@ -95,7 +95,7 @@ async fn workers_and_queues_too_many_for_one_message_come_in_several_and_in_json
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_audit_log_of_large_changes_comes_in_pages_that_miss_nothing() {
     let house = House::start().await;
-    // Nothing has these ids: what is refused is written down as well, with all of them.
+    // These jobs do not exist, but the audit log still records the command with all its ids.
     let jobs: Vec<_> = (0..256_u16).map(|n| [n.to_be_bytes(); 8].concat()).collect();
     let jobs = jobs.iter().map(|id| JobId::from_bytes(id.as_slice().try_into().expect("16")));
     let jobs: Vec<_> = jobs.collect();
@@ -131,11 +131,11 @@ async fn an_audit_log_of_large_changes_comes_in_pages_that_miss_nothing() {
         let id = |record: &serde_json::Value| record["requestID"].as_str().map(str::to_owned);
         by_http.extend(records.iter().map(|record| id(record).expect("an id")));
         match page.get("next") {
-            Some(next) => after = next.as_str().expect("a text").to_owned(),
+            Some(next) => after = next.as_str().expect("a string").to_owned(),
             None => break,
         }
     }
-    // With `start=1` each page leaves out one.
+    // With `start=1`, each page skips one record.
     let left = expected.chunks(91).flat_map(|chunk| chunk[1..].to_vec()).collect::<Vec<_>>();
     assert_eq!(by_http, left);
     for after in ["x", "-1", "1.5"] {

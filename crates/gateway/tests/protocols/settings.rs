@@ -1,4 +1,4 @@
-//! The settings of the cluster in literal requests and answers, by both protocols.
+//! Cluster settings over both protocols, with literal requests and responses.
 
 use stint_proto::v0;
 use stint_proto::v0::settings_client::SettingsClient;

@@ -1,4 +1,4 @@
-//! The gateway closes: nobody new comes in, who is inside is let go.
+//! Graceful shutdown: new connections are refused, and active requests finish.
 
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ async fn a_request_under_way_is_answered_idle_connections_close_and_followers_ar
         format!("POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", body.len());
     busy.write_all(head.as_bytes()).await.unwrap();
     busy.write_all(&body.as_bytes()[..5]).await.unwrap();
-    // The head has come in once the server has taken a request that was sent after it.
+    // Once a later request has been served, the server has received these headers.
     assert_eq!(house.get("/healthz").await.status, 200);
 
     let address = house.address;
@@ -46,9 +46,9 @@ async fn a_request_under_way_is_answered_idle_connections_close_and_followers_ar
     });
     let () = closed;
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
-    assert!(!seen.ends_with(b"\r\n0\r\n\r\n"), "that looks like the end of the job");
+    assert!(!seen.ends_with(b"\r\n0\r\n\r\n"), "the stream ended as if the job had finished");
     let mut rest = Vec::new();
     assert!(!read_some(&mut idle, &mut rest).await, "{rest:?}");
-    assert!(TcpStream::connect(address).await.is_err(), "somebody still listens");
-    house.replica.shutdown().await.expect("a clean end");
+    assert!(TcpStream::connect(address).await.is_err(), "the port is still open");
+    house.replica.shutdown().await.expect("a clean shutdown");
 }

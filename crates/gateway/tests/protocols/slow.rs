@@ -1,4 +1,4 @@
-//! Nobody holds a connection for nothing, and nobody but the slow is cut off.
+//! Slow and idle connections are closed, and others are not.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ fn impatient() -> Config {
     }
 }
 
-/// How long it takes until the server closes, with what it said before.
+/// Returns the time until the server closes the connection, and what it sent before.
 async fn until_closed(stream: &mut TcpStream) -> (Duration, String) {
     let start = Instant::now();
     let mut said = Vec::new();
@@ -96,7 +96,7 @@ async fn more_connections_than_there_are_places_wait_for_one() {
     second.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
     let mut said = Vec::new();
     let early = tokio::time::timeout(Duration::from_millis(200), read_some(&mut second, &mut said));
-    assert!(early.await.is_err(), "the second was served beside the first");
+    assert!(early.await.is_err(), "the second connection was served despite the limit");
     drop(first);
     assert_eq!(Answer::read(&mut second).await.status, 200);
     drop(second);
@@ -108,8 +108,8 @@ async fn when_there_is_no_room_for_requests_they_are_refused_and_life_is_still_s
     let house = House::with(Config { requests_max: 1, ..Config::default() }).await;
     let head = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{";
     let mut holder = house.connect().await;
-    until("the only place to be taken", async || {
-        // Who asks may have had the place when the holder came, and that one was refused.
+    until("the only permit to be taken", async || {
+        // The previous probe may have held the permit when the holder arrived, so reconnect each time.
         holder = house.connect().await;
         holder.write_all(head.as_bytes()).await.unwrap();
         let answer = house.get("/version").await;
@@ -123,7 +123,7 @@ async fn when_there_is_no_room_for_requests_they_are_refused_and_life_is_still_s
     .await;
     assert_eq!(house.get("/healthz").await.body, "ok\n");
     drop(holder);
-    until("the place to be free", async || house.get("/version").await.status == 200).await;
+    until("a free permit", async || house.get("/version").await.status == 200).await;
     house.stop().await;
 }
 
@@ -152,13 +152,13 @@ async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
     let job = house.submit(r#"{"action":"say"}"#).await;
     let lease = worker.claim(job).await;
     let line = "x".repeat(10_000);
-    // More than the buffers of both ends of a connection hold.
+    // More than the socket buffers on both ends can hold.
     for batch in 0..24 {
         worker.print(job, lease, batch * 50, &[line.as_str(); 50]).await;
     }
     let head = format!("GET /api/v0/jobs/{job}/logs HTTP/1.1\r\nHost: x\r\n\r\n");
-    // Whoever asked before may still have the only place. Nobody else asks until it is taken.
-    let (mut stream, mut said) = soon("the only place", async {
+    // An earlier request may still hold the only permit, so retry until this one gets it.
+    let (mut stream, mut said) = soon("the only permit", async {
         loop {
             let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
             socket.set_recv_buffer_size(8_192).expect("a small buffer");
@@ -173,10 +173,10 @@ async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
         }
     })
     .await;
-    until("the place to be free", async || house.get("/version").await.status == 200).await;
+    until("a free permit", async || house.get("/version").await.status == 200).await;
     soon("the end of the connection", async { while read_some(&mut stream, &mut said).await {} })
         .await;
     let said = String::from_utf8_lossy(&said);
-    assert!(!said.ends_with("]\r\n0\r\n\r\n"), "all {} bytes were kept for it", said.len());
+    assert!(!said.ends_with("]\r\n0\r\n\r\n"), "all {} bytes were delivered", said.len());
     house.stop().await;
 }

@@ -1,4 +1,4 @@
-//! Connections of gRPC that last: their age, how many streams they carry, and how those end.
+//! Long-lived gRPC connections: their maximum age, their stream limit and how streams end.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,11 +30,11 @@ async fn a_watch_ends_as_unavailable_when_its_replica_stops() {
     let end = loop {
         match soon("the end", watch.message()).await {
             Ok(Some(_)) => {}
-            other => break other.expect_err("it never ends with OK"),
+            other => break other.expect_err("a watch never ends with OK"),
         }
     };
     assert_eq!(reason(&end), (Code::Unavailable, "NO_LEADER".to_owned()));
-    house.replica.shutdown().await.expect("a clean end");
+    house.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -52,7 +52,7 @@ async fn one_follower_too_many_on_a_connection_is_told_so_and_other_calls_go_on(
     soon("a list", jobs.list_jobs(v0::ListJobsRequest::default())).await.expect("a list");
     watch(&channel(&house).await).await.expect("a watch on another connection");
     held.pop();
-    until("the place that was given back", async || watch(&full).await.is_ok()).await;
+    until("the released permit", async || watch(&full).await.is_ok()).await;
     house.stop().await;
 }
 

@@ -1,4 +1,4 @@
-//! What happens in the cluster, as those who watch it are told.
+//! The watch stream over both protocols.
 
 use serde_json::{Value, json};
 use stint_gateway::Config;
@@ -14,7 +14,7 @@ use crate::harness::{Answer, House, Puppet, read_some, soon, until};
 
 const SAY: &str = r#"{"action":"say"}"#;
 
-/// A stream of lines in chunks, as they come.
+/// Reads a streaming response line by line.
 pub(crate) struct Lines {
     stream: TcpStream,
     bytes: Vec<u8>,
@@ -23,7 +23,7 @@ pub(crate) struct Lines {
 impl Lines {
     pub(crate) async fn ask(house: &House, query: &str, headers: &str) -> Self {
         let mut stream = house.connect().await;
-        // HTTP/1.0 answers have no chunks: what comes are the lines themselves.
+        // HTTP/1.0 responses are not chunked, so the lines can be read directly.
         let head = format!("GET /api/v0/watch{query} HTTP/1.0\r\nHost: x\r\n{headers}\r\n");
         stream.write_all(head.as_bytes()).await.expect("a request");
         let mut lines = Self { stream, bytes: Vec::new() };
@@ -33,7 +33,7 @@ impl Lines {
         lines
     }
 
-    /// The next line; `None` at the end of the answer.
+    /// Returns the next line, or `None` at the end of the response.
     async fn next(&mut self) -> Option<String> {
         soon("a line", async {
             loop {
@@ -54,7 +54,7 @@ impl Lines {
         serde_json::from_str(&line).expect("JSON")
     }
 
-    /// All up to the first of this kind.
+    /// Returns all messages up to and including the first of this kind.
     pub(crate) async fn until(&mut self, kind: &str) -> Vec<Value> {
         let mut seen = Vec::new();
         loop {
@@ -78,7 +78,7 @@ async fn a_watch_tells_all_from_an_index_on_and_the_same_again_from_each_next() 
     let job = house.submit(SAY).await;
     worker.run(job, &["one"], 0).await;
     let seen = live.until("job_ended").await;
-    // It registers, and confirms that nothing of it runs.
+    // The worker registers, then confirms that it has no old runs.
     let of_worker = ["worker_changed", "worker_changed"];
     let of_job = ["job_submitted", "job_due", "job_claimed", "job_ended"];
     assert_eq!(kinds(&seen), [&of_worker[..], &of_job].concat());
@@ -86,7 +86,7 @@ async fn a_watch_tells_all_from_an_index_on_and_the_same_again_from_each_next() 
     assert_eq!(submitted["name"], job.to_string());
     assert_eq!(submitted["job"]["status"], "waiting");
     assert_eq!((&submitted["number"], &due["number"]), (&json!(0), &json!(1)));
-    assert_eq!(submitted["index"], submitted["next"], "more of its entry follows");
+    assert_eq!(submitted["index"], submitted["next"], "more events of the entry follow");
     assert_eq!(due["next"].as_u64(), due["index"].as_u64().map(|index| index + 1));
     assert_eq!((&ended["job"]["status"], &ended["job"]["lineCount"]), (&json!("done"), &json!(1)));
     for (place, message) in seen.iter().enumerate() {
@@ -130,7 +130,7 @@ async fn a_watch_from_now_on_begins_with_a_bookmark() {
     for kind in ["cron_changed", "cron_deleted"] {
         let event = workers.json().await;
         assert_eq!((&event["kind"], &event["name"]), (&json!(kind), &json!("say")));
-        assert_eq!(event["cron"], put, "the whole cron, as whoever has put it was told");
+        assert_eq!(event["cron"], put, "the same cron as in the POST response");
     }
     house.stop().await;
 }
@@ -169,7 +169,7 @@ async fn events_have_ids_to_come_back_with() {
     assert!(events[0][2].starts_with("data: {\"index\":"), "{events:?}");
     assert!(!events[1][0].contains('.'), "an entry is complete: {events:?}");
     let id = events[0][0].strip_prefix("id: ").expect("an id");
-    // A browser asks for the same address again.
+    // A browser reconnects to the same URL.
     let headers = format!("{accept}Last-Event-ID: {id}\r\n");
     let mut again = Lines::ask(&house, "?from=0&kinds=jobs", &headers).await;
     for line in &events[1] {
@@ -202,7 +202,7 @@ async fn those_who_watch_are_few_and_are_let_go_at_the_end() {
     assert_eq!(second.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
     drop(first);
     let mut stream = house.connect().await;
-    until("the place to be free", async || {
+    until("the permit to be released", async || {
         stream = house.connect().await;
         let head = "GET /api/v0/watch HTTP/1.1\r\nHost: x\r\n\r\n";
         stream.write_all(head.as_bytes()).await.expect("a request");
@@ -215,10 +215,10 @@ async fn those_who_watch_are_few_and_are_let_go_at_the_end() {
         soon("the end", async { while read_some(&mut stream, &mut rest).await {} }).await;
     });
     assert!(rest.ends_with(b"0\r\n\r\n"), "{}", String::from_utf8_lossy(&rest));
-    house.replica.shutdown().await.expect("a clean end");
+    house.replica.shutdown().await.expect("a clean shutdown");
 }
 
-/// Submits so many jobs with as much in them as they may have.
+/// Submits `count` jobs of nearly the maximum size.
 async fn submit_large(house: &House, count: usize) {
     let half = "x".repeat(125 * 1024);
     let body = json!({"action": "say", "parameters": {"a": half, "b": half}}).to_string();
@@ -232,16 +232,16 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let mut slow = Lines::ask(&house, "?from=0", "").await;
-    // More than the ring and all buffers between here and there.
+    // More than the event ring and all socket buffers can hold.
     submit_large(&house, 120).await;
     let answer = house.get("/api/v0/watch?from=1").await;
     assert_eq!(answer.refusal(), (410, "COMPACTED".to_owned()));
     let oldest = answer.json()["errors"][0]["detail"]["oldest"].clone();
-    let oldest = oldest.as_str().expect("a text").to_owned();
+    let oldest = oldest.as_str().expect("a string").to_owned();
     let mut rest = Lines::ask(&house, &format!("?from={oldest}"), "").await;
     assert_eq!(rest.json().await["kind"], "job_submitted");
 
-    // Who reads too slowly gets what it was sent, and then the same words.
+    // A slow reader gets what was already sent, followed by the same error.
     let mut last = slow.json().await;
     while let Some(line) = slow.next().await {
         last = serde_json::from_str(&line).expect("JSON");
@@ -250,7 +250,7 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
 
     let mut events = EventsClient::new(channel(&house).await);
     let request = v0::WatchRequest { from: Some(1), ..Default::default() };
-    let status = events.watch(request).await.expect_err("it is too late");
+    let status = events.watch(request).await.expect_err("the index is compacted");
     let info = status.get_details_error_info().expect("an ErrorInfo");
     assert_eq!((status.code(), info.reason.as_str()), (Code::OutOfRange, "COMPACTED"));
     assert_eq!(info.metadata.get("oldest"), Some(&oldest));
@@ -293,7 +293,7 @@ async fn a_watch_is_no_answer_to_a_post() {
     house.stop().await;
 }
 
-/// The instant that a tick names, in seconds.
+/// Parses a timestamp as Unix seconds.
 fn second(text: &Value) -> i64 {
     let text = text.as_str().expect("a time");
     chrono::DateTime::parse_from_rfc3339(text).expect("a time").timestamp()
@@ -308,7 +308,7 @@ async fn every_tick_that_goes_with_its_cron_is_told_from_the_first_to_the_last()
     assert_eq!(house.post("/api/v0/crons/noop/pause", "").await.status, 202);
     let mut watch = Lines::ask(&house, "?kinds=crons", "").await;
     for replaced in [true, false] {
-        // Its ticks are the only thing that happens, so it is the clock that is waited for.
+        // A paused cron produces no events, so wait for the clock.
         let begun = house.replica.now();
         until("three ticks", async || house.replica.now().as_ms() > begun.as_ms() + 3_000).await;
         let (answer, reason) = if replaced {
@@ -319,7 +319,7 @@ async fn every_tick_that_goes_with_its_cron_is_told_from_the_first_to_the_last()
         };
         assert!(answer.status < 300, "{answer:?}");
         let told = watch.until("cron_skipped").await;
-        let tick = &told.last().expect("what was waited for")["tick"];
+        let tick = &told.last().expect("a cron_skipped event")["tick"];
         assert_eq!(tick["skipReason"], reason, "{tick}");
         let (first, last) = (second(&tick["first"]), second(&tick["last"]));
         let at = second(&tick["decidedAt"]);

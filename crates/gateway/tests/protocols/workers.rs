@@ -1,4 +1,4 @@
-//! What the gateway does for the workers' service, which here is an echo.
+//! How the gateway forwards to the worker service, which an echo service stands in for.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -68,20 +68,20 @@ async fn streams_of_workers_are_beyond_the_limits_of_clients_and_are_cut_at_the_
     };
     let mut house = House::open(config, None).await;
     let mut workers = Vec::new();
-    // More than one client may have of large bodies.
+    // More than the per-client limit on large bodies.
     for _ in 0..20 {
         workers.push(Worker::attach(channel(&house).await, "known").await.expect("a stream"));
     }
-    // By the time that a silent client is cut off, all timeouts have passed.
+    // Once an idle client has been disconnected, all timeouts have expired.
     soon("the end", read_some(&mut house.connect().await, &mut Vec::new())).await;
     for worker in &mut workers {
         worker.hears_itself().await;
     }
     soon("the gateway to close", house.shut_down()).await;
     for worker in &mut workers {
-        soon("the end", worker.down.message()).await.expect_err("it is cut");
+        soon("the end", worker.down.message()).await.expect_err("the stream is aborted");
     }
-    house.replica.shutdown().await.expect("a clean end");
+    house.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -91,8 +91,11 @@ async fn one_that_the_service_refuses_stays_a_stranger() {
     let held = channel(&house).await;
     let refused = Worker::attach(held.clone(), "unknown").await.expect_err("a refusal");
     assert_eq!(refused.code(), Code::Unauthenticated);
-    soon("one more to be turned away", read_some(&mut house.connect().await, &mut Vec::new()))
-        .await;
+    soon(
+        "another connection to be refused",
+        read_some(&mut house.connect().await, &mut Vec::new()),
+    )
+    .await;
     house.stop().await;
 }
 
@@ -128,7 +131,7 @@ async fn where_workers_have_an_authority_they_need_its_certificate_for_as_long_a
 
     fs::write(&ca, &foreign.0).expect("a file");
     server.reload(true);
-    soon("the end", worker.down.message()).await.expect_err("it is cut");
+    soon("the end", worker.down.message()).await.expect_err("the stream is aborted");
     attach(Some(&foreign)).await.expect("a stream").hears_itself().await;
     house.stop().await;
 }

@@ -1,4 +1,4 @@
-//! The messages and calls of `/proto`, with what their comments say.
+//! Reads the messages and methods of `/proto` and their comments from the descriptors.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use prost_types::{
 };
 use stint_proto::v0;
 
-/// What has no comment of its own says what its namesake does in this message.
+/// Pairs of messages. An uncommented field of the first inherits the comment of the same field in the second.
 const LIKE: &[(&str, &str)] = &[
     ("SubmitJobRequest", "Job"),
     ("JobFilter", "ListJobsRequest"),
@@ -21,7 +21,7 @@ const LIKE: &[(&str, &str)] = &[
     ("CreateTokenRequest", "Token"),
 ];
 
-/// All of them by their names, which no two files share.
+/// All messages and methods by name. Names are unique across files.
 #[derive(Debug)]
 pub(super) struct Package {
     messages: BTreeMap<String, Message>,
@@ -32,21 +32,21 @@ pub(super) struct Package {
 pub(super) struct Message {
     pub(super) descriptor: DescriptorProto,
     pub(super) comment: String,
-    /// What is said of each field.
+    /// The comment of each field, in order.
     comments: Vec<String>,
 }
 
 #[derive(Debug)]
 pub(super) struct Method {
     pub(super) descriptor: MethodDescriptorProto,
-    /// Without its path, which is the last line.
+    /// The comment without its last line, which is the HTTP route.
     pub(super) comment: String,
 }
 
 impl Package {
     pub(super) fn read() -> Self {
         let files = FileDescriptorSet::decode(v0::DESCRIPTORS)
-            .expect("the build script has written descriptors");
+            .expect("the build script writes valid descriptors");
         let mut all = Self { messages: BTreeMap::new(), methods: BTreeMap::new() };
         for file in files.file {
             all.add(&file);
@@ -76,14 +76,14 @@ impl Package {
     }
 
     pub(super) fn message(&self, name: &str) -> &Message {
-        self.messages.get(name).expect("fields and methods name messages of their package")
+        self.messages.get(name).expect("the package defines every message that it refers to")
     }
 
     pub(super) fn method(&self, name: &str) -> &Method {
-        self.methods.get(name).expect("each operation is a method: a test compares them")
+        self.methods.get(name).expect("every operation has a method, as a test checks")
     }
 
-    /// The fields of a message, with what is said of each.
+    /// Returns the fields of a message with their comments.
     pub(super) fn fields<'a>(
         &'a self,
         message: &'a Message,
@@ -100,7 +100,7 @@ impl Package {
     }
 }
 
-/// The comments of a file, by the place of what they speak of (`SourceCodeInfo` says how it is told).
+/// A file's comments, keyed by `SourceCodeInfo` path.
 struct Comments<'a>(BTreeMap<&'a [i32], &'a Location>);
 
 impl<'a> Comments<'a> {
@@ -109,8 +109,8 @@ impl<'a> Comments<'a> {
         Self(all.map(|location| (location.path.as_slice(), location)).collect())
     }
 
-    /// What is said of each of so many things at a place, without the last lines. All that comes behind a
-    /// paragraph that begins with the words "Beyond v0" is.
+    /// Returns the comments of the first `count` children of a path, each without its last `lines_left_out`
+    /// lines. After a detached comment that starts with "Beyond v0", each gets that phrase appended.
     fn under(&self, place: &[i32], count: usize, lines_left_out: usize) -> Vec<String> {
         let mut is_beyond = false;
         let comments = (0..).take(count).map(|i| {

@@ -1,5 +1,5 @@
-//! The calls, as paths. What is said of one alone stands here; the rest follows from the table of
-//! operations and the messages.
+//! Generates the document's `paths`. Only responses and tags are listed here. The rest comes from the table
+//! of operations and from the messages.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use super::schema::{Definitions, Usage, describe, said};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::operation::Operation;
 
-/// The field that is a header in HTTP.
+/// The field that HTTP carries in a header.
 const KEY: &str = "idempotency_key";
 
-/// How it is answered if all is well, and what else than the usual may be wrong.
+/// Returns an operation's success status, its description, and any error statuses beyond the common ones.
 #[rustfmt::skip]
 const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
     match operation {
@@ -74,14 +74,13 @@ const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
     }
 }
 
-/// What can be wrong with any request, with one about something, with one that has a body, and with one that
-/// is to change something.
+/// The error statuses of all requests, of requests with an id, of those with a body, and of writes.
 const ALWAYS: [u16; 7] = [400, 401, 403, 406, 429, 500, 503];
 const ABOUT: [u16; 1] = [404];
 const WITH_BODY: [u16; 3] = [408, 413, 415];
 const CHANGE: [u16; 1] = [507];
 
-/// The description of an answer that says "no", by its status.
+/// Returns the name of the shared response for an error status.
 fn refusal(status: u16) -> &'static str {
     match status {
         400 => "Invalid",
@@ -101,7 +100,7 @@ fn refusal(status: u16) -> &'static str {
     }
 }
 
-/// The group of an operation, and what its path names.
+/// Returns an operation's tag and the description of its `{id}` parameter.
 fn topic(operation: Operation) -> (&'static str, &'static str) {
     match operation.grpc().0.rsplit('.').next().unwrap_or_default() {
         "Jobs" => ("jobs", "The job."),
@@ -121,7 +120,7 @@ fn topic(operation: Operation) -> (&'static str, &'static str) {
     }
 }
 
-/// What a client may be sent, if it is sent anything.
+/// Returns the media types of an operation's response body.
 const fn kinds(operation: Operation) -> &'static [&'static str] {
     if matches!(operation, Operation::Backup) {
         &["application/octet-stream"]
@@ -134,7 +133,7 @@ const fn kinds(operation: Operation) -> &'static [&'static str] {
     }
 }
 
-/// An operation as its path has it.
+/// Builds the Swagger operation object.
 pub(super) fn describe_operation(operation: Operation, definitions: &mut Definitions<'_>) -> Value {
     let (http_method, path) = operation.http();
     let method = definitions.package.method(operation.grpc().1);
@@ -170,8 +169,7 @@ pub(super) fn describe_operation(operation: Operation, definitions: &mut Definit
     described
 }
 
-/// The fields of the request, where HTTP has them: in the path, in a header, behind the question mark or in
-/// the body.
+/// Assigns each request field to the path, a header, the query or the body.
 fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Value> {
     let package = definitions.package;
     let (http_method, path) = operation.http();
@@ -228,12 +226,13 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
     all
 }
 
-/// Whether a field says with the path what a request is about: an action has several crons.
+/// Returns whether a field is a query parameter that completes the path's id. An action can have several
+/// crons.
 fn is_of_id(path: &str, field: &str) -> bool {
     path.starts_with("/crons/{id}") && field == "name"
 }
 
-/// The name of a message of our package.
+/// Strips the package from a qualified message name.
 fn of_package(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or_default()
 }

@@ -1,4 +1,4 @@
-//! What is known of values beyond their types: the texts that there are, limits and defaults.
+//! Schema constraints that protobuf types cannot express: enums, patterns, limits and defaults.
 
 use serde_json::{Value, json};
 use stint_core::limits::{
@@ -13,17 +13,17 @@ use crate::reason;
 
 const UUID: &str = "^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$";
 
-/// A boolean as Go's `strconv.ParseBool` reads it.
+/// The booleans that Go's `strconv.ParseBool` accepts.
 const BOOLEANS: [&str; 12] =
     ["1", "t", "T", "true", "TRUE", "True", "0", "f", "F", "false", "FALSE", "False"];
 
-/// An instant as answers have it.
+/// Returns the schema of a timestamp in a response.
 pub(super) fn time() -> Value {
     let pattern = r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,3})?Z$";
     json!({"type": "string", "format": "date-time", "pattern": pattern})
 }
 
-/// Whether a body is refused without this field. Null is as good as missing.
+/// Returns whether a request body must have this field. Null counts as missing.
 pub(super) fn is_needed(message: &str, field: &str) -> bool {
     matches!(
         (message, field),
@@ -36,7 +36,7 @@ pub(super) fn is_needed(message: &str, field: &str) -> bool {
     )
 }
 
-/// Whether a text is a duration.
+/// Returns whether a string field holds a duration.
 pub(super) fn is_duration(message: &str, field: &str) -> bool {
     matches!(
         (message, field),
@@ -54,7 +54,7 @@ pub(super) fn is_duration(message: &str, field: &str) -> bool {
     )
 }
 
-/// What is known of each value of a field, and then of all: a list or a map has many.
+/// Returns the constraints on each element of a field, and those on the field as a whole.
 pub(super) fn of(message: &str, field: &str) -> (Value, Value) {
     (of_one(message, field), of_all(message, field))
 }
@@ -105,15 +105,15 @@ fn of_one(message: &str, field: &str) -> Value {
     }
 }
 
-/// The name of a cron, or none.
+/// Returns the constraints on an optional cron name.
 fn cron_name() -> Value {
     json!({"maxLength": CRON_NAME_BYTES_MAX, "pattern": "^[A-Za-z0-9._-]*$"})
 }
 
-/// The texts that there are, where there are only these.
+/// Returns the allowed values of an enum-like string field, or nothing for other fields.
 fn names(message: &str, field: &str) -> Vec<&'static str> {
     match (message, field) {
-        // What is deleted is in no list.
+        // Deleted jobs never appear in lists.
         ("ListJobsRequest", "status") => {
             let listed = Status::ALL.into_iter().filter(|status| *status != Status::Deleted);
             listed.map(Status::name).collect()
@@ -157,7 +157,7 @@ fn number(message: &str, field: &str) -> Value {
             json!({"minimum": 1, "maximum": limits::PREVIEW_MAX})
         }
         ("InviteWorkerRequest", "uses") => json!({"minimum": 1, "maximum": u32::MAX}),
-        // No amount is negative, though the type could be.
+        // Amounts are never negative, although the type is signed.
         ("CapacityMap", "entries") => json!({"minimum": 0}),
         ("Cron", "skipped")
         | ("CronTick", "count")
@@ -175,9 +175,9 @@ fn of_all(message: &str, field: &str) -> Value {
         ("BulkJobsResponse", "ids") => json!({"maxItems": limits::BULK_IDS_SHOWN}),
         ("WaitDetail", "job_ids" | "worker_ids") => json!({"maxItems": WAIT_NAMES_MAX}),
         ("PutCronRequest", "except" | "only") => json!({"maxItems": CRON_CALENDARS_MAX}),
-        // A boolean, or a text in its place.
+        // Either a boolean or a string.
         ("JobFilter", "running") => json!({"type": null}),
-        // A text that is several.
+        // A comma-separated list.
         ("ListJobsRequest", "status") => {
             let items = json!({"type": "string", "enum": names(message, field)});
             json!({"type": "array", "items": items, "enum": null})
@@ -186,7 +186,7 @@ fn of_all(message: &str, field: &str) -> Value {
         ("GetJobLogsRequest", "stream") => json!({"type": "string", "default": "false"}),
         ("ListJobsRequest", "action" | "worker" | "running") => json!({"default": "any"}),
         ("ListJobsRequest", "order") => json!({"default": "newest"}),
-        // Programs that were generated from this document have texts here.
+        // Existing generated clients have plain strings for these parameters.
         (
             "ListJobsRequest",
             "since" | "until" | "started_since" | "started_until" | "ended_since" | "ended_until",

@@ -1,4 +1,4 @@
-//! Messages as schemas of their JSON.
+//! Generates JSON schemas from protobuf messages.
 
 use prost_types::FieldDescriptorProto;
 use prost_types::field_descriptor_proto::{Label, Type};
@@ -9,7 +9,7 @@ use super::messages::{Message, Package};
 use super::rules;
 use crate::operation::Operation;
 
-/// What messages are called in the document, where it is not their name.
+/// Definition names that are not derived from the message name.
 const NAMES: &[(&str, &str)] = &[
     ("SubmitJobRequest", "JobSubmission"),
     ("SubmitJobsRequest", "Batch"),
@@ -37,18 +37,18 @@ const NAMES: &[(&str, &str)] = &[
     ("WatchResponse", "WatchMessage"),
 ];
 
-/// Where a value stands, which says what is as good as none there.
+/// Where a value is used, which determines what counts as absent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
-    /// Nothing is.
+    /// In a response. No value counts as absent.
     Answer,
-    /// Null is, and the empty text.
+    /// In a request body. Null and the empty string count as absent.
     Body,
-    /// The empty text is.
+    /// In a query string. The empty string counts as absent.
     Query,
 }
 
-/// The definitions of the document: messages that are answered or sent, and those within them.
+/// The document's `definitions`: request, response and nested messages.
 pub(super) struct Definitions<'a> {
     pub(super) package: &'a Package,
     pub(super) made: Map<String, Value>,
@@ -59,7 +59,7 @@ impl<'a> Definitions<'a> {
         Self { package, made: Map::new() }
     }
 
-    /// What an operation answers with, if it says anything.
+    /// Returns the schema of an operation's response, or `None` if it has no body.
     pub(super) fn answer(&mut self, operation: Operation, message: &str) -> Option<Value> {
         if operation == Operation::Backup {
             return Some(json!({"type": "file"}));
@@ -68,8 +68,8 @@ impl<'a> Definitions<'a> {
         (!is_empty).then(|| self.reference(message, Usage::Answer, &[]))
     }
 
-    /// What refers to the definition of a message, which is made if there is none. A body has none of the
-    /// fields that are elsewhere in the request.
+    /// Returns a `$ref` to a message, and creates its definition if necessary. Fields that the request
+    /// carries outside its body are omitted.
     pub(super) fn reference(&mut self, message: &str, place: Usage, elsewhere: &[&str]) -> Value {
         let name = NAMES.iter().find(|(of, _)| *of == message).map_or_else(
             || {
@@ -81,7 +81,7 @@ impl<'a> Definitions<'a> {
         if !self.made.contains_key(name) {
             let message = self.package.message(message);
             let schema = match message.descriptor.field.as_slice() {
-                // What comes in many messages over gRPC is one array over HTTP.
+                // The gRPC stream of pages is a single array over HTTP.
                 [lines] if name == "LogLines" => self.field(message, lines, place),
                 _ => self.object(message, place, elsewhere),
             };
@@ -107,7 +107,7 @@ impl<'a> Definitions<'a> {
                 required.push(field.json_name());
             }
             let mut schema = self.field(message, field, place);
-            // What refers to a definition says nothing beside it.
+            // Swagger ignores the siblings of `$ref`.
             if schema.get("$ref").is_none() {
                 describe(&mut schema, &said(message, field, comment, place));
                 if may_be_null {
@@ -124,7 +124,7 @@ impl<'a> Definitions<'a> {
         schema
     }
 
-    /// A field with all of its values, without what is said of it.
+    /// Returns a field's schema without its description.
     pub(super) fn field(
         &mut self,
         message: &'a Message,
@@ -151,12 +151,12 @@ impl<'a> Definitions<'a> {
         all
     }
 
-    /// One value of the type of a field.
+    /// Returns the schema of one element of a field.
     fn value(&mut self, field: &'a FieldDescriptorProto, place: Usage) -> Value {
         match (field.r#type(), type_of(field)) {
             (Type::String, _) => json!({"type": "string"}),
             (Type::Bool, _) => json!({"type": "boolean"}),
-            // Queries may name any number; a format would say that some are too large.
+            // A query accepts any number, and a format would declare some of them too large.
             (Type::Uint32 | Type::Uint64, _) if place == Usage::Query => {
                 json!({"type": "integer", "minimum": 0})
             }
@@ -165,13 +165,14 @@ impl<'a> Definitions<'a> {
             }
             (Type::Message, "Timestamp") => match place {
                 Usage::Answer => rules::time(),
-                // The empty text is none, which no format allows.
+                // The empty string means absent, which the `date-time` format does not allow.
                 Usage::Body => json!({"type": "string"}),
                 Usage::Query => json!({"type": "string", "format": "date-time"}),
             },
             (Type::Message, map) if MAPS.contains(&map) => {
                 let message = self.package.message(map);
-                let entries = message.descriptor.field.first().expect("a map has its entries");
+                let entries =
+                    message.descriptor.field.first().expect("a map wrapper has one field");
                 self.field(message, entries, place)
             }
             (Type::Message, inner) if place == Usage::Answer => self.reference(inner, place, &[]),
@@ -181,7 +182,7 @@ impl<'a> Definitions<'a> {
     }
 }
 
-/// Adds what is known besides; null takes away what is there.
+/// Merges constraints into a schema. A null value removes the key.
 fn put(schema: &mut Value, more: Value) {
     if let (Some(schema), Value::Object(more)) = (schema.as_object_mut(), more) {
         schema.extend(more);
@@ -189,14 +190,14 @@ fn put(schema: &mut Value, more: Value) {
     }
 }
 
-/// Says what it is, if there is something to say.
+/// Sets the description, unless it is empty.
 pub(super) fn describe(schema: &mut Value, text: &str) {
     if !text.is_empty() {
         schema["description"] = text.into();
     }
 }
 
-/// What is said of a field: its comment, and how its text is written.
+/// Returns a field's description: its comment, plus the syntax of durations and times.
 pub(super) fn said(
     message: &Message,
     field: &FieldDescriptorProto,

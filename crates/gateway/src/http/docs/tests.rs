@@ -1,8 +1,8 @@
-//! The document against the operations, and against the JSON that messages become.
+//! Compares the document with the table of operations and with the JSON of each response.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "there are more kinds of values than answers have"
+    reason = "responses use only some of the protobuf kinds"
 )]
 
 use std::collections::BTreeSet;
@@ -61,7 +61,7 @@ fn every_reference_in_the_document_leads_somewhere() {
     }
 }
 
-/// A message with something in each of its fields.
+/// Builds a message with every field set.
 fn full(message: &MessageDescriptor) -> DynamicMessage {
     let one = |kind: Kind| match kind {
         Kind::String => Field::String("x".to_owned()),
@@ -71,7 +71,7 @@ fn full(message: &MessageDescriptor) -> DynamicMessage {
         Kind::Int32 => Field::I32(7),
         Kind::Int64 => Field::I64(7),
         Kind::Message(inner) => Field::Message(full(&inner)),
-        other => panic!("no answer has had a field of the kind {other:?}"),
+        other => panic!("unsupported field kind {other:?}"),
     };
     let mut made = DynamicMessage::new(message.clone());
     for field in message.fields() {
@@ -88,13 +88,13 @@ fn full(message: &MessageDescriptor) -> DynamicMessage {
     made
 }
 
-/// The JSON of a message of this name.
+/// Decodes the named response message and serializes it as JSON.
 fn json_of(name: &str, bytes: &[u8]) -> Value {
     macro_rules! one_of {
         ($($answer:ident)*) => {
             match name {
                 $(stringify!($answer) => json!(v0::$answer::decode(bytes).unwrap()),)*
-                _ => panic!("{name} is answered: add it here"),
+                _ => panic!("add the response {name} to this list"),
             }
         };
     }
@@ -111,7 +111,7 @@ fn json_of(name: &str, bytes: &[u8]) -> Value {
     )
 }
 
-/// Compares what a message has with its JSON and with what the document says of that.
+/// Checks that a message, its JSON and its schema have the same fields and types.
 fn compare(document: &Value, schema: &Value, json: &Value, message: &MessageDescriptor) {
     let schema = match schema["$ref"].as_str() {
         Some(reference) => document.pointer(reference.trim_start_matches('#')).unwrap(),
@@ -145,7 +145,7 @@ fn compare(document: &Value, schema: &Value, json: &Value, message: &MessageDesc
                 there,
                 "the JSON of {name}"
             );
-            assert_eq!(described, there, "what the document says of {name}");
+            assert_eq!(described, there, "the schema of {name}");
             for field in message.fields() {
                 let kind = field.kind();
                 let inner = kind.as_message().filter(|_| !field.is_map()).unwrap_or(message);
@@ -187,20 +187,20 @@ fn each_field_of_an_answer_is_in_its_json_and_in_the_document() {
             continue;
         }
         compare(&document, schema, &json, &answer);
-        // What is there although there is nothing to say is what a client may rely on.
+        // A field must be `required` exactly if it is present even in an empty message.
         let empty = json_of(answer.name(), &[]);
         let reference = schema["$ref"].as_str().unwrap().trim_start_matches('#');
         let required = document.pointer(reference).unwrap()["required"].as_array().unwrap();
         for always in empty.as_object().unwrap().keys() {
             assert!(
                 required.contains(&json!(always)),
-                "{}.{always} is always there",
+                "{}.{always} is always present but not required",
                 answer.name()
             );
         }
         for always in required.iter().map(|it| it.as_str().unwrap()) {
             let field = answer.get_field_by_json_name(always).unwrap();
-            // A time that is always there has no value to stand for none.
+            // A required timestamp has no default value, so it is missing from an empty message.
             let is_there = empty.get(always).is_some() || field.kind().as_message().is_some();
             assert!(is_there, "{}.{always} may be absent", answer.name());
         }

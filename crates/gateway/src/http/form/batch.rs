@@ -1,6 +1,6 @@
-//! The jobs of a batch, read one at a time: the values of all together would take many times their text.
+//! Parses a batch one job at a time, because a tree of all values would be many times the size of the text.
 //!
-//! A field that jobs do not have is refused here, since one mistake would go into thousands of them.
+//! Unknown fields are rejected here, because one mistake would affect thousands of jobs.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::limits::BODY_BYTES_MAX;
 use crate::parse::{quoted, shown};
 use crate::shape;
 
-/// Jobs that a client wants to run. The key of them all is in a header.
+/// Parses a batch. Its idempotency key is in a header and is not set here.
 pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
     let text = body.text()?;
     let not_json = |error: serde_json::Error| {
@@ -39,10 +39,11 @@ pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
     Batch::read(jobs.unwrap_or_default(), |job| with_key(fields_of(job.get())?))
 }
 
-/// Reads the JSON of one job as `POST /jobs/batch` does, to be sent over gRPC. Its action may be missing.
+/// Parses one job's JSON as `POST /jobs/batch` does, and converts it to a gRPC request. The action may be
+/// missing.
 ///
 /// # Errors
-/// Which field is wrong, and what it should be.
+/// Returns a message that names the invalid field and the expected value.
 pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
     let fields = fields_of(text).map_err(|error| error.to_string())?;
     let has_priority = fields.has("priority");

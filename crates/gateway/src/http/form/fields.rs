@@ -1,5 +1,5 @@
-//! The fields of a JSON object, read one by one, so that an error names the field, what it should be
-//! and what came.
+//! Reads a JSON object field by field, so that an error can name the field, the expected value and the actual
+//! one.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,29 +14,29 @@ use crate::api::ApiError;
 use crate::limits;
 use crate::parse::{self, quoted, shown};
 
-/// A body that is to say it in JSON.
+/// An unparsed JSON body.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::http) struct Json<'a>(pub(in crate::http) &'a [u8]);
 
-/// The names of the fields that a form has.
+/// The field names that a request accepts.
 pub(super) type Names = &'static [&'static str];
 
-/// The fields of a form. Null is as good as missing.
+/// The fields of a request object. Null counts as missing.
 #[derive(Debug)]
 pub(in crate::http) struct Fields {
     names: Names,
     found: Map<String, Value>,
-    /// Names of fields that the form does not have, of which so many are looked at.
+    /// Unknown field names, up to [`limits::OTHER_NAMES_MAX`].
     pub(super) others: Vec<String>,
 }
 
 impl<'a> Json<'a> {
-    /// A body that may be left out, which is as good as one without fields.
+    /// Wraps an optional body. An empty one counts as `{}`.
     pub(in crate::http) fn or_none(bytes: &'a [u8]) -> Self {
         Self(if bytes.is_empty() { b"{}" } else { bytes })
     }
 
-    /// In UTF-8, however it was saved, unless it is nested too deeply.
+    /// Decodes the body from any supported encoding, and rejects excessive nesting.
     pub(super) fn text(self) -> Result<Cow<'a, str>, ApiError> {
         let Self(bytes) = self;
         if bytes.is_empty() {
@@ -50,9 +50,8 @@ impl<'a> Json<'a> {
         Ok(text)
     }
 
-    /// What it says of the fields of this form. A name in another letter case is read, as Go's decoder
-    /// does; one that is nearly that of a field is most likely meant to be it, and is refused; the others
-    /// are those of another version, and ignored.
+    /// Extracts the named fields. Names match case-insensitively, as in Go's decoder. A near miss is probably
+    /// a typo and is rejected. Other unknown names may come from another version and are ignored.
     pub(super) fn fields(self, names: Names) -> Result<Fields, ApiError> {
         let text = self.text()?;
         let text = &*text;
@@ -76,7 +75,7 @@ impl<'a> Json<'a> {
 }
 
 impl Fields {
-    /// Those of an object within a form, which stands there under this name.
+    /// Extracts the fields of a nested object. `name` is its key in the parent, for errors.
     pub(super) fn within(
         name: &str,
         object: Map<String, Value>,
@@ -97,7 +96,7 @@ impl Fields {
         Self { names, found: Map::new(), others: Vec::new() }
     }
 
-    /// Notes a name that the form does not have.
+    /// Records an unknown field name.
     fn note(&mut self, name: &str) {
         if self.others.len() < limits::OTHER_NAMES_MAX {
             self.others.push(shown(name).to_owned());
@@ -114,18 +113,18 @@ impl Fields {
         })
     }
 
-    /// Whether the field is there, and not null.
+    /// Returns whether the field is present and not null.
     pub(super) fn has(&self, name: &str) -> bool {
         self.found.get(name).is_some_and(|value| !value.is_null())
     }
 
-    /// Takes the field, unless it is missing or null.
+    /// Removes and returns a field, unless it is missing or null.
     pub(super) fn take(&mut self, name: &str) -> Option<Value> {
-        debug_assert!(self.names.contains(&name), "{name} would be passed over");
+        debug_assert!(self.names.contains(&name), "{name} is not in the list of field names");
         self.found.remove(name).filter(|value| !value.is_null())
     }
 
-    /// The value of the field, or `None` if there is none.
+    /// Reads an optional field with `read`.
     pub(super) fn if_given<T>(
         &mut self,
         name: &str,
@@ -134,7 +133,7 @@ impl Fields {
         self.take(name).map(|value| read(name, value)).transpose()
     }
 
-    /// What is to be run.
+    /// Reads the fields that jobs and crons share.
     pub(super) fn spec(&mut self) -> Result<JobSpec, ApiError> {
         Ok(JobSpec {
             action: self.text("action")?,
@@ -145,12 +144,12 @@ impl Fields {
         })
     }
 
-    /// A text; empty by default.
+    /// Reads a string, which is empty by default.
     pub(super) fn text(&mut self, name: &str) -> Result<String, ApiError> {
         self.take(name).map_or_else(|| Ok(String::new()), |value| text(name, value))
     }
 
-    /// A text, or several, which are put together with commas between them.
+    /// Reads a string or an array of strings, which it joins with commas.
     pub(super) fn text_or_texts(&mut self, name: &str) -> Result<String, ApiError> {
         match self.take(name) {
             Some(Value::Array(texts)) => {
@@ -162,7 +161,7 @@ impl Fields {
         }
     }
 
-    /// An array of names; empty by default.
+    /// Reads an array of names, which is empty by default.
     pub(super) fn names(&mut self, name: &str) -> Result<BTreeSet<String>, ApiError> {
         match self.take(name) {
             None => Ok(BTreeSet::new()),
@@ -171,7 +170,7 @@ impl Fields {
         }
     }
 
-    /// A boolean, or a text in its place.
+    /// Reads a boolean or a string, as a string.
     pub(super) fn flag_or_text(&mut self, name: &str) -> Result<String, ApiError> {
         match self.take(name) {
             Some(Value::Bool(flag)) => Ok(flag.to_string()),
@@ -180,7 +179,7 @@ impl Fields {
         }
     }
 
-    /// A number of things that fits into 32 bits, if there is one.
+    /// Reads an optional 32-bit count. `max` is used only in the error message.
     pub(super) fn count_if_given(&mut self, name: &str, max: u32) -> Result<Option<u32>, ApiError> {
         let Some(value) = self.take(name) else { return Ok(None) };
         let number = value.as_u64().and_then(|number| u32::try_from(number).ok());
@@ -188,20 +187,20 @@ impl Fields {
         number.map(Some).ok_or_else(expected)
     }
 
-    /// Texts by name.
+    /// Reads an object of strings.
     pub(super) fn texts(&mut self, name: &str) -> Result<Option<Parameters>, ApiError> {
         let entries = self.entries(name, "an object of strings", text)?;
         Ok(entries.map(Parameters::from))
     }
 
-    /// Amounts by name.
+    /// Reads an object of non-negative integers.
     pub(super) fn amounts(&mut self, name: &str) -> Result<Option<CapacityMap>, ApiError> {
         let entries = self.entries(name, "an object of integers", number)?;
         Ok(entries.map(CapacityMap::from_iter))
     }
 
-    /// An object with values of one kind, or `None` if nobody set any. A value that is null has
-    /// its default, as in Go.
+    /// Reads an optional object whose values have one type. A null value becomes the type's default, as in
+    /// Go.
     fn entries<T: Default>(
         &mut self,
         name: &str,
@@ -225,13 +224,12 @@ impl Fields {
     }
 }
 
-/// The field of this name. Where two names of an object are the same but for their letter case, the last
-/// one counts, as where they are the same.
+/// Looks up a field name case-insensitively. If an object repeats a name in any case, the last value wins.
 fn known(names: Names, sent: &str) -> Option<&'static str> {
     names.iter().copied().find(|name| name.eq_ignore_ascii_case(sent))
 }
 
-/// The field that an unknown name most likely means: it has the same letters, or nearly the same.
+/// Returns the field that an unknown name is probably a misspelling of.
 fn meant(names: Names, sent: &str) -> Option<&'static str> {
     let letters = |name: &str| {
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
@@ -240,7 +238,7 @@ fn meant(names: Names, sent: &str) -> Option<&'static str> {
     let sent = letters(sent);
     names.iter().copied().find(|name| {
         let name = letters(name);
-        // A short word is soon another one.
+        // Short names tolerate fewer edits, or they would match unrelated words.
         let slips = match name.len() {
             0..4 => 0,
             4..8 => 1,
@@ -250,8 +248,8 @@ fn meant(names: Names, sent: &str) -> Option<&'static str> {
     })
 }
 
-/// The fields of an object that a form has; or an array, without what is in it. Values of others are passed
-/// over without being made: a megabyte of JSON may be fourteen of values.
+/// Parses the known fields of an object. For an array it returns an empty array as the `Err` value. Unknown
+/// values are skipped without being built, because 1 MB of JSON can become 14 MB of values.
 fn read_known(text: &str, names: Names) -> serde_json::Result<Result<Fields, Value>> {
     struct Known(Names);
 
@@ -291,12 +289,12 @@ pub(super) fn text(name: &str, value: Value) -> Result<String, ApiError> {
     if let Value::String(text) = value { Ok(text) } else { Err(wrong(name, "a string", &value)) }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it stands beside readers that keep the value")]
+#[expect(clippy::needless_pass_by_value, reason = "all field readers share one signature")]
 pub(super) fn number(name: &str, value: Value) -> Result<u64, ApiError> {
     value.as_u64().ok_or_else(|| wrong(name, "an integer of at least 0", &value))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it stands beside readers that keep the value")]
+#[expect(clippy::needless_pass_by_value, reason = "all field readers share one signature")]
 pub(super) fn boolean(name: &str, value: Value) -> Result<bool, ApiError> {
     value.as_bool().ok_or_else(|| wrong(name, "true or false", &value))
 }
@@ -305,7 +303,7 @@ pub(super) fn wrong(field: &str, expected: &str, got: &Value) -> ApiError {
     ApiError::field(field, expected, kind(got))
 }
 
-/// A value in words.
+/// Describes a value for an error message.
 fn kind(value: &Value) -> String {
     match value {
         Value::Null => "null".to_owned(),
@@ -317,7 +315,7 @@ fn kind(value: &Value) -> String {
     }
 }
 
-/// Refuses deep nesting before the parser, which recurses, sees it.
+/// Rejects deep nesting before the recursive parser sees it.
 fn check_depth(text: &str) -> Result<(), ApiError> {
     let (mut depth, mut is_in_string, mut is_escaped) = (0_usize, false, false);
     for byte in text.bytes() {

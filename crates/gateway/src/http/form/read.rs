@@ -1,4 +1,4 @@
-//! JSON in: what each form says.
+//! One parser for each JSON request body.
 
 use serde_json::Value;
 use stint_core::{CapacityMap, Policy, Timeout, limits::RETRIES_MAX};
@@ -11,7 +11,7 @@ use crate::api::{
 };
 use crate::parse;
 
-/// The fields of a job of a batch. A job by itself has the first in a header.
+/// The fields of a job in a batch. A single job has the first of them in a header instead.
 pub(super) const JOB: Names = &[
     "idempotencyKey",
     "action",
@@ -28,12 +28,12 @@ pub(super) const JOB: Names = &[
     "prefer",
 ];
 
-/// What a client wants to run. Its key is in a header.
+/// Parses a single submission. Its idempotency key is in a header and is not set here.
 pub(in crate::http) fn submission(body: Json<'_>) -> Result<Submission, ApiError> {
     job(&mut body.fields(JOB.split_at(1).1)?)
 }
 
-/// A job without its key.
+/// Reads all fields of a job except its idempotency key.
 pub(super) fn job(fields: &mut Fields) -> Result<Submission, ApiError> {
     Ok(Submission {
         spec: fields.spec()?,
@@ -49,7 +49,6 @@ pub(super) fn job(fields: &mut Fields) -> Result<Submission, ApiError> {
     })
 }
 
-/// What a client wants to do to many jobs.
 pub(in crate::http) fn bulk(body: Json<'_>) -> Result<BulkForm, ApiError> {
     let mut fields = body.fields(&["operation", "filter", "all", "dryRun", "next"])?;
     let filter = match fields.take("filter") {
@@ -67,7 +66,7 @@ pub(in crate::http) fn bulk(body: Json<'_>) -> Result<BulkForm, ApiError> {
     })
 }
 
-/// What jobs can be chosen by, with the names of the parameters of a list.
+/// The fields of a bulk filter, named like the query parameters of `GET /jobs`.
 const FILTERS: Names = &[
     "action",
     "worker",
@@ -87,7 +86,7 @@ const FILTERS: Names = &[
     "failed",
 ];
 
-/// A filter. One that is not known is no filter, and so would be more jobs than are meant.
+/// Parses a bulk filter. Unknown fields are rejected, because ignoring one would select too many jobs.
 fn selection(mut fields: Fields) -> Result<Selection, ApiError> {
     let instant = |name: &str, fields: &mut Fields| time::parse(name, &fields.text(name)?);
     let selection = Selection {
@@ -117,7 +116,6 @@ fn selection(mut fields: Fields) -> Result<Selection, ApiError> {
     }
 }
 
-/// What a client wants to be run by a schedule.
 pub(in crate::http) fn cron(body: Json<'_>) -> Result<CronForm, ApiError> {
     let mut fields = body.fields(&[
         "action",
@@ -156,8 +154,8 @@ pub(in crate::http) fn cron(body: Json<'_>) -> Result<CronForm, ApiError> {
     })
 }
 
-/// How often the jobs of a cron are run again. A zero is none, but in a cron that was read and is put
-/// again: that says by `noRetries` which zero it is.
+/// Reads a cron's retries. Zero disables retries, unless `noRetries` is false. That lets a client post back a
+/// cron that it has read, where 0 can also mean the action's default.
 fn cron_retries(fields: &mut Fields) -> Result<Option<u32>, ApiError> {
     let retries = fields.count_if_given("retries", RETRIES_MAX)?;
     match (retries, fields.if_given("noRetries", boolean)?) {
@@ -171,14 +169,12 @@ fn cron_retries(fields: &mut Fields) -> Result<Option<u32>, ApiError> {
     }
 }
 
-/// What every job of an action is to be told.
 pub(in crate::http) fn action_config(body: Json<'_>) -> Result<ActionConfigForm, ApiError> {
     let mut fields = body.fields(&["action", "parameters"])?;
     let (action, parameters) = (fields.text("action")?, fields.texts("parameters")?);
     Ok(ActionConfigForm { action, parameters })
 }
 
-/// What the cluster is to declare.
 pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiError> {
     let mut fields =
         body.fields(&["text", "set", "dryRun", "prune", "action", "plan", "takeOver"])?;
@@ -195,14 +191,14 @@ pub(in crate::http) fn declarations(body: Json<'_>) -> Result<DeclareForm, ApiEr
     })
 }
 
-/// What a client wants of the settings, and the names of unknown ones.
+/// Parses a settings change, and also returns the unknown field names.
 pub(in crate::http) fn settings(body: Json<'_>) -> Result<(SettingsForm, Vec<String>), ApiError> {
     let mut fields = body.fields(&[
         "jobHistoryCompactionEnabled",
         "jobHistoryToKeep",
         "jobHistoryMaxAge",
         "forgetWorkersAfter",
-        // Who answers, which a client may send back with the rest.
+        // Read-only, but clients may send it back with the other settings.
         "replicaID",
     ])?;
     let form = SettingsForm {
@@ -214,25 +210,23 @@ pub(in crate::http) fn settings(body: Json<'_>) -> Result<(SettingsForm, Vec<Str
     Ok((form, fields.others))
 }
 
-/// What a worker is to have.
 pub(in crate::http) fn capacity(body: Json<'_>) -> Result<Option<CapacityMap>, ApiError> {
     let mut fields = body.fields(&["capacityMap"])?;
     fields.amounts("capacityMap")
 }
 
-/// How long a worker that takes no more jobs may run what it has.
+/// Parses how long a draining worker may keep running its jobs.
 pub(in crate::http) fn drain_limit(body: Json<'_>) -> Result<Option<Timeout>, ApiError> {
     let mut fields = body.fields(&["limit"])?;
     parse::timeout("limit", &fields.text("limit")?)
 }
 
-/// How long an invitation is good for, if it is said.
+/// Parses the optional lifetime of an invitation.
 pub(in crate::http) fn invitation_time(body: Json<'_>) -> Result<Option<Timeout>, ApiError> {
     let mut fields = body.fields(&["expiresIn"])?;
     parse::timeout("expiresIn", &fields.text("expiresIn")?)
 }
 
-/// Which machines may join.
 pub(in crate::http) fn worker_invitation(body: Json<'_>) -> Result<InvitationForm, ApiError> {
     let mut fields = body.fields(&["labels", "uses", "expiresIn"])?;
     Ok(InvitationForm {
@@ -242,13 +236,11 @@ pub(in crate::http) fn worker_invitation(body: Json<'_>) -> Result<InvitationFor
     })
 }
 
-/// Why a queue is paused.
 pub(in crate::http) fn pause_reason(body: Json<'_>) -> Result<String, ApiError> {
     let mut fields = body.fields(&["reason"])?;
     fields.text("reason")
 }
 
-/// What a check reports.
 pub(in crate::http) fn report(body: Json<'_>) -> Result<ReportForm, ApiError> {
     let mut fields = body.fields(&["event", "exitCode", "output"])?;
     Ok(ReportForm {
@@ -258,7 +250,6 @@ pub(in crate::http) fn report(body: Json<'_>) -> Result<ReportForm, ApiError> {
     })
 }
 
-/// What an administrator wants to give to somebody.
 pub(in crate::http) fn token_request(body: Json<'_>) -> Result<TokenRequest, ApiError> {
     let mut fields = body.fields(&["user", "role", "expiresIn", "description"])?;
     Ok(TokenRequest {

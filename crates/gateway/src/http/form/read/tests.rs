@@ -1,4 +1,4 @@
-//! What is read from literal bodies, and what is said of wrong ones.
+//! Tests of parsing literal request bodies, and of the errors for invalid ones.
 
 use stint_core::{Parameters, Timestamp};
 
@@ -182,7 +182,7 @@ fn names_are_read_in_any_letter_case_and_the_last_of_two_counts() {
     assert_eq!((twice.spec.action.as_str(), twice.retries), ("b", Some(2)));
     let filter = br#"{"operation":"cancel","Filter":{"Status":"waiting"}}"#;
     assert_eq!(bulk(Json(filter)).unwrap().selection.status, "waiting");
-    // What a job is told has the names that its command reads.
+    // Parameter names stay case-sensitive, because the job's command reads them.
     let parameters = read(r#"{"action":"a","Parameters":{"Action":"x","action":"y"}}"#).unwrap();
     assert_eq!(parameters.spec.parameters.unwrap().len(), 2);
 }
@@ -223,6 +223,6 @@ fn what_was_answered_may_be_sent_back() {
     cron(Json(&answer("Cron"))).unwrap();
     capacity(Json(&answer("Worker"))).unwrap();
     action_config(Json(&answer("ActionConfig"))).unwrap();
-    // Only what answers a change has that, and only if there is something to say.
+    // `ignored` appears only in the response to a change, and only if it is not empty.
     assert_eq!(settings(Json(&answer("Settings"))).unwrap().1, ["ignored"]);
 }
