@@ -1,5 +1,5 @@
-//! What a file of declarations costs: to read it, and to find what of it is new. Each schedule costs the same,
-//! however many there are.
+//! Benchmarks parsing a jobs file and computing its differences. The cost per schedule should not depend on
+//! their number.
 //!
 //! `cargo bench -p stint-declare --bench file`
 
@@ -9,7 +9,7 @@ use std::hint::black_box;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use stint_declare::{File, Source, differences, read};
 
-/// As many schedules as each action has.
+/// The number of schedules per action.
 const SCHEDULES: u64 = 5;
 
 fn text(actions: u64) -> String {

@@ -1,4 +1,4 @@
-//! Names, and amounts by name.
+//! Validates names and capacity maps.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,10 +9,10 @@ use toml::Spanned;
 use crate::limits::LABEL_BYTES_MAX;
 use crate::wrong::Wrong;
 
-/// Amounts by name, of the key `key`.
+/// Validates a capacity map. `key` is its path, for error messages.
 ///
 /// # Errors
-/// The first that is wrong.
+/// Returns an error for the first invalid entry.
 pub fn capacity(
     key: &str,
     given: BTreeMap<Spanned<String>, Spanned<u64>>,
@@ -38,7 +38,8 @@ pub fn capacity(
     Ok(amounts.into_iter().collect())
 }
 
-/// The name of a schedule, set, notifier, limit or check, which is shorter.
+/// Validates the name of a schedule, set, notifier, limit or check. These rules are stricter than for other
+/// names.
 pub(crate) fn is_label(name: &str) -> Result<(), String> {
     let is_of_one = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     if (1..=LABEL_BYTES_MAX).contains(&name.len()) && name.chars().all(is_of_one) {
@@ -47,10 +48,10 @@ pub(crate) fn is_label(name: &str) -> Result<(), String> {
     Err(format!("a name here is 1 to {LABEL_BYTES_MAX} letters, digits, \".\", \"_\" or \"-\""))
 }
 
-/// Names go into URLs, tables and commands: they are one word.
+/// Validates a name. It must be a single word, because it appears in URLs, tables and commands.
 ///
 /// # Errors
-/// Why this is none.
+/// Fails if the name is empty or too long, or contains whitespace or control characters.
 pub fn is_name(what: &str, name: &str, place: &Range<usize>) -> Result<(), Wrong> {
     let most = limits::NAME_BYTES_MAX;
     let message = if name.is_empty() || name.len() > most {

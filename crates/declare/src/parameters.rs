@@ -1,7 +1,7 @@
-//! What an operator declares of parameters: whether it makes sense, and whether a job keeps to it.
+//! Validates parameter declarations, and checks a job's parameters against them.
 //!
-//! The log has decided on all rules but the patterns before a job is there. All of them are looked
-//! at once more before anything starts: the job may be older than the rules.
+//! The state machine checks every rule except patterns when a job is submitted. All rules are checked again
+//! before the job starts, because they may have changed since.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,7 +11,7 @@ use stint_core::{Declaration, Declarations, Parameters};
 
 use crate::limits::{PATTERN_BYTES_MAX, PATTERN_PROGRAM_BYTES_MAX};
 
-/// Whether declarations make sense; what is wrong with them if not.
+/// Checks that the declarations are valid and consistent.
 pub(crate) fn check(declarations: &Declarations) -> Result<(), String> {
     declarations
         .parameters
@@ -19,19 +19,19 @@ pub(crate) fn check(declarations: &Declarations) -> Result<(), String> {
         .try_for_each(|(name, declared)| one(declared).map_err(|why| said(name, &why)))
 }
 
-/// Whether a job with these parameters keeps to the declarations.
+/// Validates a job's parameters against the declarations, including patterns.
 ///
 /// # Errors
-/// What is wrong with them.
+/// Returns a message that describes the first invalid parameter.
 pub fn keeps_to(declarations: Declarations, given: &Parameters) -> Result<(), String> {
     Rules::from(declarations).check(given)
 }
 
-/// What the jobs of one action keep to. A pattern is read once for all of them, which takes far longer than
-/// to look whether it matches.
+/// A parameter validator for one action. It caches compiled patterns, because compiling costs far more than
+/// matching.
 pub(crate) struct Rules {
     declarations: Declarations,
-    /// Those that were needed so far, by their texts.
+    /// The patterns compiled so far, by source text.
     patterns: BTreeMap<String, Regex>,
 }
 
@@ -42,7 +42,7 @@ impl From<Declarations> for Rules {
 }
 
 impl Rules {
-    /// Whether one of the jobs keeps to them; what is wrong with it if not.
+    /// Validates one job's parameters.
     pub(crate) fn check(&mut self, given: &Parameters) -> Result<(), String> {
         let Self { declarations, patterns } = self;
         declarations.check(given).map_err(|wrong| said(&wrong.parameter, &wrong.problem))?;
@@ -83,7 +83,7 @@ fn one(declared: &Declaration) -> Result<(), String> {
     }
 }
 
-/// The regular expression that matches what `pattern` matches as a whole.
+/// Compiles `pattern`, anchored so that it must match the entire value.
 fn whole(pattern: &str) -> Result<Regex, String> {
     let wrong = |why: &dyn std::fmt::Display| {
         let shown: String = pattern.chars().take(64).collect();
@@ -92,7 +92,7 @@ fn whole(pattern: &str) -> Result<Regex, String> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(wrong(&format!("it has more than {PATTERN_BYTES_MAX} bytes")));
     }
-    // By itself first: what is none may become one between brackets, such as `a)|(b`.
+    // Compile it alone first, because an invalid pattern such as `a)|(b` can become valid inside parentheses.
     Regex::new(pattern).map_err(|error| wrong(&error))?;
     RegexBuilder::new(&format!(r"\A(?:{pattern})\z"))
         .size_limit(PATTERN_PROGRAM_BYTES_MAX)
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_pattern_costs_no_more_than_its_length_and_that_of_the_value() {
-        // Engines that go back try this for longer than the universe lasts.
+        // A backtracking engine would take exponential time on this.
         let declarations = declared("v", pattern("(a*)*b"));
         let given = [("v".to_owned(), "a".repeat(20_000))].into();
         assert!(keeps_to(declarations, &given).is_err());

@@ -1,6 +1,6 @@
-//! Places in a text by the keys that lead to them, for mistakes that only a cluster can find.
+//! Maps key paths to source positions, for errors that only the cluster can detect.
 //!
-//! A schedule is reached by `schedules` and then its name, which is empty if it has none.
+//! The path to a schedule is `schedules` followed by its name, which is empty for the unnamed schedule.
 
 use std::ops::Range;
 
@@ -13,8 +13,7 @@ use crate::source::Source;
 use crate::wrong::Wrong;
 
 impl Source {
-    /// What is wrong with tables that can be read, and that only their reader knows, in the order of the lines.
-    /// Each is named by the keys that lead to it.
+    /// Converts errors that are identified by key path into problems with positions, sorted by line.
     pub fn problems<'a>(
         &self,
         wrongs: impl IntoIterator<Item = (Vec<&'a str>, String)>,
@@ -29,7 +28,8 @@ impl Source {
         problems
     }
 
-    /// Moves problems of this text to where the same keys stand in the sources from which it was written.
+    /// Maps problems in this generated text back to the same keys in the `sources` that it was generated
+    /// from.
     pub fn trace(&self, problems: &mut [Problem], sources: &[Self]) {
         let root = self.root();
         let roots: Vec<_> = sources.iter().map(|source| (source, source.root())).collect();
@@ -58,7 +58,7 @@ impl Source {
     }
 }
 
-/// Where each of these keys is, as far as they are there.
+/// Returns the position of each key along the path, stopping at the first missing one.
 fn places(root: &DeValue<'_>, keys: &[&str]) -> Vec<Range<usize>> {
     let found = keys.iter().scan(root, |value, key| {
         let (place, inner) = if let Some(table) = value.as_table() {
@@ -72,7 +72,7 @@ fn places(root: &DeValue<'_>, keys: &[&str]) -> Vec<Range<usize>> {
     found.collect()
 }
 
-/// The keys that lead to what begins at this byte.
+/// Returns the key path of the item that starts at this byte offset.
 fn keys_to<'a>(value: &'a DeValue<'_>, at: usize) -> Option<Vec<&'a str>> {
     let keys = value.as_table().into_iter().flatten();
     let keys = keys.map(|(key, inner)| (&**key.get_ref(), key.span(), inner));

@@ -1,24 +1,24 @@
-//! What is wrong in what somebody wrote, with the file and the line.
+//! An error in a file, with its line and column.
 
 use std::fmt;
 
 use crate::wrong::Wrong;
 
-/// Something that is wrong in a file, with its place for whoever has it open.
+/// An error in a file, with a position that a user can find in an editor.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
-    /// What its file is called; empty for a text that has none.
+    /// The file name, or empty for unnamed text.
     pub file: String,
-    /// Counted from 1; 0 if it is wrong as a whole.
+    /// The line number from 1, or 0 if the error concerns the whole file.
     pub line: usize,
-    /// Counted from 1, in characters.
+    /// The column in characters, from 1.
     pub column: usize,
-    /// The key, what is wrong with it, and what would be right.
+    /// The key, the error and how to fix it.
     pub message: String,
 }
 
 impl Problem {
-    /// A problem of a file as a whole.
+    /// Creates a problem that concerns the whole file.
     pub(crate) fn of_file(file: &str, message: impl Into<String>) -> Self {
         Self { file: file.to_owned(), line: 0, column: 0, message: message.into() }
     }

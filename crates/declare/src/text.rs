@@ -1,4 +1,4 @@
-//! The kinds of text that an action has, each read once and handed on as what it means.
+//! Parses string values with units: durations, sizes and umasks.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use stint_core::Timeout;
 
-/// Reads an amount that has a unit, and says of a bare number how it is written with one.
+/// Deserializes a value with a unit. For a bare number, the error suggests adding `unit`.
 pub(crate) fn with_unit<'de, D, T>(deserializer: D, unit: &'static str) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -33,7 +33,7 @@ where
     T::try_from(deserializer.deserialize_any(Amount(unit))?).map_err(D::Error::custom)
 }
 
-/// A length of time such as `100ms`.
+/// A duration such as `100ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Length(pub Duration);
 
@@ -51,18 +51,18 @@ impl TryFrom<String> for Length {
     }
 }
 
-/// Reads a length of time.
+/// Parses a duration string into a [`Duration`].
 ///
 /// # Errors
-/// Why it is none.
+/// Fails if `text` is empty or not a valid duration.
 pub fn length(text: &str) -> Result<Duration, String> {
     duration(text).map(|timeout| Duration::from_millis(timeout.span().as_ms()))
 }
 
-/// Reads a duration in the one grammar that all of stint has for it.
+/// Parses a duration string and keeps its text. All of stint uses this grammar.
 ///
 /// # Errors
-/// Why it is none.
+/// Fails if `text` is empty or not a valid duration.
 pub fn duration(text: &str) -> Result<Timeout, String> {
     match Timeout::parse(text) {
         Ok(Some(timeout)) => Ok(timeout),
@@ -71,7 +71,7 @@ pub fn duration(text: &str) -> Result<Timeout, String> {
     }
 }
 
-/// A length of time that stays as it is written, because clients see it so.
+/// A duration that keeps its original text, because clients see that text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Time(pub(crate) Timeout);
 
@@ -122,7 +122,7 @@ impl TryFrom<String> for Size {
     }
 }
 
-/// The permissions that new files do not get, in octal digits as a shell has them.
+/// A file mode creation mask, written in octal as in a shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Umask(pub(crate) u32);

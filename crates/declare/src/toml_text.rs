@@ -1,11 +1,11 @@
-//! TOML as people write it: keys without quotes where they need none, scripts on lines of their own.
+//! Writes readable TOML, with bare keys where possible and multi-line strings for scripts.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use stint_core::{CapacityMap, Parameters};
 
-/// The keys of a table, in the order in which they are to be read.
+/// Builds the key-value lines of a table, in insertion order.
 #[derive(Debug, Default)]
 pub(crate) struct Keys(String);
 
@@ -31,7 +31,7 @@ impl Keys {
         }
     }
 
-    /// A key of a table in this one.
+    /// Adds a dotted key for an entry of a nested table.
     pub(crate) fn add_within(&mut self, table: &str, name: &str, value: &str) {
         self.add(&format!("{table}.{}", key(name)), value);
     }
@@ -41,7 +41,7 @@ impl Keys {
     }
 }
 
-/// A key, in quotes if it has to be.
+/// Formats a key, with quotes only if needed.
 pub fn key(name: &str) -> Cow<'_, str> {
     let is_bare = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     if !name.is_empty() && name.chars().all(is_bare) {
@@ -50,12 +50,12 @@ pub fn key(name: &str) -> Cow<'_, str> {
     Cow::Owned(line(name))
 }
 
-/// A text, on lines of its own if it has some.
+/// Formats a string, as a multi-line string if it contains newlines.
 pub fn text(text: &str) -> String {
     if !text.contains('\n') {
         return line(text);
     }
-    // The line feed behind the quotes is no part of the text.
+    // TOML ignores the newline after the opening quotes.
     let is_plain = |c: char| !c.is_control() || c == '\n' || c == '\t';
     if text.chars().all(is_plain) && !text.contains("'''") && !text.ends_with('\'') {
         return format!("'''\n{text}'''");
@@ -64,7 +64,7 @@ pub fn text(text: &str) -> String {
     format!("\"\"\"\n{}\"\"\"", lines.join("\n"))
 }
 
-/// A text on one line, whatever it has.
+/// Formats a string on a single line.
 pub(crate) fn line(text: &str) -> String {
     let has_escapes = text.contains(['"', '\\']);
     if has_escapes && !text.contains(|c: char| c.is_control() || c == '\'') {
@@ -73,24 +73,24 @@ pub(crate) fn line(text: &str) -> String {
     format!("\"{}\"", escaped(text))
 }
 
-/// Texts in brackets.
+/// Formats an array of strings.
 pub(crate) fn list<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
     format!("[{}]", texts.into_iter().map(line).collect::<Vec<_>>().join(", "))
 }
 
-/// Keys with their values in braces, on one line.
+/// Formats an inline table.
 pub(crate) fn table<'a>(entries: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let entries = entries.into_iter().map(|(name, value)| format!("{} = {value}", key(name)));
     let entries: Vec<_> = entries.collect();
     if entries.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", entries.join(", ")) }
 }
 
-/// Amounts by name.
+/// Formats a capacity map as an inline table.
 pub(crate) fn amounts(amounts: &CapacityMap) -> String {
     table(amounts.iter().map(|(name, amount)| (name, amount.to_string())))
 }
 
-/// Parameters of a job.
+/// Formats parameters as an inline table.
 pub(crate) fn parameters(parameters: &Parameters) -> String {
     table(parameters.iter().map(|(name, value)| (name, line(value))))
 }
@@ -104,7 +104,7 @@ fn escaped(text: &str) -> String {
             '\n' => escaped.push_str("\\n"),
             '\t' => escaped.push_str("\\t"),
             c if c.is_control() => {
-                // Writing to a text cannot fail.
+                // Writing to a `String` cannot fail.
                 write!(escaped, "\\u{:04x}", u32::from(c)).ok();
             }
             c => escaped.push(c),

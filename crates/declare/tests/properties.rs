@@ -1,4 +1,4 @@
-//! Whatever is declared is written so that it is read as the same, and a change of it is a difference.
+//! Property tests: declarations round-trip through TOML, and the diff reports exactly what changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use stint_declare::{
     read, write,
 };
 
-/// What people write, and what nobody does.
+/// Generates both typical and arbitrary strings.
 fn text() -> impl Strategy<Value = String> {
     prop_oneof!["[a-z '\"\\\\{}\n\t$#=]{0,30}", "[^\0]{0,12}"]
 }

@@ -1,4 +1,4 @@
-//! A crontab line as a set of wall-clock times, searched by the `cron` crate.
+//! A cron expression as a set of wall-clock times, searched with the `cron` crate.
 
 use std::str::FromStr as _;
 
@@ -7,36 +7,36 @@ use chrono::{Datelike as _, NaiveDate, NaiveDateTime};
 use crate::error::{ScheduleError, shown};
 use crate::field::{Field, Reading, Values};
 
-/// The wall-clock times that a crontab line names. It knows no time zone.
+/// The wall-clock times that a cron expression matches, without a time zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Calendar {
-    /// A time is in the set if it is in one of these.
+    /// A time matches if any of these alternatives matches.
     arms: Vec<Arm>,
     is_interval: bool,
     is_new: bool,
 }
 
-/// What one expression of the `cron` crate can say: all its fields must match.
+/// One expression for the `cron` crate, in which all fields must match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Arm {
     times: cron::Schedule,
-    /// Where some of its days follow from the month, which the `cron` crate does not know: all that it may
-    /// be on. That crate searches among more days then.
+    /// An extra date filter for month-relative days, which the `cron` crate does not support. `times` then
+    /// matches a superset.
     dates: Option<Dates>,
 }
 
-/// Days of the month and of the week, which both must match.
+/// A day-of-month and a day-of-week condition, both of which must match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Dates {
     days: Values,
     weekdays: Values,
 }
 
-/// So many years have each date on each day of the week, as long as every fourth has a leap day.
+/// Within 28 years each date falls on each weekday, provided that every fourth year is a leap year.
 const CYCLE_DAYS: usize = 28 * 366;
 
 impl Calendar {
-    /// Reads six fields, seconds first.
+    /// Parses six fields, seconds first.
     pub(crate) fn parse(texts: [&str; 6], reading: Reading) -> Result<Self, ScheduleError> {
         let [second, minute, hour, day_of_month, month, day_of_week] = texts;
         let seconds = Values::parse(Field::Second, second, reading)?;
@@ -77,23 +77,22 @@ impl Calendar {
         Ok(Self { arms, is_interval, is_new })
     }
 
-    /// Whether the line says how often rather than when: its seconds, minutes or hours start with
-    /// `*` and allow more than one value.
+    /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
+    /// with `*` and allow more than one value.
     pub(crate) const fn is_interval(&self) -> bool {
         self.is_interval
     }
 
-    /// Whether the first release does not read it.
+    /// Checks whether it uses syntax that the first release does not support.
     pub(crate) const fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// The first of its times after `after`, or none before the end of the calendar.
+    /// Returns the first matching time after `after`, or `None` if there is none before the calendar ends.
     pub(crate) fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
         self.arms.iter().filter_map(|arm| arm.next(after)).min()
     }
 
-    /// Whether `time` is one of its times.
     pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
         self.arms.iter().any(|arm| arm.contains(time))
     }
@@ -114,7 +113,7 @@ impl Arm {
 
     fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
         let mut after = after;
-        // At most the days of some months are turned down here: it is known that some day is taken.
+        // `parse` has checked that some date matches, so this rejects at most the days of a few months.
         loop {
             let time = self.times.after(&after.and_utc()).next()?.naive_utc();
             if self.takes(time.date()) {
@@ -142,7 +141,7 @@ impl Dates {
         has(&self.days, date.day()) && has(&self.weekdays, date.weekday().num_days_from_sunday())
     }
 
-    /// Whether one of `months` has such a day in some year.
+    /// Checks whether a matching date exists in one of `months` in any year.
     fn exist_in(&self, months: &Values) -> bool {
         let is_in = |date: &NaiveDate| u8::try_from(date.month()).is_ok_and(|m| months.contains(m));
         let mut all = NaiveDate::default().iter_days().take(CYCLE_DAYS);
@@ -150,7 +149,7 @@ impl Dates {
     }
 }
 
-/// The values as the `cron` crate writes them. It counts the days of the week from 1.
+/// Formats the values for the `cron` crate, which numbers weekdays from 1.
 fn list(field: Field, values: &Values) -> String {
     let (min, max) = field.bounds();
     let from_month = values.places.iter().filter_map(|place| place.weekday());

@@ -1,11 +1,11 @@
-//! One field of a crontab line: the values that it allows.
+//! Parses one field of a cron expression into a set of values.
 
 use std::fmt;
 
 use crate::error::{FieldProblem, ScheduleError, shown};
 use crate::place::MonthDay;
 
-/// A field of a crontab line.
+/// A field of a cron expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
     /// 0 to 59.
@@ -22,27 +22,27 @@ pub enum Field {
     DayOfWeek,
 }
 
-/// How the line is written that a field is a part of.
+/// The dialect in which an expression is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reading {
-    /// As in a crontab, with seconds or without.
+    /// Crontab syntax, with or without seconds.
     Crontab,
-    /// With a year at its end.
+    /// Quartz syntax, which ends with a year.
     Quartz,
-    /// As it was accepted once.
+    /// The lenient syntax for stored crons, which accepts everything that earlier releases did.
     Kept,
 }
 
 /// The values that one field allows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Values {
-    /// Bit n stands for the value n; Sunday is 0.
+    /// Bit n is set if the value n is allowed. Sunday is 0.
     bits: u64,
-    /// The field's text starts with `*` or `?`: crontab's sign of a field that is not restricted.
+    /// Whether the field starts with `*` or `?`, which crontab treats as unrestricted.
     pub(crate) is_starred: bool,
-    /// Days that follow from the month.
+    /// The month-relative days, such as `L` or `MON#1`.
     pub(crate) places: Vec<MonthDay>,
-    /// The first release does not read it.
+    /// Whether it uses syntax that the first release does not support.
     pub(crate) is_new: bool,
 }
 
@@ -50,11 +50,11 @@ const MONTHS: &[&str] =
     &["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const DAYS: &[&str] = &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// Sunday, where it ends a week.
+/// The alternative number for Sunday, as the last day of the week.
 pub(crate) const SUNDAY_AT_THE_END: u8 = 7;
 
 impl Field {
-    /// The smallest and the largest value that `*` stands for.
+    /// Returns the smallest and largest value that `*` covers.
     pub(crate) const fn bounds(self) -> (u8, u8) {
         match self {
             Self::Second | Self::Minute => (0, 59),
@@ -65,13 +65,13 @@ impl Field {
         }
     }
 
-    /// How many values the field has.
+    /// Returns the number of values in the field.
     const fn count(self) -> u8 {
         let (min, max) = self.bounds();
         max - min + 1
     }
 
-    /// The largest number that may be written: Sunday is also 7.
+    /// Returns the largest number that may be written, which is 7 for Sunday.
     const fn written_max(self) -> u8 {
         match self {
             Self::DayOfWeek => SUNDAY_AT_THE_END,
@@ -81,7 +81,7 @@ impl Field {
         }
     }
 
-    /// The names of the values, beginning with the smallest.
+    /// Returns the names of the values in ascending order.
     const fn names(self) -> &'static [&'static str] {
         match self {
             Self::Month => MONTHS,
@@ -119,7 +119,7 @@ impl fmt::Display for Field {
 }
 
 impl Values {
-    /// Reads the text of a field: items separated by commas.
+    /// Parses a field's comma-separated items.
     pub(crate) fn parse(field: Field, text: &str, reading: Reading) -> Result<Self, ScheduleError> {
         let mut values = Self { is_starred: text.starts_with(['*', '?']), ..Self::default() };
         for item in text.split(',') {
@@ -149,19 +149,18 @@ impl Values {
         Ok(())
     }
 
-    /// Whether `value` is one of them.
     pub(crate) const fn contains(&self, value: u8) -> bool {
         self.bits & (1 << value) != 0
     }
 
-    /// How many there are, those that follow from the month not counted.
+    /// Returns the number of values, excluding month-relative days.
     pub(crate) const fn count(&self) -> u32 {
         self.bits.count_ones()
     }
 }
 
-/// The values of one item, which is a value, a range or `*`, and perhaps a step; and whether it is a range
-/// that goes round.
+/// Parses a value, a range or `*` with an optional step. Returns its bits, and whether the range wraps
+/// around.
 fn item_bits(field: Field, item: &str, reading: Reading) -> Result<(u64, bool), FieldProblem> {
     if item.is_empty() {
         return Err(FieldProblem::Empty);
@@ -181,7 +180,7 @@ fn item_bits(field: Field, item: &str, reading: Reading) -> Result<(u64, bool), 
         (min, max)
     } else if let Some((first, last)) = range.split_once('-') {
         let (start, end) = (value(field, first, reading)?, value(field, last, reading)?);
-        // Sunday begins a week and ends it.
+        // Sunday can be either end of a week, so such a range does not count as wrapping.
         let is_a_week = field == Field::DayOfWeek
             && (start == SUNDAY_AT_THE_END || last.eq_ignore_ascii_case("SUN"));
         goes_round = start > end && !is_a_week;
@@ -190,14 +189,14 @@ fn item_bits(field: Field, item: &str, reading: Reading) -> Result<(u64, bool), 
         let start = value(field, range, reading)?;
         (start, if step.is_some() { max } else { start })
     };
-    // What runs past the end of the field goes on at its beginning.
+    // A range that passes the field's end continues from its start.
     let length = if end < start { end + count - start } else { end - start };
     let bit = |steps: u8| 1_u64 << (min + (start - min + steps) % count);
     let bits = (0..=length).step_by(step.unwrap_or(1)).map(bit).fold(0, |bits, bit| bits | bit);
     Ok((bits, goes_round))
 }
 
-/// A number or a name.
+/// Parses a number or a name.
 pub(crate) fn value(field: Field, text: &str, reading: Reading) -> Result<u8, FieldProblem> {
     let (min, _) = field.bounds();
     if let Some(name) = field.names().iter().position(|name| text.eq_ignore_ascii_case(name)) {
@@ -217,8 +216,8 @@ pub(crate) fn value(field: Field, text: &str, reading: Reading) -> Result<u8, Fi
     }
 }
 
-/// A step. One as long as the field (`*/60` minutes, `*/24` hours) takes its first value alone,
-/// as people mean it; a longer one (`*/90`) never means what it says.
+/// Parses a step. A step as large as the field (`*/60` minutes, `*/24` hours) selects only the first value,
+/// as users intend. A larger one (`*/90`) never does what it suggests, and is rejected.
 fn parse_step(field: Field, text: &str) -> Result<usize, FieldProblem> {
     let max = field.count();
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());

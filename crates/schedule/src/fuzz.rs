@@ -1,4 +1,4 @@
-//! What clients write as schedules: whatever it is, it is refused in words or has ticks.
+//! Fuzzes the schedule parser: any input is either rejected with a message or produces increasing ticks.
 
 use stint_core::Timestamp;
 
@@ -13,7 +13,7 @@ fn a_cron_text_is_refused_or_has_ticks_that_go_forward() {
             Ok(schedule) => schedule,
             Err(error) => return assert!(!error.to_string().is_empty()),
         };
-        // What the cluster keeps is read back.
+        // The stored form must parse to the same schedule.
         let kept = Schedule::kept(schedule.text(), schedule.time_zone());
         assert_eq!(kept.as_ref(), Ok(&schedule), "read again");
         let anchor = Timestamp::from_ms(1_700_000_000_123);

@@ -1,14 +1,12 @@
-//! When crons are due: what the texts of schedules mean, by the rules of time zones.
+//! Parses schedule expressions and computes their ticks in a time zone.
 //!
-//! Governments change those rules several times a year, and replicas may have different ones: of
-//! another build, or of another machine. States cannot differ by that, since nothing that is applied
-//! knows this crate: `core` does not depend on it. Whoever proposes works out the instants here (of a
-//! new cron the gateway that was asked, of a tick the leader's ticker), the entry names them, with the
-//! tick for which it holds, and `State::apply` compares and stores them. Of two replicas with
-//! different rules the one that leads is right, and the other one makes the same state.
+//! Time zone rules change several times a year, so replicas on different builds or hosts may have different
+//! rules. That cannot make their states diverge, because `core` does not depend on this crate. The proposer
+//! computes the timestamps here: the gateway for a new cron, and the leader's ticker for a tick. The log
+//! entry carries them together with the tick that it expects, and `State::apply` only compares and stores
+//! them. If rules differ, the leader's rules win and every replica builds the same state.
 //!
-//! Start at [`Schedule`].
-#![deny(missing_docs)]
+//! Start with [`Schedule`].
 
 mod calendar;
 mod error;

@@ -1,40 +1,40 @@
-//! Days that follow from their month: `L`, `L-3`, `15W`, `LW`, `MON#1`, `FRIL`.
+//! Month-relative days: `L`, `L-3`, `15W`, `LW`, `MON#1` and `FRIL`.
 
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
 use crate::error::{FieldProblem, shown};
 use crate::field::{self, Field, Reading, SUNDAY_AT_THE_END};
 
-/// A day of each month, or of some.
+/// A day that is defined relative to its month. Some months may not have it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MonthDay {
-    /// The day of this number.
+    /// Exactly this day.
     Day(DayOfMonth),
-    /// The day from Monday to Friday that is nearest to it, and in the same month.
+    /// The Monday to Friday that is nearest to this day, within the same month.
     Workday(DayOfMonth),
-    /// The first to the fifth of a day of the week, Sunday being 0.
+    /// A weekday (Sunday is 0) and its occurrence in the month, from 1 to 5.
     Nth(u8, u8),
-    /// The last of a day of the week.
+    /// The last occurrence of a weekday.
     Last(u8),
 }
 
-/// A day by its number.
+/// A day of the month, counted from either end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DayOfMonth {
-    /// Counted from the first, which is 1.
+    /// The first day is 1.
     FromStart(u8),
-    /// Counted back from the last, which is 0.
+    /// The last day is 0.
     FromEnd(u8),
 }
 
-/// How many days there can be before the last of a month.
+/// The largest offset in `L-n`.
 const BEFORE_LAST_MAX: u8 = 30;
 
-/// As often as a day of the week can be in a month.
+/// The most occurrences of a weekday in one month.
 const NTH_MAX: u8 = 5;
 
 impl MonthDay {
-    /// Reads an item of a field of days; `None` if it is not written like one of these.
+    /// Parses an item of a day field. Returns `None` if it does not use month-relative syntax.
     pub(crate) fn parse(
         field: Field,
         item: &str,
@@ -62,7 +62,7 @@ impl MonthDay {
         Some(weekday(day).map(Self::Last))
     }
 
-    /// The day of the week that it is one of, if it is.
+    /// Returns the weekday that it always falls on, if any.
     pub(crate) const fn weekday(self) -> Option<u8> {
         match self {
             Self::Nth(weekday, _) | Self::Last(weekday) => Some(weekday),
@@ -70,7 +70,7 @@ impl MonthDay {
         }
     }
 
-    /// Whether it is this date.
+    /// Checks whether it falls on `date`.
     pub(crate) fn is(self, date: NaiveDate) -> bool {
         let (day, length) = (date.day(), u32::from(date.num_days_in_month()));
         let is_on = |weekday: u8| date.weekday().num_days_from_sunday() == u32::from(weekday);
@@ -87,7 +87,7 @@ impl MonthDay {
 }
 
 impl DayOfMonth {
-    /// Its number in a month of that length, which may have none.
+    /// Returns the day's number in a month of this length, or `None` if the month is too short.
     fn within(self, length: u32) -> Option<u32> {
         match self {
             Self::FromStart(day) => Some(u32::from(day)).filter(|day| *day <= length),
@@ -96,7 +96,7 @@ impl DayOfMonth {
     }
 }
 
-/// The day from Monday to Friday that is nearest to this one, in a month of that length.
+/// Returns the Monday to Friday that is nearest to `date`, within a month of this length.
 fn workday(date: NaiveDate, length: u32) -> u32 {
     let day = date.day();
     match date.weekday() {
@@ -108,7 +108,7 @@ fn workday(date: NaiveDate, length: u32) -> u32 {
     }
 }
 
-/// `15`, `L` or `L-3`.
+/// Parses `15`, `L` or `L-3`.
 fn day_of_month(text: &str) -> Result<DayOfMonth, FieldProblem> {
     match text.strip_prefix('L') {
         Some("") => Ok(DayOfMonth::FromEnd(0)),

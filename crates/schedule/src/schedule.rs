@@ -1,59 +1,56 @@
-//! When a cron is due: crontab lines, `@daily` and the like, `@every 1h30m`.
+//! Schedule expressions: cron fields, names such as `@daily`, and `@every 1h30m`.
 //!
-//! # The dialect
+//! # Syntax
 //!
-//! Six fields, seconds first, or five, which is a plain Unix crontab line at second 0:
+//! An expression has six fields with seconds first, or the five fields of a Unix crontab, which fire at
+//! second 0:
 //!
 //! | field | values | also |
 //! |---|---|---|
 //! | seconds | 0-59 | |
 //! | minutes | 0-59 | |
 //! | hours | 0-23 | |
-//! | day of month | 1-31 | `L`, the last day; `L-3`, three days before it; `15W`, the day from Monday to Friday that is nearest to the 15th, in the same month; `LW`, the last such day |
+//! | day of month | 1-31 | `L`, the last day; `L-3`, three days before it; `15W`, the Monday to Friday nearest the 15th in the same month; `LW`, the last Monday to Friday |
 //! | month | 1-12 | `JAN`-`DEC`, in any case |
 //! | day of week | 0-7, both 0 and 7 Sunday | `SUN`-`SAT`, in any case; `MON#1`, the first Monday of a month; `FRIL`, its last Friday |
 //!
-//! A field is a list of items separated by commas. An item is a value, a range `a-b`, or `*`, and each
-//! may have a step: `*/15`, `10-40/5`, and `5/15`, which runs from 5 to the field's end. In the place of
-//! a day, of the month or of the week, `?` means what `*` does.
+//! A field is a comma-separated list of items. An item is a value, a range `a-b` or `*`, with an optional
+//! step: `*/15`, `10-40/5`, or `5/15`, which runs from 5 to the end of the field. In the two day fields, `?`
+//! is the same as `*`.
 //!
-//! - **Day of month and day of week match either**, if both are restricted: `0 0 13 * FRI` is
-//!   every 13th and every Friday. As in vixie-cron, a field that starts with `*` or `?` is not
-//!   restricted, whatever follows: then both must match, and `0 0 */2 * MON` is the Mondays with
-//!   an odd date.
-//! - **A range may go round**: `22-6` are the hours of a night, `FRI-MON` is a long weekend.
-//! - **A step may be as long as its field**, `*/60` or `*/24`, which takes the first value alone; a
-//!   longer one is an error, since `*/90` minutes would fire every hour.
-//! - **A seventh field** is the year of Quartz, and must be `*`. Quartz counts the days of the week from
-//!   Sunday as 1: with a year they must have names.
-//! - `CRON_TZ=Europe/Berlin` or `TZ=...` in front of it all is the time zone, as if it stood beside the
-//!   schedule, and is kept there.
-//! - `@yearly` (`@annually`), `@monthly`, `@weekly` (Sundays), `@daily` (`@midnight`) and `@hourly`
-//!   are those lines at 00:00:00.
-//! - `@every` with a duration ([`Timeout`]) counts real time from an anchor, and looks at no clock on any
-//!   wall.
+//! - **If both day fields are restricted, either may match**: `0 0 13 * FRI` is every 13th and every Friday.
+//!   As in vixie-cron, a field that starts with `*` or `?` counts as unrestricted, and then both must match:
+//!   `0 0 */2 * MON` is Mondays with an odd date.
+//! - **A range may wrap around**: `22-6` is the night hours, and `FRI-MON` a long weekend.
+//! - **A step may be as large as its field**, as in `*/60` or `*/24`, and then selects only the first value.
+//!   A larger step is an error, because `*/90` minutes would fire every hour.
+//! - **A seventh field** is the Quartz year and must be `*`. Quartz numbers weekdays from Sunday as 1, so
+//!   with a year they must be given by name.
+//! - A `CRON_TZ=Europe/Berlin` or `TZ=...` prefix sets the time zone, which is then stored separately.
+//! - `@yearly` (`@annually`), `@monthly`, `@weekly` (Sundays), `@daily` (`@midnight`) and `@hourly` fire at
+//!   the start of their period.
+//! - `@every` with a duration ([`Timeout`]) counts elapsed time from an anchor, and ignores the wall clock.
 //!
-//! # When the clock is set
+//! # Clock changes
 //!
-//! A line speaks of the clock on the wall of its time zone. Twice a year that clock skips times or
-//! shows them again. As in vixie-cron, it matters whether the line says *when* or *how often*: it
-//! says how often (it is an interval) if its seconds, minutes or hours start with `*` and allow
-//! more than one value. `30 2 * * *`, `0 2,3 * * *` and `0-59/5 2 * * *` say when; `*/30 * * * *`,
-//! `@hourly` and `*/5 2 * * *` say how often.
+//! An expression refers to the wall clock of its time zone, which skips or repeats times when daylight saving
+//! time changes. As in vixie-cron, *fixed-time* and *interval* expressions behave differently. An expression
+//! is an interval if its seconds, minutes or hours start with `*` and allow more than one value. `30 2 * *
+//! *`, `0 2,3 * * *` and `0-59/5 2 * * *` are fixed-time. `*/30 * * * *`, `@hourly` and `*/5 2 * * *` are
+//! intervals.
 //!
-//! 1. **Shown again** (the clock is set back): a line that says when fires the first time and not
-//!    again. A line that says how often fires each time, so hourly stays hourly.
-//! 2. **Skipped** (the clock is set forward): the line fires at the end of the gap, once, however
-//!    many of its times were skipped, and even if the gap ends at one of them. A line that says
-//!    how often has no need of that if, at the moment of each skipped time, the wall shows another
-//!    of its times: `*/30 * * * *` and `7 * * * *` just go on, whereas `*/5 2 * * *` and
-//!    `0 */2 * * *` would have lost 2:00 and fire at 3:00. (vixie-cron drops it: no tick of ours
-//!    is silently missed.)
+//! - **Repeated times** (the clock goes back): a fixed-time expression fires only the first time. An interval
+//!   fires both times, so hourly stays hourly.
+//! - **Skipped times** (the clock goes forward): the expression fires once at the end of the gap, however
+//!   many times were skipped, and even if the gap ends at a matching time. An interval does not need this if
+//!   each skipped time, shifted by the gap, also matches. So `*/30 * * * *` and `7 * * * *` simply continue,
+//!   while `*/5 2 * * *` and `0 */2 * * *` would lose 2:00 and fire at 3:00. (vixie-cron drops that tick.
+//!   stint never drops one silently.)
 //!
-//! So an interval that divides the change (an hour, or a part of one, nearly everywhere) keeps its
-//! length in real time. Another loses no time of the wall, but one wait is of another length:
-//! `0 */2 * * *` fires at both 2:00, an hour apart; and hourly in Lord Howe, whose clock is set by
-//! half an hour, once waits one and a half.
+//! An interval that divides the clock change, which is one hour almost everywhere, therefore keeps its length
+//! in real time. Any other interval loses no wall-clock time, but has one gap of a different length: `0 */2 *
+//! * *` fires at both 2:00s, an hour apart. In Lord Howe, where the clock changes by half an hour, `@hourly`
+//! once waits 90 minutes.
 
 use chrono::{DateTime, Utc};
 use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END};
@@ -69,10 +66,10 @@ mod days;
 
 pub use days::{date_of, day_of};
 
-/// When a cron is due, as its client wrote it and as it is meant.
+/// A parsed schedule, together with its source text.
 ///
-/// A schedule knows no clock: whoever asks for its next tick says after which instant. A schedule
-/// that exists fires: a text that never would is an error.
+/// A schedule reads no clock: the caller passes the time after which to search. An expression that would
+/// never fire is a parse error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
     text: String,
@@ -89,16 +86,15 @@ enum Ticks {
 }
 
 impl Schedule {
-    /// Reads a schedule. `time_zone` is a name of the IANA database; without one, or with an empty one,
-    /// the schedule speaks of UTC.
+    /// Parses a schedule. `time_zone` is an IANA name, and UTC is used if it is `None` or empty.
     ///
     /// The work is bounded by the text's length, which is at most [`SCHEDULE_BYTES_MAX`].
     pub fn parse(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
         Self::read(text, time_zone, Reading::Crontab)
     }
 
-    /// Reads the schedule of a cron that the cluster has. What is refused by now and was accepted once
-    /// means what it has meant: a `?` in the place of a time is a `*`.
+    /// Parses the schedule of a stored cron. Syntax that only earlier releases accepted keeps its meaning:
+    /// `?` in a time field is `*`.
     pub fn kept(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
         Self::read(text, time_zone, Reading::Kept)
     }
@@ -114,7 +110,7 @@ impl Schedule {
         let (text, within) = without_zone(text);
         let (time_zone, zone) = one_zone(within, beside.filter(|name| !name.trim().is_empty()))?;
         let words: Vec<_> = text.split_whitespace().collect();
-        // What an earlier version does not read, though it is written with what it knows.
+        // Set if earlier versions cannot parse the text, even though it fits into their log format.
         let mut is_new = text.contains(|c: char| c.is_whitespace() && !c.is_ascii_whitespace());
         let calendar = match words.as_slice() {
             [every, rest @ ..] if every.eq_ignore_ascii_case("@every") => {
@@ -151,37 +147,37 @@ impl Schedule {
         Ok(Self { text: text.to_owned(), time_zone, zone, ticks, needs })
     }
 
-    /// The first tick of a cron that gets this schedule at `anchor`: what whoever proposes it has to know
-    /// before ([`stint_core::NewCron`]). A schedule that has no tick any more is an error, too.
+    /// Returns the first tick of a cron that is created at `anchor`, which the proposer needs for
+    /// [`stint_core::NewCron`]. Fails if the schedule has no more ticks.
     pub fn first_run(&self, anchor: Timestamp) -> Result<Timestamp, ScheduleError> {
         let first = self.next_after(anchor, anchor);
         first.ok_or_else(|| ScheduleError::Ended(shown(self.text.trim())))
     }
 
-    /// The text as it came, but for a time zone in front of it.
+    /// Returns the source text, without any time zone prefix.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// The time zone, as the IANA database writes it; none is UTC.
+    /// Returns the canonical IANA name of the time zone. `None` means UTC.
     pub fn time_zone(&self) -> Option<&str> {
         self.time_zone.as_deref()
     }
 
-    /// What the cluster must have agreed to understand before it has such a schedule: a replica that cannot
-    /// read it, and leads, would not let it fire.
+    /// Returns the feature level that this schedule needs. A leader that could not parse it would never fire
+    /// it.
     pub fn needs_level(&self) -> Level {
         self.needs
     }
 
-    /// The first tick strictly after `after`; none once the calendar ends ([`SCHEDULE_END`]). It
-    /// begins with 1970 on the wall.
+    /// Returns the first tick strictly after `after`, or `None` after [`SCHEDULE_END`]. The earliest tick is
+    /// at the start of 1970 in local time.
     ///
-    /// The ticks of `@every` are `anchor` and one, two, three, ... times the duration; `anchor` is
-    /// the instant at which the cron got this schedule. The ticks of a crontab line are whole
-    /// seconds and have nothing to do with `anchor`.
+    /// The ticks of `@every` are `anchor` plus positive multiples of the interval, where `anchor` is the time
+    /// at which the cron got this schedule. The ticks of a cron expression are whole seconds and ignore
+    /// `anchor`.
     ///
-    /// What it says of a time zone depends on the rules that held when it was read.
+    /// The result uses the time zone rules from when the schedule was parsed.
     pub fn next_after(&self, after: Timestamp, anchor: Timestamp) -> Option<Timestamp> {
         match &self.ticks {
             Ticks::Every(every) => next_every(*every, after, anchor),
@@ -197,12 +193,12 @@ impl Schedule {
     }
 }
 
-/// The whole second that `at` is in: what is after the one is after the other.
+/// Truncates `at` to a whole second. Ticks are whole seconds, so the next tick is the same for both.
 fn second_of(at: Timestamp) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(i64::try_from(at.as_ms() / 1_000).ok()?, 0)
 }
 
-/// A schedule without the time zone that stands in front of it, as in crontabs, and that one.
+/// Splits a crontab-style time zone prefix from the expression.
 fn without_zone(text: &str) -> (&str, Option<&str>) {
     let start = text.trim_start();
     let (first, rest) = start.split_once(char::is_whitespace).unwrap_or((start, ""));
@@ -210,7 +206,7 @@ fn without_zone(text: &str) -> (&str, Option<&str>) {
     zone.map_or((text, None), |zone| (rest.trim(), Some(zone.trim_matches(['"', '\'']))))
 }
 
-/// The time zone, which may stand in two places, and its name.
+/// Resolves the time zone from the prefix and the separate setting. Returns its canonical name and its rules.
 fn one_zone(
     within: Option<&str>,
     beside: Option<&str>,
@@ -229,7 +225,7 @@ fn one_zone(
     Ok((name, zone.unwrap_or(Zone::UTC)))
 }
 
-/// The duration after `@every`.
+/// Parses the duration after `@every`.
 fn parse_every(words: &[&str]) -> Result<Span, ScheduleError> {
     let every = Timeout::parse(&words.join(" "))?.ok_or(ScheduleError::EveryWhat)?;
     if !(EVERY_MIN..=EVERY_MAX).contains(&every.span()) {
@@ -238,7 +234,7 @@ fn parse_every(words: &[&str]) -> Result<Span, ScheduleError> {
     Ok(every.span())
 }
 
-/// The line that a name such as `@daily` stands for.
+/// Returns the six fields that a name such as `@daily` stands for.
 fn named_line(words: &[&str]) -> Result<[&'static str; 6], ScheduleError> {
     let text = words.join(" ");
     Ok(match text.to_ascii_lowercase().as_str() {

@@ -1,14 +1,14 @@
-//! The ticks that a cron takes along when it goes, as whoever takes it away has to name them.
+//! Lists the unprocessed ticks of a cron, for a command that deletes or replaces it.
 
 use stint_core::{Cron, Firing, Passed, Timestamp, limits};
 
 use crate::error::ScheduleError;
 use crate::schedule::Schedule;
 
-/// The ticks of a cron that nothing has decided: those that are due at `now`, and some of those that come
-/// after them, so that they are still right when they are in the log. None once the schedule has ended.
+/// Returns the cron's unprocessed ticks that are due at `now`, plus some future ones so that the list is
+/// still complete when it is committed. Returns `None` if the schedule has ended.
 ///
-/// At most [`limits::UNDECIDED_COUNTED_MAX`] are counted, and then the count says that many.
+/// The count of due ticks is capped at [`limits::UNDECIDED_COUNTED_MAX`].
 pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, ScheduleError> {
     let Some(mark) = cron.next_run else { return Ok(None) };
     let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
@@ -39,12 +39,13 @@ pub fn undecided(cron: &Cron, now: Timestamp) -> Result<Option<Firing>, Schedule
         ticks,
         has_more: false,
         next_run: next,
-        // They become no jobs, whatever calendars say.
+        // These ticks create no jobs, so calendars do not matter.
         day: None,
     }))
 }
 
-/// The last tick that is due, found from behind: a schedule tells only what comes after.
+/// Finds the last due tick. A schedule can only be searched forward, so this tries increasingly early
+/// starting points.
 fn latest(
     schedule: &Schedule,
     anchor: Timestamp,
@@ -52,7 +53,7 @@ fn latest(
     now: Timestamp,
 ) -> Option<Timestamp> {
     const MINUTE_MS: u64 = 60_000;
-    // From a minute to ten years: with the jitter, a tick that is due may be a day back.
+    // Go back from one minute to ten years. With jitter, the last due tick may be a day in the past.
     [1, 60, 24 * 60, 31 * 24 * 60, 366 * 24 * 60, 3_660 * 24 * 60].into_iter().find_map(|minutes| {
         let from = Timestamp::from_ms(now.as_ms().saturating_sub(minutes * MINUTE_MS));
         let next = |tick: &Timestamp| schedule.next_after(*tick, anchor).filter(&is_due);
@@ -74,7 +75,7 @@ mod tests {
         Timestamp::from_ms(ANCHOR_MS + seconds * 1_000)
     }
 
-    /// The first and the last tick that are due so long after the anchor, and how many are counted.
+    /// Returns the first due tick, the last due tick and their count, `seconds` after the anchor.
     fn due(schedule: &str, seconds: u64) -> (u64, u64, u64) {
         let first = Schedule::parse(schedule, None).and_then(|schedule| schedule.first_run(at(0)));
         let spec = JobSpec::of("scan");
@@ -112,7 +113,7 @@ mod tests {
         let max = limits::UNDECIDED_COUNTED_MAX;
         assert_eq!(due("* * * * * *", YEAR), (1, YEAR, max));
         assert_eq!(due("@every 1s", YEAR), (1, YEAR, max));
-        // Each second of one day of a year, three years later: 2026-12-24 23:59:59 is the last.
+        // Every second of one day per year, three years on. The last tick is 2026-12-24 23:59:59.
         let (first, last) = (3_376_000, 1_798_156_799 - ANCHOR_MS / 1_000);
         assert_eq!(due("* * * 24 12 *", last + YEAR / 2), (first, last, max));
     }

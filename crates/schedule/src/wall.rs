@@ -1,4 +1,4 @@
-//! From times on the wall to instants: what happens when the clock is set.
+//! Converts wall-clock times to instants across clock changes.
 
 use chrono::{DateTime, NaiveDateTime, TimeDelta, Timelike as _, Utc};
 
@@ -7,10 +7,10 @@ use crate::zone::{Change, Zone};
 
 const SECOND: TimeDelta = TimeDelta::seconds(1);
 
-/// The first tick after `after`, a whole second, and before `end`.
+/// Returns the first tick after `after`, which is a whole second, and before `end`.
 ///
-/// It goes from one change of the clock to the next. Between two of them the wall runs evenly, and
-/// the next time of the calendar is the next tick.
+/// The search steps from one clock change to the next. Between two changes the offset is constant, so the
+/// next matching wall-clock time is the next tick.
 pub(crate) fn next_tick(
     calendar: &Calendar,
     zone: &Zone,
@@ -18,8 +18,8 @@ pub(crate) fn next_tick(
     end: DateTime<Utc>,
 ) -> Option<DateTime<Utc>> {
     let mut at = after;
-    // Times up to this one are over. A line that says when has each time once, so what the wall
-    // shows again is over; a line that says how often goes by what the wall shows.
+    // Wall-clock times up to this one have been handled. A fixed-time expression fires once per time, so
+    // repeated times count as handled. An interval follows the current wall clock.
     let mut over =
         if calendar.is_interval() { zone.local(after) } else { zone.latest_local(after) };
     loop {
@@ -42,10 +42,10 @@ pub(crate) fn next_tick(
     }
 }
 
-/// Whether times that the wall skips, of which `first` is the first, fire when the gap is over.
+/// Checks whether skipped times, starting with `first`, produce a tick at the end of the gap.
 ///
-/// Of a line that says when, always. A line that says how often has no need of it if it goes on by
-/// itself: if at the moment of each skipped time the wall shows another of its times.
+/// They always do for a fixed-time expression. For an interval they do only if some skipped time, shifted by
+/// the gap, does not match.
 fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) -> bool {
     if !calendar.is_interval() {
         return true;
@@ -57,14 +57,14 @@ fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) ->
         if !calendar.contains(time + gap) {
             return true;
         }
-        // The fields below the unit do not move, so the rest of it has the same answer.
+        // The shift leaves the fields below `unit` unchanged, so the rest of this unit gives the same answer.
         let into_unit = i64::from(time.num_seconds_from_midnight()) % unit;
         skipped = calendar.next(time + TimeDelta::seconds(unit - 1 - into_unit));
     }
     false
 }
 
-/// The largest of an hour, a minute and a second that `gap` is a multiple of, in seconds.
+/// Returns the largest of an hour, a minute and a second that divides `gap`, in seconds.
 fn unit_of(gap: TimeDelta) -> i64 {
     [3_600, 60].into_iter().find(|unit| gap.num_seconds() % unit == 0).unwrap_or(1)
 }

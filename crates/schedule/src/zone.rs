@@ -1,4 +1,4 @@
-//! A time zone: what the clock on its wall shows, and when it is set.
+//! Time zones: local times and clock changes.
 
 use std::fmt;
 
@@ -11,54 +11,51 @@ use jiff::tz::AmbiguousOffset;
 
 use crate::rules;
 
-/// UTC, or a time zone of the IANA database by the rules that held when it was looked up.
+/// UTC or an IANA time zone, with the rules from when it was looked up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Zone(jiff::tz::TimeZone);
 
-/// The clock on the wall is set forward or back.
+/// A change of a zone's UTC offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Change {
-    /// When.
     pub(crate) at: DateTime<Utc>,
-    /// What the wall would show then by the old rule. From here on times are skipped or have
-    /// been shown already.
+    /// The local time at `at` under the old offset. The skipped or repeated times are between this and `to`.
     pub(crate) from: NaiveDateTime,
-    /// What it shows.
+    /// The local time at `at` under the new offset.
     pub(crate) to: NaiveDateTime,
 }
 
-/// How long after a change a time can be shown again: offsets are less than a day, either way.
+/// The longest time after a change during which local times can repeat. Offsets are less than a day in each
+/// direction.
 const REACH: TimeDelta = TimeDelta::days(2);
 
 impl Zone {
-    /// UTC.
     pub const UTC: Self = Self(jiff::tz::TimeZone::UTC);
 
-    /// The zone of that name of the IANA database, in any letter case.
+    /// Looks up an IANA time zone, ignoring case.
     pub fn named(name: &str) -> Option<Self> {
         rules::current().zone(name.trim()).map(Self)
     }
 
-    /// The one that the clocks of this machine show, or of this terminal: `TZ`, or else
-    /// `/etc/localtime`.
+    /// Returns the local time zone, from `TZ` or else `/etc/localtime`.
     pub fn here() -> Self {
         let here = jiff::tz::TimeZone::system();
-        // By its name it has the newer rules.
+        // Look it up by name to get the newer of the two databases.
         here.iana_name().and_then(Self::named).unwrap_or(Self(here))
     }
 
-    /// Its name, as the IANA database writes it; none if only its rules are known.
+    /// Returns the canonical IANA name, or `None` if only the zone's rules are known.
     pub fn name(&self) -> Option<&str> {
         self.0.iana_name()
     }
 
-    /// What the wall shows at that instant.
+    /// Returns the local time at this instant.
     pub(crate) fn local(&self, at: DateTime<Utc>) -> NaiveDateTime {
         at.naive_utc() + self.offset(at)
     }
 
-    /// The latest that the wall has shown up to that instant: later than [`Self::local`] while
-    /// times are shown again.
+    /// Returns the latest local time that has occurred by this instant. It is later than [`Self::local`]
+    /// while times repeat.
     pub(crate) fn latest_local(&self, at: DateTime<Utc>) -> NaiveDateTime {
         let mut latest = self.local(at);
         let mut from = at - REACH;
@@ -69,13 +66,13 @@ impl Zone {
         latest
     }
 
-    /// The instant at which the wall shows `local`, by the rule that holds at `at`.
+    /// Converts `local` to an instant, using the offset that applies at `at`.
     pub(crate) fn instant(&self, local: NaiveDateTime, at: DateTime<Utc>) -> DateTime<Utc> {
         (local - self.offset(at)).and_utc()
     }
 
-    /// When a day begins: with the first of two midnights, and where there is none, with the time to which the
-    /// clock is set forward.
+    /// Returns the instant at which a day starts: the first midnight if there are two, or the end of the gap
+    /// if midnight is skipped.
     pub(crate) fn start_of(&self, date: NaiveDate) -> DateTime<Utc> {
         let midnight = date.and_time(NaiveTime::MIN).and_utc();
         let shown = jiff::tz::TimeZone::UTC.to_datetime(timestamp(midnight));
@@ -83,13 +80,13 @@ impl Zone {
         at.and_then(|at| DateTime::from_timestamp(at.as_second(), 0)).unwrap_or(midnight)
     }
 
-    /// The first change after `after`, up to and including `until`.
+    /// Returns the first offset change after `after`, up to and including `until`.
     pub(crate) fn next_change(&self, after: DateTime<Utc>, until: DateTime<Utc>) -> Option<Change> {
         let old = self.offset(after);
         let all = self.0.following(timestamp(after));
         let all = all.map(|change| (change.timestamp().as_second(), change.offset()));
         let until = until.timestamp();
-        // Some change only the name of the time, or whether it is called summer.
+        // Some transitions change only the abbreviation or the DST flag.
         let mut changes = all.take_while(|(at, _)| *at <= until).map(|(at, new)| (at, delta(new)));
         let (at, new) = changes.find(|(_, new)| *new != old)?;
         let at = DateTime::from_timestamp(at, 0)?;
@@ -110,13 +107,13 @@ fn delta(offset: jiff::tz::Offset) -> TimeDelta {
     TimeDelta::seconds(i64::from(offset.seconds()))
 }
 
-/// Calendars end before the year 10000, and so does what jiff can say.
+/// Converts to a jiff timestamp, clamping to its range, which ends before the year 10000.
 fn timestamp(at: DateTime<Utc>) -> Timestamp {
     let end = if at.timestamp() < 0 { Timestamp::MIN } else { Timestamp::MAX };
     Timestamp::from_second(at.timestamp()).unwrap_or(end)
 }
 
-/// What the clocks of a zone show beside UTC at some instant.
+/// The UTC offset of a zone at some instant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZoneOffset {
     zone: Zone,

@@ -1,5 +1,4 @@
-//! What a schedule means: its dialect, what happens when the clock is set, what is refused, and
-//! a comparison with another cron library over random schedules, zones and instants.
+//! Tests schedule syntax, clock changes and errors, and compares random schedules with another cron library.
 
 mod schedule {
     mod clock_set;

@@ -1,16 +1,16 @@
-//! Blanks that only look like some, and those around what stands alone.
+//! Normalizes invisible and non-ASCII whitespace, and trims single values.
 
 use std::borrow::Cow;
 
-/// What is seen as a blank or not at all, and is none to a parser: pages, word processors and some
-/// keyboards put it where a blank was typed.
+/// Checks for a character that looks like a space, or like nothing, but is not whitespace to a parser. Web
+/// pages, word processors and some keyboards insert these.
 fn is_odd(c: char) -> bool {
     let is_unseen = matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{2060}');
     is_unseen || (c.is_whitespace() && !c.is_ascii())
 }
 
-/// The text of a TOML or JSON document with plain blanks in place of odd ones, such as no-break spaces.
-/// What stands in quotes, and comments, stay as they were written, and all stays in its column.
+/// Replaces no-break spaces and similar characters in TOML or JSON with plain spaces. Strings and comments
+/// are left unchanged, and columns are preserved.
 pub fn plain_blanks(text: Cow<'_, str>) -> Cow<'_, str> {
     if text.is_ascii() || !text.contains(is_odd) {
         return text;
@@ -30,14 +30,15 @@ pub fn plain_blanks(text: Cow<'_, str>) -> Cow<'_, str> {
     Cow::Owned(plain)
 }
 
-/// The line of the first odd blank of a text, counted from 1: a shell, say, takes it for a letter.
+/// Returns the line, from 1, of the first invisible or non-ASCII space. A shell would treat it as part of a
+/// word.
 pub fn odd_blank(text: &str) -> Option<usize> {
     let (before, _) = text.split_once(is_odd)?;
     Some(before.matches('\n').count() + 1)
 }
 
-/// The bytes of the quoted text or the comment that a text begins with. JSON has one kind of quotes, and
-/// no place where the others of TOML could stand.
+/// Returns the length of the string literal or comment at the start of `text`, or 0. The TOML rules also work
+/// for JSON, where TOML's other quotes cannot occur.
 fn kept(text: &str) -> usize {
     if text.starts_with('#') {
         return text.find('\n').unwrap_or(text.len());
@@ -50,14 +51,14 @@ fn kept(text: &str) -> usize {
     0
 }
 
-/// The bytes up to the end of the quotes that are open, these included.
+/// Returns the length of a string's contents plus its closing quotes.
 fn quoted(inner: &[u8], quotes: &[u8], has_escapes: bool) -> usize {
     let mut at = 0;
     while let Some(rest) = inner.get(at..).filter(|rest| !rest.is_empty()) {
         if has_escapes && rest.starts_with(b"\\") {
             at += 2;
         } else if rest.starts_with(quotes) {
-            // Up to two more belong to the text before the three that end it.
+            // A multi-line string may end with up to two more quotes before the closing three.
             let more = rest.iter().skip(quotes.len()).take_while(|byte| quotes.contains(byte));
             return at + quotes.len() + if quotes.len() == 3 { more.take(2).count() } else { 0 };
         } else {
@@ -67,14 +68,13 @@ fn quoted(inner: &[u8], quotes: &[u8], has_escapes: bool) -> usize {
     inner.len()
 }
 
-/// What stands alone in a file or a variable, such as a token: without the blanks, the marks and the line
-/// ends around it.
+/// Trims whitespace, byte-order marks and line endings from a single value, such as a token in a file or
+/// variable.
 pub fn word(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || is_odd(c))
 }
 
-/// A value that a file of variables has set: without the line end of Windows, which a shell takes for a
-/// part of it.
+/// Trims the line ending from a variable's value. A shell keeps the `\r` when it sources a file from Windows.
 pub fn line(text: &str) -> &str {
     text.trim_end_matches(['\r', '\n'])
 }

@@ -1,4 +1,4 @@
-//! From bytes to text.
+//! Decodes bytes to text.
 
 use std::borrow::Cow;
 
@@ -6,20 +6,20 @@ use encoding_rs::{Encoding, UTF_8};
 
 use crate::error::Error;
 
-/// What is said of a text that has one, which is none or UTF-16 without its mark.
+/// The error for a NUL byte, which indicates binary data or UTF-16 without a byte-order mark.
 const NUL: &str = "a NUL, which no text has; if an editor has saved it as UTF-16 or \"Unicode\", save it \
                    as UTF-8";
 
-/// Reads bytes as text: UTF-8, or what a byte-order mark at their beginning says, which is no part of
-/// the text. Each line ends with `\n`, whatever system has saved it.
+/// Decodes UTF-8, or the encoding that a leading byte-order mark indicates. Removes the mark, and converts
+/// all line endings to `\n`.
 ///
 /// # Errors
-/// [`Error::Wrong`] if they are in no encoding that is certain.
+/// Returns [`Error::Wrong`] if the bytes are not valid in that encoding.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     let (encoding, length) = Encoding::for_bom(bytes).unwrap_or((UTF_8, 0));
     let bytes = bytes.get(length..).unwrap_or_default();
     let text = if encoding == UTF_8 {
-        // Where there is one, it tells more than what is no UTF-8 behind it.
+        // Check for NUL first, because it gives a more helpful message than a later UTF-8 error.
         if let Some(at) = bytes.iter().position(|byte| *byte == 0) {
             let before = String::from_utf8_lossy(bytes.get(..at).unwrap_or_default());
             return Err(Error::after(&before, NUL));

@@ -1,4 +1,4 @@
-//! What is no text, with the place where that shows.
+//! Errors from reading text.
 
 use std::io;
 
@@ -6,29 +6,28 @@ use thiserror::Error;
 
 use crate::limits::TEXT_BYTES_MAX;
 
-/// A file or a body that cannot be read as text.
+/// An error from reading a file or request body as text.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// The operating system does not give it.
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),
-    /// It is longer than any text that people save.
+    /// The input exceeds the size limit.
     #[error("more than {} MiB, which no text of people has", TEXT_BYTES_MAX >> 20)]
     TooLarge,
-    /// Something in it is wrong.
+    /// The content is invalid at this position.
     #[error("line {line}: {reason}")]
     Wrong {
-        /// Counted from 1.
+        /// The line number, from 1.
         line: usize,
-        /// Counted from 1, in characters.
+        /// The column in characters, from 1.
         column: usize,
-        /// What is wrong, and what would be right.
+        /// The error and how to fix it.
         reason: String,
     },
 }
 
 impl Error {
-    /// Something is wrong behind this text.
+    /// Creates an error at the position just after `text`.
     pub(crate) fn after(text: &str, reason: impl Into<String>) -> Self {
         let line = text.matches('\n').count() + 1;
         let column = text.rsplit('\n').next().map_or(0, |line| line.chars().count()) + 1;

@@ -1,10 +1,8 @@
-//! Text that people save, read as they meant it.
+//! Reads user-edited text files, whichever editor or system saved them.
 //!
-//! Editors, browsers and terminals put into a file what nobody has typed: marks of an encoding, line
-//! ends of another system, blanks that only look like some. All that stint reads of people comes
-//! through here first. It knows nothing of what a text says; what could be meant in two ways is
-//! refused, with its line. Start at [`read`] and [`decode`].
-#![deny(missing_docs)]
+//! Editors, browsers and terminals add characters that the user never typed: byte-order marks, foreign line
+//! endings and no-break spaces. All user text passes through this crate first. It does not interpret the
+//! content, and it rejects ambiguous input with a line number. Start with [`read`] and [`decode`].
 
 mod blanks;
 mod decode;
@@ -23,18 +21,18 @@ pub use error::Error;
 pub use pem::pem;
 pub use secret::secret;
 
-/// Reads a file of text, with `\n` at the end of each line.
+/// Reads a text file, and converts its line endings to `\n`.
 ///
 /// # Errors
-/// If it cannot be read, is too large, or is no text: [`decode`].
+/// Fails if the file is unreadable or too large, or if [`decode`] rejects it.
 pub fn read(file: &Path) -> Result<String, Error> {
     read_from(File::open(file)?)
 }
 
-/// The same of what is open already, such as standard input.
+/// Like [`read`], but for an open stream such as standard input.
 ///
 /// # Errors
-/// As those of [`read`].
+/// See [`read`].
 pub fn read_from(source: impl Read) -> Result<String, Error> {
     let mut bytes = Vec::new();
     source.take(limits::TEXT_BYTES_MAX + 1).read_to_end(&mut bytes)?;

@@ -1,5 +1,5 @@
-//! The bounds of what is read, with their reasons.
+//! The size limit for text input.
 
-/// Bytes of a text: a configuration of a hundred thousand actions has fewer, and a device or another
-/// wrong file has no end.
+/// The largest text to read. A configuration with 100,000 actions is smaller, while a device that was named
+/// by mistake may never end.
 pub(crate) const TEXT_BYTES_MAX: u64 = 64 << 20;

@@ -1,4 +1,4 @@
-//! Certificates and keys in PEM, as people put them together.
+//! Normalizes PEM certificates and keys that were concatenated or pasted by hand.
 
 use std::borrow::Cow;
 
@@ -6,19 +6,19 @@ use crate::blanks::word;
 use crate::decode::decode;
 use crate::error::Error;
 
-/// The hyphens on each side of a mark.
+/// The hyphens on each side of a `BEGIN` or `END` marker.
 const HYPHENS: &str = "-----";
 
-/// All sections of a file in PEM, each mark in a line of its own, and nothing else.
+/// Returns all sections of a PEM file, with each marker on its own line and any other text removed.
 ///
-/// Parsers pass over a section whose first line has anything before it, such as the mark of an encoding,
-/// or the end of the section before it where a file without a last line end was put before another. Here
-/// none is lost: what cannot be read as a section is refused.
+/// PEM parsers silently skip a section if anything precedes its first line, such as a byte-order mark, or the
+/// previous `END` when a file without a final newline was concatenated. This function loses no section, and
+/// rejects any that it cannot read.
 ///
 /// # Errors
-/// [`Error::Wrong`] with the line of a section that has no beginning or no end.
+/// Returns [`Error::Wrong`] with the line of a section that lacks its `BEGIN` or `END`.
 pub fn pem(bytes: &[u8]) -> Result<String, Error> {
-    // Between the sections may stand anything, such as names in an old encoding.
+    // Text between sections may be in any encoding, for example a name in Latin-1.
     let text = decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes));
     let mut sections = Sections::default();
     for (number, line) in (1..).zip(text.lines()) {
@@ -34,7 +34,7 @@ pub fn pem(bytes: &[u8]) -> Result<String, Error> {
     sections.end()
 }
 
-/// The first mark of a line, with what is before it and behind it.
+/// Finds the first marker in a line, and returns it with the text before and after it.
 fn next_mark(line: &str) -> Option<(&str, Mark<'_>, &str)> {
     let begins = |word: &str| Some((line.find(&format!("{HYPHENS}{word} "))?, word.len()));
     let ((start, word), is_begin) = match (begins("BEGIN"), begins("END")) {
@@ -48,26 +48,26 @@ fn next_mark(line: &str) -> Option<(&str, Mark<'_>, &str)> {
     Some((before, Mark { is_begin, label }, after))
 }
 
-/// A line that begins a section or ends it.
+/// A `BEGIN` or `END` marker.
 #[derive(Clone, Copy)]
 struct Mark<'a> {
     is_begin: bool,
     label: &'a str,
 }
 
-/// What has been read so far.
+/// The normalized output and the parser's state.
 #[derive(Default)]
 struct Sections {
     text: String,
-    /// The line that is read.
+    /// The current line number.
     number: usize,
-    /// The label of the section that has no end yet, and its line.
+    /// The label and first line of the unclosed section.
     open: Option<(String, usize)>,
 }
 
 impl Sections {
     fn mark(&mut self, mark: Mark<'_>) -> Result<(), Error> {
-        // What openssl has called certificates before they had the name of today.
+        // `X509 CERTIFICATE` is OpenSSL's legacy label for a certificate.
         let label = if mark.label == "X509 CERTIFICATE" { "CERTIFICATE" } else { mark.label };
         if label == "TRUSTED CERTIFICATE" {
             return Err(self.wrong(
@@ -92,7 +92,7 @@ impl Sections {
         Ok(())
     }
 
-    /// What stands between two marks: a part of a section, or nobody's.
+    /// Handles text between markers, which is kept only inside a section.
     fn between(&mut self, text: &str) -> Result<(), Error> {
         let text = word(text);
         if is_nearly_a_mark(text) {
@@ -101,7 +101,7 @@ impl Sections {
         if self.open.is_none() || text.is_empty() {
             return Ok(());
         }
-        // The fields of an encrypted key have blanks; elsewhere one stands where a line ended.
+        // The headers of an encrypted key contain spaces. Anywhere else, a space replaced a line break.
         let is_field = text.contains(':');
         let text = if is_field { Cow::Borrowed(text) } else { text.split_whitespace().collect() };
         self.line(&text);
@@ -128,8 +128,8 @@ impl Sections {
     }
 }
 
-/// Whether this was a mark before somebody has copied it without a hyphen, or a word processor has made
-/// dashes of them.
+/// Detects a damaged marker: a hyphen was lost in copying, or a word processor turned the hyphens into
+/// dashes.
 fn is_nearly_a_mark(text: &str) -> bool {
     let is_dash = |c: char| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
     let label = word(text.trim_matches(is_dash));

@@ -1,18 +1,17 @@
-//! Secrets in files: text as a rule, but any bytes may be one.
+//! Reads secret files, which are usually text but may hold arbitrary bytes.
 
 use crate::decode::decode;
 
-/// The bytes that a file of a secret stands for: those of its text without the mark that an editor puts
-/// before it and the line end that it puts behind it, or else the bytes as they are but for a line feed at
-/// their end.
+/// Returns the secret in a file. Text is decoded, and loses its byte-order mark and final line ending. Binary
+/// data loses only a final `\n`.
 pub fn secret(bytes: &[u8]) -> Vec<u8> {
     let text = decode(bytes).ok().filter(|text| is_saved(bytes, text));
     let secret = text.as_ref().map_or(bytes, |text| text.as_bytes());
     secret.strip_suffix(b"\n").unwrap_or(secret).to_vec()
 }
 
-/// Whether an editor has saved this text, in the form of another system: random bytes may begin with a
-/// mark as well, but do not go on in plain letters.
+/// Checks whether the bytes are really text. Random bytes may also start with a UTF-16 byte-order mark, but
+/// then do not decode to ASCII.
 fn is_saved(bytes: &[u8], text: &str) -> bool {
     text.is_ascii() || std::str::from_utf8(bytes).is_ok()
 }

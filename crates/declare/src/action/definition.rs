@@ -1,5 +1,5 @@
-//! An action as text: what [`Action::parse`] reads, and what the cluster keeps. Actions that mean the same
-//! have the same text, whatever their owners wrote.
+//! Serializes an action to the canonical TOML that the cluster stores and [`Action::parse`] reads. Equivalent
+//! actions produce identical text.
 
 use std::time::Duration;
 
@@ -10,8 +10,8 @@ use crate::container::Container;
 use crate::toml_text::{self, Keys, line, list, table, text};
 
 impl Action {
-    /// The keys of its table, each on a line or more, without a header. Tables within it are written with
-    /// dots, so that it can stand below any.
+    /// Returns the action's keys as TOML, without a table header. Nested tables use dotted keys, so the text
+    /// is valid under any header.
     pub fn definition(&self) -> String {
         let Self {
             description,
@@ -121,7 +121,7 @@ fn parameter(declared: &Declaration) -> String {
     table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
 }
 
-/// An amount of bytes in the largest unit that has it as a whole number.
+/// Formats a size in the largest unit that divides it exactly.
 fn size(bytes: u64) -> String {
     let units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")];
     let fitting = units.into_iter().find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);

@@ -1,5 +1,4 @@
-//! From what is written of an action to what it means: its command, what a job of it has, what its
-//! process may be and use. All that is wrong is told at once.
+//! Validates an action's table and converts it to an [`Action`]. All errors are reported together.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -22,7 +21,7 @@ use crate::names::{capacity, is_name};
 use crate::parameters;
 use crate::wrong::Wrong;
 
-/// What was found wrong so far in the table of one action.
+/// Collects the errors in one action's table.
 struct Reading<'a> {
     name: &'a str,
     wrongs: Vec<Wrong>,
@@ -34,7 +33,7 @@ impl Reading<'_> {
         self.wrongs.push(Wrong::new(&value.span(), &message));
     }
 
-    /// The value of a key, if it is in its range.
+    /// Returns the key's value if it is within `range`, and records an error otherwise.
     fn in_range<T: PartialOrd + Display + Copy>(
         &mut self,
         key: &str,
@@ -51,16 +50,16 @@ impl Reading<'_> {
         None
     }
 
-    /// What was read, unless it is wrong.
+    /// Returns the value, or records the error.
     fn or_wrong<T>(&mut self, read: Result<T, Wrong>) -> Option<T> {
         read.map_err(|wrong| self.wrongs.push(wrong)).ok()
     }
 }
 
-/// Reads the table of the action `name`. Its directory is as it is written.
+/// Validates the table of the action `name`. A relative `working_dir` is left unresolved.
 ///
 /// # Errors
-/// All that is wrong, in the order in which it was looked at.
+/// Returns all errors, in the order in which they were found.
 pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong>> {
     let mut reading = Reading { name, wrongs: Vec::new() };
     let command = command(&mut reading, &written);
@@ -120,7 +119,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
     })
 }
 
-/// What it runs: a program with its arguments, or a script.
+/// Builds the command line from `command` or `shell`.
 fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
     let Written { command, shell, interpreter, container, .. } = written.get_ref();
     if let (Some(interpreter), None) = (interpreter, shell) {
@@ -158,7 +157,7 @@ fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<Comm
     }
 }
 
-/// How many jobs a process serves. What is fixed at its start cannot be each job's own.
+/// Validates `reuse`, which conflicts with per-job settings that are fixed when the process starts.
 fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
     let Some(reuse) = written.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
     if written.container.is_some() {
@@ -187,7 +186,7 @@ fn disconnect_timeout(reading: &mut Reading<'_>, written: &Written) -> Option<Sp
     Some(timeout)
 }
 
-/// Keys that an engine cannot honour are refused.
+/// Validates `container`, and rejects keys that a container engine cannot apply.
 fn container(reading: &mut Reading<'_>, written: &Written) -> Option<Container> {
     let container = written.container.as_ref()?;
     for (key, is_said) in [
@@ -215,7 +214,8 @@ fn environment(
 ) -> BTreeMap<String, String> {
     let mut environment = BTreeMap::new();
     for (variable, value) in written {
-        // A process with children may have to be told whose signature its replicas have.
+        // `STINT_CA` is allowed because a process that submits children may need the CA of the replicas'
+        // certificates.
         if variable.get_ref().starts_with("STINT_") && variable.get_ref() != "STINT_CA" {
             let what = format!(
                 "{} is not yours to set: names that begin with STINT_ are for what the worker \
@@ -255,16 +255,16 @@ fn confinement(reading: &mut Reading<'_>, written: &Written) -> Confinement {
     }
 }
 
-/// Less memory than any process needs to start is a unit that was forgotten.
+/// The smallest memory limit. No process starts with less, so a smaller value probably has the wrong unit.
 const MEMORY_MIN: u64 = 1 << 20;
 
-/// The kernel counts whole seconds.
+/// The smallest CPU time limit, because the kernel counts whole seconds.
 const CPU_TIME_MIN: Duration = Duration::from_secs(1);
 
-/// As many process numbers as Linux has.
+/// The number of process ids that Linux supports.
 const PIDS_MAX: u64 = 4_194_304;
 
-/// Input, output and errors take three, what a program is loaded from takes more.
+/// The range of `open_files`. The standard streams need three, and loading a program needs a few more.
 const FILES: RangeInclusive<u64> = 8..=1_048_576;
 
 pub(crate) fn backoff(written: written::Backoff, mut wrong: impl FnMut(&str)) -> Backoff {
@@ -324,11 +324,11 @@ fn parameters(
             values,
             pattern,
         };
-        // The command has said so already.
+        // The command line already implies this declaration.
         if is_in_command && declaration == REQUIRED {
             continue;
         }
-        // Asked of each for itself, so that a mistake is told with its place.
+        // Check each parameter separately, so that an error points to its position.
         let alone = Declarations {
             parameters: [(name.get_ref().clone(), declaration.clone())].into(),
             is_closed: false,
@@ -341,7 +341,7 @@ fn parameters(
     declared
 }
 
-/// What is known of a parameter that stands in a command.
+/// The implicit declaration of a parameter that the command line uses.
 const REQUIRED: Declaration = Declaration {
     description: String::new(),
     is_required: true,

@@ -1,5 +1,4 @@
-//! What can be written of an action: the shape of its table, word for word. Keys that are not here are
-//! refused by name.
+//! The TOML schema of an action. Unknown keys are rejected.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +15,7 @@ use super::Choice;
 use crate::container::Container;
 use crate::text::{Length, Size, Time, Umask};
 
-/// One `[actions.NAME]`, word for word.
+/// An `[actions.NAME]` table before validation. `docs/actions.md` describes each key.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[expect(missing_docs, reason = "docs/actions.md describes each key")]
@@ -65,7 +64,7 @@ pub struct Written {
     pub container: Option<Spanned<Container>>,
 }
 
-/// A command: its program and arguments. Whoever has written a line for a shell is told where it belongs.
+/// Deserializes `command` as a list. If it is a string, the error points to `shell`.
 fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Spanned<Vec<String>>>, D::Error> {
     struct Words(Vec<String>);
 
@@ -93,7 +92,7 @@ fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Spanned<Vec<String
     Ok(Some(Spanned::new(words.span(), words.into_inner().0)))
 }
 
-/// What a parameter of an action may be.
+/// The declaration of one parameter, before validation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Parameter {
@@ -108,7 +107,7 @@ pub(super) struct Parameter {
     pub(super) pattern: Option<String>,
 }
 
-/// How long retries wait: one length for all of them, or how they grow.
+/// The `backoff` key: either a fixed duration or a table that describes growth.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Backoff {
     pub(super) first: Duration,
@@ -127,8 +126,7 @@ struct BackoffTable {
 }
 
 impl<'de> Deserialize<'de> for Backoff {
-    /// By hand, because what serde makes of either the one or the other says of a mistake only
-    /// that there is one.
+    /// Implemented by hand, because serde's error for an untagged enum does not say what is wrong.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Either;
         impl<'de> Visitor<'de> for Either {
@@ -157,7 +155,7 @@ impl<'de> Deserialize<'de> for Backoff {
     }
 }
 
-/// What becomes of a job whose worker is lost.
+/// The value of `on_worker_loss`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum OnLoss {

@@ -1,4 +1,4 @@
-//! One `[calendars.NAME]`: a list of dates, or an iCalendar file whose events are the days.
+//! Parses a `[calendars.NAME]` table, whose days come from a list of dates or an iCalendar file.
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -25,10 +25,10 @@ use filter::Filter;
 use recurrence::Budget;
 use time::Zones;
 
-/// The year with which schedules end ([`stint_core::limits::SCHEDULE_END`]).
+/// The year in which schedules end ([`stint_core::limits::SCHEDULE_END`]).
 const YEAR_END: i32 = 2100;
 
-/// What can be written, word for word.
+/// A `[calendars.NAME]` table before validation.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Written {
@@ -40,7 +40,7 @@ pub(super) struct Written {
     time_zone: Option<Spanned<String>>,
 }
 
-/// A day as `2026-12-25`, in quotes or without.
+/// A date such as `2026-12-25`, quoted or not.
 #[derive(Debug, Clone, Copy)]
 struct Date(NaiveDate);
 
@@ -55,7 +55,7 @@ impl<'de> Deserialize<'de> for Date {
     }
 }
 
-/// The days of a calendar. The file that it may name is looked for where `source` is.
+/// Builds a calendar from its table. A `file` is resolved relative to `source`.
 pub(super) fn calendar(
     path: &str,
     source: &Source,
@@ -74,7 +74,7 @@ pub(super) fn calendar(
     })
 }
 
-/// Checks the keys that say how a file is read.
+/// Validates the keys that apply to a `file`.
 fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
     let is_blank = |texts: &Vec<String>| texts.iter().any(|text| text.trim().is_empty());
     let of_filter = |texts: &Spanned<Vec<String>>| {

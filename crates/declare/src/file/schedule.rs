@@ -1,4 +1,4 @@
-//! One `[[actions.NAME.schedules]]`: what can be written of it, and what it means.
+//! Parses and validates an `[[actions.NAME.schedules]]` table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::names::{capacity, is_label};
 use crate::text::Time;
 use crate::wrong::Wrong;
 
-/// What can be written, word for word.
+/// A schedule table before validation.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Written {
@@ -48,7 +48,7 @@ pub(super) struct Written {
     notify: Told,
 }
 
-/// What a job is told. A number or a truth value is told as it is written.
+/// A parameter value. Integers and booleans are converted to strings.
 #[derive(Debug)]
 pub(super) struct Value(pub(super) String);
 
@@ -116,7 +116,7 @@ impl From<OverlapName> for Overlap {
     }
 }
 
-/// What a schedule of the action means. `zone` is the time zone where it names none.
+/// Validates one schedule of an action. `zone` is the default time zone.
 pub(super) fn schedule(
     action: &str,
     zone: Option<&str>,
@@ -186,16 +186,17 @@ pub(super) fn schedule(
     ))
 }
 
-/// A schedule and its time zone as they are written, and as they are kept.
+/// A schedule expression and its time zone.
 type Text = (String, Option<String>);
 
-/// Those that were read so far. Of many thousands most run at the same times, and to read one takes as long
-/// as all that stands beside it.
+/// A cache from expressions as written to their normalized form. Large files repeat most expressions, and
+/// parsing one costs as much as the rest of its table.
 #[derive(Default)]
 pub(super) struct Known(BTreeMap<Text, Text>);
 
 impl Known {
-    /// The schedule in its own time zone, which stands beside it or in front of it, or else in that one.
+    /// Parses the expression. Its time zone comes from the `time_zone` key or a `TZ=` prefix, or else from
+    /// `zone`.
     fn read(&mut self, written: &Written, zone: Option<&str>) -> Result<Text, ScheduleError> {
         let text = written.schedule.get_ref();
         let own = written.time_zone.as_ref().map(|zone| zone.get_ref().as_str());
@@ -204,7 +205,7 @@ impl Known {
             return Ok(known.clone());
         }
         let read = match stint_schedule::Schedule::parse(text, own.or(zone)) {
-            // The one in front of it is its own as well.
+            // A `TZ=` prefix overrides the file's default.
             Err(ScheduleError::TwoTimeZones { .. }) if own.is_none() => {
                 return stint_schedule::Schedule::parse(text, None).map(|read| kept(&read));
             }

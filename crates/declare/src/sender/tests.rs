@@ -1,4 +1,4 @@
-//! What is written of senders: read, refused, and written again.
+//! Tests parsing, validation and serialization of senders.
 
 use super::*;
 

@@ -1,25 +1,25 @@
-//! On which day a tick is, and which tick is the next on certain days.
+//! Maps ticks to local dates, and finds the next tick that calendars allow.
 
 use chrono::NaiveDate;
 use stint_core::{Day, KeptDays, Timestamp};
 
 use super::{Schedule, second_of};
 
-/// Days with ticks that are looked at for one that has jobs: weekly ticks of ten years. Of a schedule whose
-/// calendars leave out all of them nobody waits for the next run.
+/// The most days with ticks to search for an allowed one: ten years of weekly ticks. A run beyond that is of
+/// no practical interest.
 const DAYS_LOOKED_AT_MAX: usize = 512;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Schedule {
-    /// The day of an instant by the clocks that the schedule speaks of.
+    /// Returns the date of `at` in the schedule's time zone.
     pub fn day(&self, at: Timestamp) -> Day {
         let shown = second_of(at).map(|at| day_of(self.zone.local(at).date()));
         shown.unwrap_or(Day(i32::try_from(at.as_ms() / DAY_MS).unwrap_or(i32::MAX)))
     }
 
-    /// The first tick strictly after `after` that is on one of these days; `None` if there is none, or if none of
-    /// the next 512 days with ticks is one of them. `anchor` is as in [`Self::next_after`].
+    /// Returns the first tick strictly after `after` that falls on an allowed day. Gives up after 512 days
+    /// with ticks. For `anchor`, see [`Self::next_after`].
     pub fn next_on(
         &self,
         days: &KeptDays,
@@ -33,25 +33,25 @@ impl Schedule {
             if kept == day {
                 return Some(tick);
             }
-            // Where midnight comes twice, the first one may be before this tick.
+            // If midnight occurs twice, the first one may be before this tick.
             tick = self.next_after(self.before(kept)?.max(tick), anchor)?;
         }
         None
     }
 
-    /// The last instant before a day.
+    /// Returns the last millisecond before `day` starts.
     fn before(&self, day: Day) -> Option<Timestamp> {
         let begins = self.zone.start_of(date_of(day)?).timestamp_millis();
         Some(Timestamp::from_ms(u64::try_from(begins).ok()?.saturating_sub(1)))
     }
 }
 
-/// A date as the log has it.
+/// Converts a date to the log's representation.
 pub fn day_of(date: NaiveDate) -> Day {
     Day(date.to_epoch_days())
 }
 
-/// The same back; `None` for what is far beyond all calendars.
+/// Converts a [`Day`] to a date. Returns `None` if it is out of range.
 pub fn date_of(day: Day) -> Option<NaiveDate> {
     NaiveDate::from_epoch_days(day.0)
 }

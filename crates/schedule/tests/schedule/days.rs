@@ -1,4 +1,4 @@
-//! Ticks on certain days, in time zones whose days begin in every way.
+//! Tests calendar-restricted ticks, in time zones with unusual day boundaries.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ fn the_day_is_that_of_the_clocks_of_the_schedule() {
 
 #[test]
 fn the_next_tick_on_a_kept_day_is_found_as_if_all_were_looked_at() {
-    // Of these the first sets its clock at midnight in spring, the second has midnight twice in autumn.
+    // The first zone skips midnight in spring, and the second repeats it in autumn.
     let zones = ["America/Asuncion", "America/Havana", "Australia/Lord_Howe", "Europe/Berlin"];
     let (from, until) = (at("2023-09-25T00:00:00Z"), at("2023-11-10T00:00:00Z"));
     let (first, last) = (day("2023-09-25").0 - 1, day("2023-11-10").0 + 1);

@@ -1,4 +1,4 @@
-//! What the texts mean, in UTC.
+//! Tests the schedule syntax in UTC.
 
 use stint_core::limits::{EVERY_MAX, SCHEDULE_END};
 use stint_core::{Level, Timestamp};
@@ -6,7 +6,7 @@ use stint_schedule::{Schedule, ScheduleError};
 
 use super::times::{at, schedule, ticks};
 
-/// A text, an instant, and the ticks after it.
+/// An expression, an instant, and the expected ticks after it.
 type Row<'a> = (&'a str, &'a str, &'a [&'a str]);
 
 fn check(rows: &[Row<'_>]) {
@@ -136,9 +136,9 @@ fn either_day_matches_unless_one_is_a_star() {
             &["2026-11-09T00:00:00Z", "2026-11-23T00:00:00Z", "2026-12-07T00:00:00Z"],
         ),
         ("0 0 13 * */5", after, &["2026-11-13T00:00:00Z", "2026-12-13T00:00:00Z"]),
-        // A range that names all days is a restriction.
+        // A range counts as a restriction even if it covers all days.
         ("0 0 1-31 * MON", after, &["2026-11-02T00:00:00Z", "2026-11-03T00:00:00Z"]),
-        // The 31st of February never comes; the Mondays do.
+        // February has no 31st, but the Mondays still match.
         ("0 0 31 2 MON", after, &["2027-02-01T00:00:00Z", "2027-02-08T00:00:00Z"]),
     ]);
 }
@@ -202,7 +202,7 @@ fn days_may_follow_from_their_month() {
                 "2026-11-16T09:00:00Z",
             ],
         ),
-        // It stays in its month: 1 August is a Saturday.
+        // It stays within its month: 1 August is a Saturday.
         ("0 9 1W 8 *", after, &["2026-08-03T09:00:00Z", "2027-08-02T09:00:00Z"]),
         ("0 9 LW * *", after, &["2026-07-31T09:00:00Z", "2026-08-31T09:00:00Z"]),
         ("0 9 LW 2,10 *", after, &["2026-10-30T09:00:00Z", "2027-02-26T09:00:00Z"]),
@@ -321,7 +321,7 @@ fn a_cron_of_the_first_release_means_what_it_has_meant() {
 
 #[test]
 fn the_rules_of_time_zones_are_those_of_today() {
-    // British Columbia keeps its summer time since 2026.
+    // British Columbia has been on permanent daylight saving time since 2026.
     for (line, tick) in
         [("0 9 1 7 *", "2026-07-01T16:00:00Z"), ("0 9 24 12 *", "2026-12-24T16:00:00Z")]
     {
@@ -403,7 +403,7 @@ fn the_calendar_runs_from_1970_to_its_end() {
     for zone in [None, Some("America/New_York"), Some("Asia/Tokyo")] {
         let schedule = schedule("* * * * * *", zone);
         let next = |after_ms| schedule.next_after(Timestamp::from_ms(after_ms), Timestamp::ZERO);
-        // West of Greenwich, the wall's 1970 begins hours later.
+        // West of Greenwich, 1970 starts some hours later.
         let begin_ms = if zone == Some("America/New_York") { 5 * 3_600_000 } else { 1_000 };
         assert_eq!(next(0), Some(Timestamp::from_ms(begin_ms)), "{zone:?}");
         let end_ms = SCHEDULE_END.as_ms();

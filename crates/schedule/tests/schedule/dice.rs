@@ -1,13 +1,13 @@
-//! Seeded dice, and how many throws a test makes.
+//! A seeded random number generator, and the settings for randomized tests.
 
 use std::env;
 
-/// Seeded dice (splitmix64).
+/// A splitmix64 generator.
 pub(crate) struct Dice(u64);
 
-/// How many random cases a test tries, where it says so: more than usual, to look for what is rare.
+/// The variable that overrides the number of random cases, to search for rare failures.
 const CASES: &str = "STINT_SCHEDULE_CASES";
-/// The seed of the random cases; each test prints the one that it took when it fails.
+/// The variable that overrides the seed. A failing test prints the seed that it used.
 const SEED: &str = "STINT_SCHEDULE_SEED";
 
 pub(crate) fn cases(usual: u64) -> u64 {
@@ -19,7 +19,7 @@ pub(crate) fn seed() -> u64 {
 }
 
 impl Dice {
-    /// Dice of one case: cases do not depend on each other.
+    /// Creates the generator for one case, independent of all other cases.
     pub(crate) fn new(seed: u64, case: u64) -> Self {
         let mut dice = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ case.rotate_left(32));
         dice.next();
@@ -34,12 +34,12 @@ impl Dice {
         z ^ (z >> 31)
     }
 
-    /// A number from `min` to `max`.
+    /// Returns a number from `min` to `max`, inclusive.
     pub(crate) fn from(&mut self, min: u64, max: u64) -> u64 {
         min + self.next() % (max - min + 1)
     }
 
-    /// True `times` times in `of`.
+    /// Returns true with probability `times / of`.
     pub(crate) fn happens(&mut self, times: u64, of: u64) -> bool {
         self.next() % of < times
     }

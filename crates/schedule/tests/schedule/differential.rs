@@ -1,8 +1,8 @@
-//! Random lines, zones and instants, against croner.
+//! Compares random expressions, zones and instants with croner.
 //!
-//! Each case is checked twice. croner's own search in the zone must say the same as ours, except
-//! where its rule for a clock that is set is another, and then [`Difference`] says which. And the
-//! oracle, which has croner's calendar and our rule, must say the same without exception.
+//! Each case is checked twice. croner's own search must agree with ours, except where it handles clock
+//! changes differently in one of the ways that [`Difference`] lists. The oracle, which combines croner's
+//! matching with our clock-change rules, must always agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -19,24 +19,22 @@ use super::dice::{Dice, cases, seed};
 use super::wall::{STEP, Stretch, stretches};
 use super::{line, oracle, times};
 
-/// Why croner says something else.
+/// A known reason for croner to disagree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Difference {
-    /// The wall skipped times of the line. croner carries a skipped time past the gap only for a
-    /// line with a single second, minute and hour; we do for lists and ranges too, and for
-    /// intervals that do not go on by themselves.
+    /// A clock change skipped matching times. croner fires after the gap only for an expression with a single
+    /// second, minute and hour. We also do for lists, ranges, and intervals that would lose a tick.
     SkippedIsNotLost,
-    /// As before, and the gap ends on another day: croner then drops even a single time.
+    /// The gap ends on a different day, and croner then drops even a single skipped time.
     SkippedIsNotLostOverMidnight,
-    /// As before, and the gap is longer than two hours: croner looks no further for its end, and
-    /// names no tick at all.
+    /// The gap is longer than two hours. croner stops searching for its end and finds no tick at all.
     SkippedIsNotLostOverHours,
-    /// croner fires each time that a time of a list or a range is shown; we do once, because only
-    /// a star says how often.
+    /// croner fires a list or range again in a repeated hour. We fire once, because only a star makes an
+    /// interval.
     ShownAgainIsOver,
 }
 
-/// As many as meet the commonest difference.
+/// Enough cases to hit the most common difference.
 const CASES: u64 = 800;
 
 struct Case {
@@ -45,7 +43,7 @@ struct Case {
     after: Timestamp,
 }
 
-/// How often croner differed, and how often both said that a line never fires.
+/// Counts the differences from croner, and the expressions that both say never fire.
 #[derive(Debug, Default)]
 struct Tally {
     differences: BTreeMap<Difference, u64>,
@@ -68,7 +66,7 @@ fn croner_agrees_on_every_tick_but_for_the_named_differences() {
         differences.extend(tally.differences.into_keys());
         never += tally.never;
     }
-    // What was never met was not tested. (Each difference has a test below.)
+    // Make sure that the random cases reach both paths. Each difference also has a fixed test below.
     let is_complete = !differences.is_empty() && never > 0;
     let met = format!("{differences:?}, and {never} lines that never fire");
     assert!(is_complete || count < CASES, "seed {seed}, {count} cases: only {met}");
@@ -116,7 +114,7 @@ fn check_all(seed: u64, numbers: Range<u64>) -> Tally {
     tally
 }
 
-/// Both agree that the line never fires.
+/// Both implementations agree that the expression never fires.
 struct Never;
 
 fn check(case: &Case) -> Result<Option<Difference>, Never> {
@@ -140,7 +138,7 @@ fn check(case: &Case) -> Result<Option<Difference>, Never> {
     let end = times::utc(SCHEDULE_END);
     let theirs = cron.find_next_occurrence(&local, false).ok().map(|tick| tick.to_utc());
     let theirs = theirs.filter(|&tick| tick < end);
-    // The oracle looks no further than the first tick that was named, so it must name it too.
+    // The oracle searches only up to the tick that we found, so it must find that tick too.
     let until = [ours, theirs].into_iter().flatten().min().unwrap_or(times::utc(*after));
     let is_interval = oracle::is_interval(&line.ours, &cron);
     let expected =
@@ -153,7 +151,7 @@ fn check(case: &Case) -> Result<Option<Difference>, Never> {
     Ok(Some(difference.unwrap_or_else(|| panic!("{about}: {ours:?}, but croner {theirs:?}"))))
 }
 
-/// The first tick, which is the same however shortly before it one asks.
+/// Returns the first tick, and checks that a search from just before it finds the same one.
 fn first_tick(schedule: &Schedule, after: Timestamp, about: &str) -> Option<Timestamp> {
     let tick = schedule.next_after(after, Timestamp::ZERO)?;
     assert!(tick > after, "{about}: {tick:?}");
@@ -204,8 +202,8 @@ fn second_of(at: Timestamp) -> DateTime<Utc> {
     times::utc(Timestamp::from_ms(at.as_ms() / 1_000 * 1_000))
 }
 
-/// Zones whose clocks are set in unusual ways: by half an hour, two or three, a day, at midnight,
-/// across midnight, in the month of Ramadan.
+/// Zones with unusual clock changes: by half an hour, two or three hours or a day, at or across midnight, or
+/// during Ramadan.
 const UNUSUAL: &[&str] = &[
     "Africa/Casablanca",
     "Africa/Monrovia",
@@ -220,10 +218,10 @@ const UNUSUAL: &[&str] = &[
     "Pacific/Kwajalein",
 ];
 
-/// When the clocks are set, by zone, as far as it was asked for.
+/// A cache of each zone's clock changes.
 struct Changes {
     known: BTreeMap<&'static str, Vec<DateTime<Utc>>>,
-    /// All zones that there are.
+    /// The names of all zones.
     names: Vec<&'static str>,
 }
 
@@ -238,12 +236,12 @@ impl Changes {
     }
 }
 
-/// Half of the instants are near a change of the clock, where there is one.
+/// Generates a case. Half of the instants are near a clock change, if the zone has any.
 fn random_case(dice: &mut Dice, changes: &mut Changes) -> Case {
     let line = line::random(dice);
     let zones = if dice.happens(1, 4) { UNUSUAL } else { changes.names.as_slice() };
     let zone = *dice.one_of(zones);
-    // 1970 begins on the wall at most half a day after it does in UTC.
+    // Local 1970 starts at most half a day after it does in UTC.
     let begin_ms = 86_400_000;
     let anywhere_ms = dice.from(begin_ms, SCHEDULE_END.as_ms() - 1);
     let changes = changes.of(zone);
@@ -254,7 +252,7 @@ fn random_case(dice: &mut Dice, changes: &mut Changes) -> Case {
     let change_ms = times::timestamp(*dice.one_of(changes)).as_ms();
     let span_ms = *dice.one_of(&[1, 3, 30]) * 3_600_000;
     let ms = (change_ms + span_ms).saturating_sub(dice.from(0, 2 * span_ms));
-    // Whole minutes are where being strictly after matters.
+    // Whole minutes test that a tick is strictly after the instant.
     let ms = if dice.happens(1, 2) { ms / 60_000 * 60_000 } else { ms };
     Case { line, zone, after: Timestamp::from_ms(ms.max(begin_ms)) }
 }

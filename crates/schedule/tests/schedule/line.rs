@@ -1,14 +1,16 @@
-//! Random crontab lines, each as we read it and as croner does.
+//! Generates random cron expressions in both our dialect and croner's.
 
 use super::dice::Dice;
 
-/// One line in two spellings.
+/// One expression in both dialects.
 pub(crate) struct Spellings {
     pub(crate) ours: String,
-    /// The same for croner, whose dialect differs in four points: day of month and day of week
-    /// match either unless the latter starts with `+` (we: unless one starts with `*`); a step
-    /// after a single day of week runs to 7 (we: to 6); `SUN-SUN` is a week (we: a day); and it
-    /// knows no `@midnight`.
+    /// The equivalent for croner, whose dialect differs in four ways:
+    ///
+    /// - Either day field may match unless the weekday starts with `+` (ours: unless one starts with `*`).
+    /// - A step after a single weekday runs to 7 (ours: to 6).
+    /// - `SUN-SUN` is a week (ours: a day).
+    /// - It has no `@midnight`.
     pub(crate) croners: String,
 }
 
@@ -34,7 +36,7 @@ pub(crate) fn random(dice: &mut Dice) -> Spellings {
     let second = time_field(dice, 59, 1);
     let minute = time_field(dice, 59, 3);
     let hour = if dice.happens(1, 4) { small_hours(dice) } else { time_field(dice, 23, 4) };
-    // On every day, half of the time: those meet the changes of the clock.
+    // Half of the expressions match every day, so that they hit clock changes.
     let star = || "*".to_owned();
     let is_daily = dice.happens(1, 2);
     let day = if is_daily { star() } else { day_field(dice) };
@@ -54,19 +56,19 @@ pub(crate) fn random(dice: &mut Dice) -> Spellings {
     let blanks = *dice.one_of(&[" ", " ", "  ", " \t "]);
     let (ours, theirs) = match dice.from(0, 5) {
         0 | 1 => (format!("{rest} {weekday}"), format!("0 {theirs}")),
-        // With a year, days of the week have names.
+        // With a year, weekdays must be names.
         2 if !weekday.contains(|c: char| c.is_ascii_digit()) => {
             (format!("{second} {rest} {weekday} *"), format!("{second} {theirs}"))
         }
         _ => (format!("{second} {rest} {weekday}"), format!("{second} {theirs}")),
     };
-    // The seconds go round as well.
+    // The seconds may wrap around too.
     let (seconds, others) = theirs.split_once(' ').expect("six fields");
     let croners = format!("{} {others}", unrolled(seconds, 0, 59, &[]));
     Spellings { ours: ours.replace(' ', blanks), croners }
 }
 
-/// Writes ranges that go round value by value: croner does not know them.
+/// Expands wrapping ranges into lists, because croner does not support them.
 fn unrolled(field: &str, min: u64, max: u64, names: &[&str]) -> String {
     let value = |text: &str| {
         let name = names.iter().zip(min..).find(|(name, _)| name.eq_ignore_ascii_case(text));
@@ -82,7 +84,7 @@ fn unrolled(field: &str, min: u64, max: u64, names: &[&str]) -> String {
     field.split(',').map(item).collect::<Vec<_>>().join(",")
 }
 
-/// Seconds, minutes or hours; stars more often with a larger `stars`.
+/// Generates a seconds, minutes or hours field. A larger `stars` makes `*` more likely.
 fn time_field(dice: &mut Dice, max: u64, stars: u64) -> String {
     match dice.from(0, 9) {
         roll if roll < stars => "*".to_owned(),
@@ -92,7 +94,7 @@ fn time_field(dice: &mut Dice, max: u64, stars: u64) -> String {
     }
 }
 
-/// Hours at which clocks are set.
+/// Generates hours at which clock changes are common.
 fn small_hours(dice: &mut Dice) -> String {
     (*dice.one_of(&["0", "1", "2", "3", "0,1", "1,2", "2,3", "0-3", "23,0", "2-3/1"])).to_owned()
 }
@@ -124,7 +126,7 @@ fn weekday_field(dice: &mut Dice) -> String {
     }
 }
 
-/// One to three items, sometimes with a star among them.
+/// Generates a list of one to three items, sometimes including a star.
 fn list(dice: &mut Dice, min: u64, max: u64, names: &[&str], step_max: u64) -> String {
     let count = dice.from(1, 3);
     let items: Vec<_> = (0..count).map(|_| item(dice, min, max, names, step_max)).collect();
@@ -148,7 +150,7 @@ fn item(dice: &mut Dice, min: u64, max: u64, names: &[&str], step_max: u64) -> S
     }
 }
 
-/// Writes `5/2` as `5-6/2` and `SUN-SUN` as `0-0`.
+/// Rewrites `5/2` as `5-6/2` and `SUN-SUN` as `0-0`.
 fn for_croner(weekday: &str) -> String {
     let weekday = weekday.replace("SUN-SUN", "0-0");
     let items: Vec<_> = weekday

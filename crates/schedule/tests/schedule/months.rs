@@ -1,4 +1,4 @@
-//! Days that follow from their month, against a second reading that looks at whole months.
+//! Compares month-relative days with a reference implementation that scans whole months.
 
 use std::collections::BTreeSet;
 
@@ -18,14 +18,14 @@ const DAYS: [(&str, Weekday); 7] = [
     ("SAT", Weekday::Sat),
 ];
 
-/// Which of the days of a month an item means.
+/// Selects an item's day from all days of a month.
 type Meaning = Box<dyn Fn(&[NaiveDate]) -> Option<NaiveDate>>;
 
 fn is_workday(date: NaiveDate) -> bool {
     !matches!(date.weekday(), Weekday::Sat | Weekday::Sun)
 }
 
-/// The workday of the month that is nearest to its day of this index.
+/// Returns the month's workday that is nearest to the day at this index.
 fn nearest(month: &[NaiveDate], wanted: Option<usize>) -> Option<NaiveDate> {
     let wanted = *month.get(wanted?)?;
     let workdays = month.iter().copied().filter(|date| is_workday(*date));
@@ -60,7 +60,7 @@ fn day_of_week(dice: &mut Dice) -> (String, Meaning) {
     (format!("{name}#{nth}"), Box::new(of))
 }
 
-/// One or two of them, and what they mean together.
+/// Generates a field of one or two items, and their reference implementations.
 fn field(dice: &mut Dice, item: fn(&mut Dice) -> (String, Meaning)) -> (String, Vec<Meaning>) {
     let count = dice.from(1, 2);
     let (texts, meanings): (Vec<_>, Vec<_>) = (0..count).map(|_| item(dice)).unzip();

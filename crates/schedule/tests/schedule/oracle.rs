@@ -1,7 +1,7 @@
-//! The rules for a clock that is set, stated a second time and as plainly as possible.
+//! A simple reference implementation of the clock-change rules.
 //!
-//! Where the product walks from change to change, this lists what is shown and what is skipped.
-//! The times of a line come from croner, which here knows no zone.
+//! The real code steps from one change to the next. This one lists the repeated and skipped times. croner
+//! supplies the matching times, without a time zone.
 
 use chrono::{DateTime, NaiveDateTime, TimeDelta, Utc};
 use croner::{Cron, Direction};
@@ -11,7 +11,7 @@ use super::wall::{STEP, Stretch, stretches};
 
 const SECOND: TimeDelta = TimeDelta::seconds(1);
 
-/// Whether the line says how often rather than when: a star in front of more than one value.
+/// Checks whether the expression is an interval: a time field starts with a star and has several values.
 pub(crate) fn is_interval(line: &str, cron: &Cron) -> bool {
     let fields: Vec<_> = line.split_whitespace().collect();
     let (seconds, minutes, hours) = match fields.as_slice() {
@@ -28,7 +28,7 @@ pub(crate) fn is_interval(line: &str, cron: &Cron) -> bool {
         .any(|(text, values)| text.starts_with('*') && values.values().len() > 1)
 }
 
-/// The first tick after `after`, if it is not after `until`.
+/// Returns the first tick after `after` and no later than `until`.
 pub(crate) fn next_tick(
     cron: &Cron,
     is_interval: bool,
@@ -53,7 +53,7 @@ pub(crate) fn next_tick(
     ticks.into_iter().filter(|&tick| tick <= until).min()
 }
 
-/// The first tick of a stretch that comes from a time being shown.
+/// Returns the first tick in a period of constant offset, ignoring ticks for skipped times.
 fn shown_ticks(
     cron: &Cron,
     is_interval: bool,
@@ -73,7 +73,7 @@ fn fires_after_gap(cron: &Cron, is_interval: bool, before: &Stretch, after: &Str
     skipped.any(|time| !is_interval || !cron.is_time_matching(&(time + gap)).expect("a time"))
 }
 
-/// The times of a line from `from` on and before `to`.
+/// Returns the matching times in `from..to`.
 fn times(
     cron: &Cron,
     from: NaiveDateTime,

@@ -1,4 +1,4 @@
-//! Texts that are no schedule, and what the client is told.
+//! Tests the errors for invalid schedules.
 
 use std::time::{Duration, Instant};
 
@@ -176,7 +176,7 @@ fn hostile_texts_are_refused_in_little_time_and_space() {
         format!("{} * * * *", "9".repeat(240)),
         format!("*/{} * * * *", "9".repeat(240)),
         format!("@every {}h", "9".repeat(240)),
-        // Digits that are not ASCII's.
+        // Non-ASCII digits and letters.
         "١ * * * *".to_owned(),
         "0 ３ * * *".to_owned(),
         "0 0 * * ＭＯＮ".to_owned(),
@@ -209,7 +209,7 @@ fn the_most_work_that_a_text_can_ask_for_is_little() {
     let text = format!("{} * * L,29 2 */7", seconds.join(","));
     assert!(text.len() > 180, "{text}");
     for _ in 0..100 {
-        // The rarest days, and every change of the clock in between.
+        // The rarest dates, with every clock change in between.
         let schedule = schedule(&text, Some("Europe/Berlin"));
         let tick = schedule.next_after(at("2004-02-29T23:00:00Z"), Timestamp::ZERO).unwrap();
         assert_eq!(tick, at("2010-02-27T23:00:00Z"));
@@ -231,8 +231,7 @@ fn a_field_is_named_by_its_value_too() {
 }
 
 proptest! {
-    /// Whatever is sent ends in a schedule with a tick or in a message of bounded length that
-    /// prints.
+    /// Any input produces either a schedule with a tick, or a short and printable error.
     #[test]
     fn any_text_is_a_schedule_that_fires_or_an_error_that_prints(
         text in prop_oneof![

@@ -1,10 +1,10 @@
-//! Instants as tests write and read them.
+//! Helpers that parse and format instants.
 
 use chrono::{DateTime, Utc};
 use stint_core::Timestamp;
 use stint_schedule::{Schedule, Zone};
 
-/// The instant that an RFC 3339 text names.
+/// Parses an RFC 3339 timestamp.
 pub(crate) fn at(text: &str) -> Timestamp {
     let time = DateTime::parse_from_rfc3339(text).expect("an instant");
     Timestamp::from_ms(u64::try_from(time.timestamp_millis()).expect("an instant"))
@@ -19,17 +19,17 @@ pub(crate) fn timestamp(at: DateTime<Utc>) -> Timestamp {
     Timestamp::from_ms(u64::try_from(at.timestamp_millis()).expect("an instant"))
 }
 
-/// A schedule that must be one.
+/// Parses a schedule, and panics if it is invalid.
 pub(crate) fn schedule(text: &str, zone: Option<&str>) -> Schedule {
     Schedule::parse(text, zone).unwrap_or_else(|error| panic!("{text} in {zone:?}: {error}"))
 }
 
-/// A zone that must be one.
+/// Looks up a zone, and panics if it is unknown.
 pub(crate) fn zone(name: &str) -> Zone {
     Zone::named(name).unwrap_or_else(|| panic!("{name} is no zone"))
 }
 
-/// The first `count` ticks after `after`, in UTC.
+/// Returns the first `count` ticks after `after`, in UTC.
 pub(crate) fn ticks(text: &str, after: &str, count: usize) -> Vec<String> {
     local_ticks(text, "UTC", after, count)
         .into_iter()
@@ -37,7 +37,7 @@ pub(crate) fn ticks(text: &str, after: &str, count: usize) -> Vec<String> {
         .collect()
 }
 
-/// The first `count` ticks after `after`, as the wall of the zone shows them, with its offset.
+/// Returns the first `count` ticks after `after`, in local time with the offset.
 pub(crate) fn local_ticks(text: &str, zone: &str, after: &str, count: usize) -> Vec<String> {
     let schedule = schedule(text, Some(zone));
     let zone = self::zone(zone);

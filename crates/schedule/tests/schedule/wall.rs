@@ -1,12 +1,12 @@
-//! The clock on the wall of a zone, as a list of stretches during which it runs evenly.
+//! Splits a zone's timeline into periods of constant UTC offset.
 
 use chrono::{DateTime, NaiveDateTime, Offset as _, TimeDelta, TimeZone as _, Utc};
 use stint_schedule::Zone;
 
-/// Two changes of a zone's clock are further apart than this, as a test in `clock_set` shows.
+/// A lower bound on the time between two clock changes of any zone. A test of clock changes verifies it.
 pub(crate) const STEP: TimeDelta = TimeDelta::days(6);
 
-/// A stretch of time between two changes of the clock.
+/// The period between two clock changes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Stretch {
     pub(crate) from: DateTime<Utc>,
@@ -19,7 +19,7 @@ impl Stretch {
         self.from.naive_utc() + self.offset
     }
 
-    /// The time that would be shown next if the clock ran on.
+    /// Returns the exclusive end of the period in local time.
     pub(crate) fn last_shown(&self) -> NaiveDateTime {
         self.to.naive_utc() + self.offset
     }
@@ -34,7 +34,7 @@ pub(crate) fn offset(zone: &Zone, at: DateTime<Utc>) -> TimeDelta {
     TimeDelta::seconds(i64::from(offset.local_minus_utc()))
 }
 
-/// The stretches from `from` to `to`, found by looking every `step`.
+/// Returns the periods from `from` to `to`, by sampling the offset every `step`.
 pub(crate) fn stretches(
     zone: &Zone,
     from: DateTime<Utc>,

@@ -1,4 +1,4 @@
-//! The days that are found in a file, cut to as many as a calendar holds.
+//! Collects the days of an iCalendar file, truncated to the size limit of a calendar.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::limits::{EVENT_NAME_CHARS_MAX, EVENT_NAMES_PER_DAY_MAX};
 /// The names of the events on each day.
 pub(super) type Named = BTreeMap<NaiveDate, Vec<String>>;
 
-/// Each of the two maps holds at most one day more than a calendar can, which shows that it has overflowed.
+/// The days found so far. Each map holds at most one day more than the limit, which marks an overflow.
 pub(super) struct Days {
     /// Days before this one are dropped first if there are too many.
     recent_from: NaiveDate,

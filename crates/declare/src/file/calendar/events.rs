@@ -1,4 +1,5 @@
-//! The days that the events of a calendar cover: their recurrences, less exceptions, moves and cancellations.
+//! Computes the days that a calendar's events cover, including recurrences, exceptions, moves and
+//! cancellations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,7 @@ struct First<'a> {
     length: TimeDelta,
 }
 
-/// Occurrences that do not take place as the rule says.
+/// Occurrences of a recurring event that were deleted or moved.
 #[derive(Default)]
 struct Exceptions {
     times: BTreeSet<NaiveDateTime>,

@@ -1,4 +1,4 @@
-//! `include` and `exclude`: which events of a file count.
+//! Selects the events of an iCalendar file with `include` and `exclude`.
 
 use super::components::Component;
 
@@ -50,7 +50,7 @@ impl Filter {
         (is_included || self.include.is_empty()) && !is_excluded
     }
 
-    /// Returns a warning for each text that no event has, which is often a typing error.
+    /// Returns a warning for each pattern that matched no event, which is often a typo.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         [("include", &self.include), ("exclude", &self.exclude)].into_iter().flat_map(
             |(key, all)| {

@@ -1,4 +1,4 @@
-//! The days that iCalendar files give, and the files that are refused.
+//! Tests the days that iCalendar files produce, and the errors for invalid files.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ fn today() -> NaiveDate {
     "2027-06-01".parse().unwrap()
 }
 
-/// A file of these events. `|` separates lines.
+/// Builds a file with these events. `|` separates lines.
 fn file(events: &[&str]) -> String {
     let events = events.iter().map(|lines| ["BEGIN:VEVENT|", lines, "|END:VEVENT|"].concat());
     format!("BEGIN:VCALENDAR|{}END:VCALENDAR|", events.collect::<String>()).replace('|', "\r\n")
@@ -18,7 +18,7 @@ fn read(text: &str, keys: &str) -> Result<Calendar, String> {
     read_text(text, &toml::from_str(keys).unwrap(), today())
 }
 
-/// The days as one text, without the year if that is 2027.
+/// Returns the days as one string, omitting the year 2027.
 fn days(text: &str, keys: &str) -> String {
     let dates = read(text, keys).unwrap_or_else(|why| panic!("{why}\n{text}")).dates;
     dates.iter().map(|day| day.to_string().replace("2027-", "")).collect::<Vec<_>>().join(" ")

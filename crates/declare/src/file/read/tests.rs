@@ -1,4 +1,4 @@
-//! Files as people write them, and what is said of those that are wrong.
+//! Tests parsing of jobs files, and the errors for invalid ones.
 
 use super::*;
 use crate::{Source, write};

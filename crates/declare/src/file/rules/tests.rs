@@ -1,4 +1,4 @@
-//! Rules as people write them, and what is said of those that are wrong.
+//! Tests parsing and serializing of rules, and the errors for invalid ones.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ fn read_one(text: &str) -> Result<File, Vec<String>> {
         .map_err(|problems| problems.iter().map(ToString::to_string).collect())
 }
 
-/// As it is written back.
+/// Rules in canonical form.
 const RULES: &str = r#"set = "shop"
 
 [defaults]

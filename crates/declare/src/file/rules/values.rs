@@ -1,4 +1,4 @@
-//! The values of rules. Each refuses what is wrong with it alone, so that the parser names its key and line.
+//! The value types of rules. Each validates itself during deserialization, so errors get their key and line.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +13,7 @@ use crate::command_line::key_parts;
 use crate::names::is_label;
 use crate::text::{Time, duration, with_unit};
 
-/// A number of jobs or messages.
+/// A positive number of jobs or messages.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Count(pub(super) NonZeroU32);
 
@@ -40,7 +40,7 @@ impl<'de> Deserialize<'de> for Count {
 
 const NOTHING: &str = "0 would let nothing through: write 1 or more, or leave it out";
 
-/// A length of time that is more than none.
+/// A non-zero duration.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "Time")]
 pub(in crate::file) struct Period(pub(super) Span);
@@ -115,7 +115,7 @@ impl TryFrom<String> for Key {
     }
 }
 
-/// Names of notifiers or limits. One may stand without brackets.
+/// A list of notifier or limit names. A single name may be written without brackets.
 #[derive(Debug, Default)]
 pub(super) struct Names<const MAX: usize>(pub(super) BTreeSet<String>);
 
