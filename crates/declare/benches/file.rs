@@ -17,12 +17,13 @@ fn text(actions: u64) -> String {
     for number in 0..actions {
         let table = format!("actions.sync-{number}");
         let command = "command = [\"/usr/local/bin/sync\", \"{param:region}\"]\nretries = 2";
-        writeln!(text, "[{table}]\n{command}").expect("a text takes all");
+        writeln!(text, "[{table}]\n{command}").expect("writing to a String cannot fail");
         for schedule in 0..SCHEDULES {
             let when = format!("{} {} 1 6 *", number % 60, number / 60 % 24);
             let keys = format!("name = \"{schedule}\"\nschedule = \"{when}\"");
             let told = format!("parameters = {{ region = \"{schedule}\" }}");
-            writeln!(text, "[[{table}.schedules]]\n{keys}\n{told}").expect("a text takes all");
+            writeln!(text, "[[{table}.schedules]]\n{keys}\n{told}")
+                .expect("writing to a String cannot fail");
         }
     }
     text
@@ -33,7 +34,7 @@ fn file(criterion: &mut Criterion) {
     group.sample_size(10);
     for actions in [100, 10_000] {
         let source = [Source::of_text("jobs.toml", &text(actions))];
-        let known = read(&source).expect("nothing is wrong");
+        let known = read(&source).expect("the file is valid");
         let schedules = actions * SCHEDULES;
         group.throughput(Throughput::Elements(schedules));
         group.bench_function(format!("{schedules} schedules are read"), |b| {

@@ -127,27 +127,28 @@ impl Action {
     pub fn check(&self, name: &str) -> Result<(), String> {
         let wrong = |what: String| Err(format!("action \"{name}\": {what}"));
         if BUILT_IN_ACTIONS.contains(&name) {
-            return wrong("the name is that of a built-in action; choose another".to_owned());
+            return wrong("this name belongs to a built-in action; choose another".to_owned());
         }
         if name.is_empty() || name.len() > core_limits::NAME_BYTES_MAX {
             let limit = core_limits::NAME_BYTES_MAX;
-            return wrong(format!("its name has {} bytes; it is 1 to {limit}", name.len()));
+            return wrong(format!("the name must be 1 to {limit} bytes long, not {}", name.len()));
         }
         for (variable, value) in &self.environment {
             if variable.is_empty() || variable.contains(['=', '\0']) || value.contains('\0') {
-                return wrong(format!("\"{variable}\" is no environment variable"));
+                return wrong(format!(
+                    "invalid environment variable \"{variable}\": the name must not be empty or contain \"=\", and NUL is not allowed"
+                ));
             }
             let bytes = variable.len() + value.len() + 2;
             if bytes > core_limits::VARIABLE_BYTES_MAX {
                 let most = core_limits::VARIABLE_BYTES_MAX;
                 return wrong(format!(
-                    "the variable {variable} takes {bytes} bytes, more than {most}"
+                    "the variable {variable} is {bytes} bytes long; the limit is {most}"
                 ));
             }
             if variable.starts_with("STINT_") && variable != "STINT_CA" {
                 return wrong(format!(
-                    "the variable {variable} is not the operator's to set: names that begin \
-                     with STINT_ are the worker's"
+                    "the variable {variable} cannot be set: names that start with STINT_ are reserved"
                 ));
             }
         }
@@ -155,14 +156,12 @@ impl Action {
         let line = self.output.line_bytes_max;
         let (least, most) = (limits::LINE_BYTES_MIN, limits::LINE_BYTES_LIMIT);
         if !(least..=most).contains(&line) {
-            return wrong(format!(
-                "the longest output line, in bytes, is {line}; it must be {least} to {most}"
-            ));
+            return wrong(format!("line_bytes_max is {line}; it must be {least} to {most}"));
         }
         if self.output.lines_max >= core_limits::LINES_PER_JOB_MAX {
             // The line that says that there were more has to have a number too.
             let limit = core_limits::LINES_PER_JOB_MAX - 1;
-            return wrong(format!("a job can have no more than {limit} output lines"));
+            return wrong(format!("lines_max must be at most {limit}"));
         }
         Ok(())
     }

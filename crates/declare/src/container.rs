@@ -73,18 +73,20 @@ impl TryFrom<Written> for Container {
             ));
         }
         if volumes.len() > VOLUMES_MAX {
-            return Err(format!("it has {} volumes, more than {VOLUMES_MAX}", volumes.len()));
+            return Err(format!(
+                "too many volumes ({}); the limit is {VOLUMES_MAX}",
+                volumes.len()
+            ));
         }
         for (index, Volume { target, .. }) in volumes.iter().enumerate() {
             if volumes.iter().take(index).any(|other| Path::new(&other.target) == Path::new(target))
             {
-                return Err(format!("two volumes are mounted at {target}: leave one out"));
+                return Err(format!("two volumes are mounted at {target}: remove one"));
             }
         }
         if let Some(network) = network.as_ref().filter(|network| !is_name(network)) {
             return Err(format!(
-                "{network:?} is not a network: write \"none\", \"bridge\" or another name that the \
-                 engine knows"
+                "{network:?} is not a network: use \"none\", \"bridge\" or the name of another engine network"
             ));
         }
         let network = network.filter(|network| network != "none");
@@ -126,7 +128,7 @@ impl TryFrom<String> for Volume {
             _ => return wrong("write it like \"/srv/data:/data\" or \"/srv/data:/data:ro\""),
         };
         if text.contains("{param") || text.contains("{secret") {
-            return wrong("a volume takes no placeholders");
+            return wrong("placeholders are not allowed in a volume");
         }
         if !is_plain_path(source) && !is_name(source) {
             return wrong("its source must be an absolute path without \"..\", or a volume's name");
@@ -162,7 +164,7 @@ fn secret(text: &str) -> Result<String, String> {
     let name = text.strip_prefix("{secret:").and_then(|rest| rest.strip_suffix('}'));
     let name = name.filter(|name| !name.is_empty() && !name.contains(['{', '}']));
     name.map(str::to_owned).ok_or_else(|| {
-        "credentials must be \"{secret:NAME}\": a secret of the worker that holds USER:PASSWORD"
+        "credentials must be \"{secret:NAME}\": the name of a worker secret that contains USER:PASSWORD"
             .to_owned()
     })
 }

@@ -24,13 +24,13 @@ pub fn capacity(
         let (name, amount) = (name.into_inner(), amount.into_inner());
         if i >= limits::CAPACITY_NAMES_MAX {
             let most = limits::CAPACITY_NAMES_MAX;
-            let message = format!("{key} has {count} names; it can have {most}");
+            let message = format!("{key} has {count} names; the limit is {most}");
             return Err(Wrong::new(&place, &message));
         }
         is_name("capacity", &name, &place)?;
         if amount > limits::CAPACITY_AMOUNT_MAX {
             let most = limits::CAPACITY_AMOUNT_MAX;
-            let message = format!("{key}.{name}: {amount} is more than {most}");
+            let message = format!("{key}.{name}: {amount} exceeds the maximum of {most}");
             return Err(Wrong::new(&value_place, &message));
         }
         amounts.push((name, amount));
@@ -45,7 +45,7 @@ pub(crate) fn is_label(name: &str) -> Result<(), String> {
     if (1..=LABEL_BYTES_MAX).contains(&name.len()) && name.chars().all(is_of_one) {
         return Ok(());
     }
-    Err(format!("a name here is 1 to {LABEL_BYTES_MAX} letters, digits, \".\", \"_\" or \"-\""))
+    Err(format!("a name must be 1 to {LABEL_BYTES_MAX} letters, digits, \".\", \"_\" or \"-\""))
 }
 
 /// Validates a name. It must be a single word, because it appears in URLs, tables and commands.
@@ -55,9 +55,9 @@ pub(crate) fn is_label(name: &str) -> Result<(), String> {
 pub fn is_name(what: &str, name: &str, place: &Range<usize>) -> Result<(), Wrong> {
     let most = limits::NAME_BYTES_MAX;
     let message = if name.is_empty() || name.len() > most {
-        format!("the name of a {what} is 1 to {most} bytes long, not {}", name.len())
+        format!("the {what} name must be 1 to {most} bytes long, not {}", name.len())
     } else if name.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        format!("the {what} {name:?}: a name has no blanks and no control characters")
+        format!("the {what} {name:?}: a name must not contain spaces or control characters")
     } else {
         return Ok(());
     };

@@ -67,12 +67,12 @@ fn one(declared: &Declaration) -> Result<(), String> {
     if let (Some(minimum), Some(maximum)) = (declared.minimum, declared.maximum)
         && minimum > maximum
     {
-        return Err(format!("cannot be {minimum} at least and {maximum} at most"));
+        return Err(format!("has a minimum ({minimum}) above its maximum ({maximum})"));
     }
     let pattern = declared.pattern.as_deref().map(whole).transpose()?;
     let Some(default) = &declared.default else { return Ok(()) };
     if declared.is_required {
-        return Err("is required and has a default: it needs only one of them".to_owned());
+        return Err("is required and has a default: remove one of the two".to_owned());
     }
     declared.check(default).map_err(|why| format!("has a default that {why}"))?;
     match pattern {
@@ -87,7 +87,7 @@ fn one(declared: &Declaration) -> Result<(), String> {
 fn whole(pattern: &str) -> Result<Regex, String> {
     let wrong = |why: &dyn std::fmt::Display| {
         let shown: String = pattern.chars().take(64).collect();
-        format!("has the pattern {shown}, which is no regular expression: {why}")
+        format!("has an invalid pattern {shown}: {why}")
     };
     if pattern.len() > PATTERN_BYTES_MAX {
         return Err(wrong(&format!("it has more than {PATTERN_BYTES_MAX} bytes")));
@@ -147,11 +147,14 @@ mod tests {
         let number = Declaration { maximum: Some(9), ..Declaration::default() };
         let both = Declaration { is_required: true, ..default("1", Declaration::default()) };
         for (declaration, complaint) in [
-            (pattern("("), "no regular expression"),
-            (pattern("a)|(b"), "no regular expression"),
-            (pattern("(?:a{1000}){1000}"), "no regular expression"),
+            (pattern("("), "invalid pattern"),
+            (pattern("a)|(b"), "invalid pattern"),
+            (pattern("(?:a{1000}){1000}"), "invalid pattern"),
             (pattern(&"a".repeat(PATTERN_BYTES_MAX + 1)), "more than"),
-            (Declaration { minimum: Some(10), ..number.clone() }, "10 at least and 9 at most"),
+            (
+                Declaration { minimum: Some(10), ..number.clone() },
+                "minimum (10) above its maximum (9)",
+            ),
             (default("10", number), "has a default that is 10, more than 9"),
             (default("B", pattern("[a-z]")), "does not match its pattern"),
             (both, "is required and has a default"),

@@ -50,7 +50,7 @@ impl Source {
             vec![path.to_owned()]
         };
         if files.is_empty() {
-            let what = format!("no file in this folder ends with .{ENDING}");
+            let what = format!("this directory has no .{ENDING} files");
             return Err(vec![Problem::of_file(&name, what)]);
         }
         let (mut sources, mut problems) = (Vec::new(), Vec::new());

@@ -18,7 +18,7 @@ where
         type Value = String;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            write!(f, "a text like \"90{}\"", self.0)
+            write!(f, "a string like \"90{}\"", self.0)
         }
 
         fn visit_str<E: Error>(self, text: &str) -> Result<String, E> {
@@ -115,9 +115,7 @@ impl TryFrom<String> for Size {
         };
         let bytes = number.parse::<u64>().ok().zip(unit).and_then(|(n, unit)| n.checked_mul(unit));
         bytes.map(Self).ok_or_else(|| {
-            format!(
-                "\"{text}\" is no amount of memory: write it like 512MiB (B, KiB, MiB, GiB, TiB)"
-            )
+            format!("\"{text}\" is not a size: write it like 512MiB (B, KiB, MiB, GiB, TiB)")
         })
     }
 }
@@ -135,7 +133,7 @@ impl TryFrom<String> for Umask {
             (3..=4).contains(&text.len()) && text.bytes().all(|b| (b'0'..=b'7').contains(&b));
         let mask = u32::from_str_radix(&text, 8).ok().filter(|mask| is_octal && *mask <= 0o777);
         mask.map(Self).ok_or_else(|| {
-            format!("\"{text}\" is no umask: write three octal digits, as in \"027\"")
+            format!("\"{text}\" is not a umask: write three octal digits, as in \"027\"")
         })
     }
 }

@@ -10,10 +10,10 @@ use crate::field::Field;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ScheduleError {
     /// The expression exceeds [`SCHEDULE_BYTES_MAX`].
-    #[error("the schedule has {0} bytes: write it in at most {SCHEDULE_BYTES_MAX}")]
+    #[error("the schedule is {0} bytes long; the limit is {SCHEDULE_BYTES_MAX}")]
     TooLong(usize),
     /// The expression contains a control character, such as NUL.
-    #[error("byte {at} of the schedule is the character {character:?}: remove it")]
+    #[error("the schedule contains the control character {character:?} at byte {at}: remove it")]
     Character {
         character: char,
         /// Its byte offset.
@@ -21,20 +21,20 @@ pub enum ScheduleError {
     },
     /// The expression has the wrong number of fields.
     #[error(
-        "the schedule has {0} fields: write six (seconds, minutes, hours, day of month, month, \
-         day of week), five (without seconds), @daily and the like, or @every 1h30m"
+        "the schedule has {0} fields: expected five (minutes, hours, day of month, month, day of week), \
+         six (with seconds first), a name like @daily, or @every 1h30m"
     )]
     FieldCount(usize),
     /// The seventh field restricts the year.
     #[error(
-        "the seventh field \"{0}\" is a year, and crons go on: write *, or leave it out, and delete the \
-         cron when it is no longer wanted"
+        "the seventh field \"{0}\" restricts the year, which is not supported: use * or omit it, and \
+         delete the cron when you no longer need it"
     )]
     Year(String),
     /// `@reboot` is not supported.
     #[error(
-        "@reboot: a cluster has no such moment, since some of its replicas always go on; write when the \
-         action is to run, or have the machine's own init system do it"
+        "@reboot is not supported, because a cluster keeps running while its hosts restart: use a \
+         time-based schedule, or the host's init system"
     )]
     Reboot,
     /// One field is invalid.
@@ -47,8 +47,8 @@ pub enum ScheduleError {
     },
     /// The word after `@` is unknown.
     #[error(
-        "\"{0}\" is not a schedule: the names are @yearly, @annually, @monthly, @weekly, @daily, \
-         @midnight, @hourly and @every with a duration"
+        "\"{0}\" is not a schedule: expected @yearly, @annually, @monthly, @weekly, @daily, @midnight, \
+         @hourly, or @every with a duration"
     )]
     UnknownName(String),
     /// `@every` has no duration.
@@ -59,15 +59,15 @@ pub enum ScheduleError {
     EveryDuration(#[from] ParseTimeoutError),
     /// `@every` has a duration below [`EVERY_MIN`] or above [`EVERY_MAX`].
     #[error(
-        "@every \"{0}\": write a duration from {min}s to {max}h",
+        "@every \"{0}\": the interval must be from {min}s to {max}h",
         min = EVERY_MIN.as_ms() / 1_000,
         max = EVERY_MAX.as_ms() / 3_600_000
     )]
     EveryBounds(String),
     /// None of the selected months has any of the selected days.
     #[error(
-        "the schedule would never fire: no month of \"{months}\" has a day of \"{days}\"; change \
-         the day of month field or the month field"
+        "the schedule would never fire: day \"{days}\" does not occur in month \"{months}\"; change the \
+         day of month field or the month field"
     )]
     NeverFires {
         /// The day-of-month field, followed by the day-of-week field if both must match.
@@ -76,14 +76,14 @@ pub enum ScheduleError {
         months: String,
     },
     /// The schedule has no tick before [`stint_core::limits::SCHEDULE_END`].
-    #[error("the schedule \"{0}\" has no tick any more: the calendar ends with the year 2099")]
+    #[error("the schedule \"{0}\" has no future runs: schedules end with the year 2099")]
     Ended(String),
     /// The time zone is not in the IANA database.
-    #[error("no time zone \"{0}\": write a name of the IANA database, such as Europe/Berlin")]
+    #[error("unknown time zone \"{0}\": use an IANA name such as Europe/Berlin")]
     UnknownTimeZone(String),
     /// The time zone prefix conflicts with the separate time zone setting.
     #[error(
-        "the schedule has the time zone {within} in front, and {beside} stands beside it: leave one out"
+        "the schedule's time zone prefix {within} conflicts with its time zone setting {beside}: remove one"
     )]
     TwoTimeZones {
         /// The zone from the `CRON_TZ=` or `TZ=` prefix.
@@ -94,7 +94,7 @@ pub enum ScheduleError {
     /// The `cron` crate rejected an expression that stint generated. This is a bug, but it is returned as an
     /// error because a panic here would stop every replica.
     #[error(
-        "the calendar does not take \"{text}\" ({cause}): please report this as a bug of stint"
+        "internal error: the cron library rejected \"{text}\" ({cause}); please report this bug"
     )]
     Calendar {
         /// The generated expression.
@@ -108,10 +108,10 @@ pub enum ScheduleError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum FieldProblem {
     /// A list has an empty item.
-    #[error("nothing stands beside a comma: write a value there or remove the comma")]
+    #[error("a list item is empty: add a value or remove the comma")]
     Empty,
     /// The item is not a number, a name or a range.
-    #[error("\"{item}\" means nothing here: write {expected}")]
+    #[error("\"{item}\" is not valid here: expected {expected}")]
     Meaningless {
         /// The list item, or one end of a range.
         item: String,
@@ -119,28 +119,27 @@ pub enum FieldProblem {
         expected: &'static str,
     },
     /// A number is outside the field's range.
-    #[error("{item} is outside of {min} to {max}")]
+    #[error("{item} is outside the range {min} to {max}")]
     OutOfBounds { item: String, min: u8, max: u8 },
     /// `?` is used in a field other than the two day fields.
     #[error(
-        "? only stands for a day, of the month or of the week: write * for each; and leave out a year \
-         at the end, as AWS has it"
+        "? is only valid in the day fields: use * instead; in an AWS expression, remove the trailing year"
     )]
     NoDay,
     /// A weekday is given by number in a Quartz expression, where the numbering differs.
     #[error(
-        "in a schedule with a year, as Quartz has it, 1 is Sunday and elsewhere Monday: write the name \
-         of the day instead of {item}, such as MON"
+        "weekday numbers are ambiguous in a schedule with a year (1 is Sunday in Quartz, and Monday \
+         elsewhere): use a day name instead of {item}, such as MON"
     )]
     NumberedDay { item: String },
     /// A random value such as `H` or `0~59`, which is not supported.
     #[error(
-        "{item} stands for a time that is drawn: write a number, and set the cron's jitter, which puts \
-         each action off by a share of its own"
+        "{item} is a random value, which is not supported: use a number, and set the cron's jitter to \
+         spread out its start time"
     )]
     Drawn { item: String },
     /// A step is zero, not a number, or larger than the field's range.
-    #[error("\"/{item}\" is no step here: write a number from 1 to {max}")]
+    #[error("\"/{item}\" is not a valid step: use a number from 1 to {max}")]
     Step {
         /// The text after the slash.
         item: String,

@@ -15,14 +15,14 @@ fn a_cron_text_is_refused_or_has_ticks_that_go_forward() {
         };
         // The stored form must parse to the same schedule.
         let kept = Schedule::kept(schedule.text(), schedule.time_zone());
-        assert_eq!(kept.as_ref(), Ok(&schedule), "read again");
+        assert_eq!(kept.as_ref(), Ok(&schedule), "the stored form round-trips");
         let anchor = Timestamp::from_ms(1_700_000_000_123);
         let mut after = anchor;
         for _ in 0..5 {
             let Some(tick) = schedule.next_after(after, anchor) else { return };
             assert!(tick > after, "{tick:?} after {after:?}");
             let before = Timestamp::from_ms(tick.as_ms() - 1);
-            assert_eq!(schedule.next_after(before, anchor), Some(tick), "no tick is jumped over");
+            assert_eq!(schedule.next_after(before, anchor), Some(tick), "no tick is skipped");
             after = tick;
         }
     });

@@ -96,7 +96,7 @@ mod tests {
             history: TickHistory::default(),
         };
         let named = undecided(&cron, at(seconds)).expect("a schedule").expect("a next tick");
-        let passed = named.passed.expect("some are due");
+        let passed = named.passed.expect("some ticks are due");
         assert_eq!(named.ticks.len(), limits::UNDECIDED_AHEAD);
         assert!(named.ticks.iter().all(|tick| *tick > at(seconds)), "{named:?}");
         let since = |tick: Timestamp| (tick.as_ms() - ANCHOR_MS) / 1_000;

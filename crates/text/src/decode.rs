@@ -7,8 +7,8 @@ use encoding_rs::{Encoding, UTF_8};
 use crate::error::Error;
 
 /// The error for a NUL byte, which indicates binary data or UTF-16 without a byte-order mark.
-const NUL: &str = "a NUL, which no text has; if an editor has saved it as UTF-16 or \"Unicode\", save it \
-                   as UTF-8";
+const NUL: &str =
+    "unexpected NUL byte; if the file was saved as UTF-16 or \"Unicode\", save it as UTF-8";
 
 /// Decodes UTF-8, or the encoding that a leading byte-order mark indicates. Removes the mark, and converts
 /// all line endings to `\n`.
@@ -27,7 +27,12 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
         Cow::Borrowed(utf8(bytes)?)
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes);
-        let reason = || format!("its first bytes say {}, and the rest is none", encoding.name());
+        let reason = || {
+            format!(
+                "the file has a {} byte-order mark, but is not valid in that encoding",
+                encoding.name()
+            )
+        };
         text.ok_or_else(|| Error::after("", reason()))?
     };
     Ok(with_line_feeds(text))
@@ -38,8 +43,8 @@ fn utf8(bytes: &[u8]) -> Result<&str, Error> {
         let before = bytes.get(..error.valid_up_to()).unwrap_or_default();
         let byte = bytes.get(error.valid_up_to()).copied().unwrap_or_default();
         let reason = format!(
-            "not UTF-8 (a byte {byte:#04x}): save the file as UTF-8; from an older Windows encoding \
-             `iconv -f WINDOWS-1252 -t UTF-8` makes it"
+            "not UTF-8 (byte {byte:#04x}): save the file as UTF-8, or convert it from a legacy Windows \
+             encoding with `iconv -f WINDOWS-1252 -t UTF-8`"
         );
         Error::after(&String::from_utf8_lossy(before), reason)
     })
@@ -66,16 +71,19 @@ mod tests {
     fn what_editors_save_is_the_same_text() {
         let windows = MEANT.replace('\n', "\r\n");
         for (name, bytes) in [
-            ("as it is", MEANT.as_bytes().to_vec()),
-            ("a mark before it", format!("\u{feff}{MEANT}").into_bytes()),
-            ("line ends of Windows", windows.clone().into_bytes()),
-            ("line ends of an old Mac", MEANT.replace('\n', "\r").into_bytes()),
-            ("UTF-16 of Windows", utf16(&format!("\u{feff}{windows}"), u16::to_le_bytes)),
-            ("UTF-16 of a network", utf16(&format!("\u{feff}{MEANT}"), u16::to_be_bytes)),
+            ("plain UTF-8", MEANT.as_bytes().to_vec()),
+            ("UTF-8 with a BOM", format!("\u{feff}{MEANT}").into_bytes()),
+            ("CRLF line endings", windows.clone().into_bytes()),
+            ("CR line endings", MEANT.replace('\n', "\r").into_bytes()),
+            ("UTF-16LE", utf16(&format!("\u{feff}{windows}"), u16::to_le_bytes)),
+            ("UTF-16BE", utf16(&format!("\u{feff}{MEANT}"), u16::to_be_bytes)),
         ] {
             assert_eq!(decode(&bytes).unwrap(), MEANT, "{name}");
         }
-        assert!(matches!(decode(MEANT.as_bytes()), Ok(Cow::Borrowed(_))), "nothing is copied");
+        assert!(
+            matches!(decode(MEANT.as_bytes()), Ok(Cow::Borrowed(_))),
+            "plain UTF-8 is not copied"
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub enum Error {
     #[error("cannot be read: {0}")]
     Unreadable(#[from] io::Error),
     /// The input exceeds the size limit.
-    #[error("more than {} MiB, which no text of people has", TEXT_BYTES_MAX >> 20)]
+    #[error("larger than the limit of {} MiB for a text file", TEXT_BYTES_MAX >> 20)]
     TooLarge,
     /// The content is invalid at this position.
     #[error("line {line}: {reason}")]

@@ -71,19 +71,18 @@ impl Sections {
         let label = if mark.label == "X509 CERTIFICATE" { "CERTIFICATE" } else { mark.label };
         if label == "TRUSTED CERTIFICATE" {
             return Err(self.wrong(
-                "a TRUSTED CERTIFICATE is a form of openssl's own; `openssl x509 -in FILE` makes a \
-                 CERTIFICATE of it",
+                "OpenSSL's TRUSTED CERTIFICATE format is not supported; convert it with `openssl x509 -in FILE`",
             ));
         }
         match (&self.open, mark.is_begin) {
             (Some((open, line)), true) => {
                 return Err(self.wrong(&format!(
-                    "a {label} begins, and the {open} that began in line {line} has no end"
+                    "found BEGIN {label}, but the {open} at line {line} has no END line"
                 )));
             }
             (Some((open, _)), false) if open == label => self.open = None,
             (_, false) => {
-                return Err(self.wrong(&format!("the end of a {label} that has no beginning")));
+                return Err(self.wrong(&format!("found END {label} without a matching BEGIN")));
             }
             (None, true) => self.open = Some((label.to_owned(), self.number)),
         }
@@ -96,7 +95,7 @@ impl Sections {
     fn between(&mut self, text: &str) -> Result<(), Error> {
         let text = word(text);
         if is_nearly_a_mark(text) {
-            return Err(self.wrong(&format!("\"{text}\" has to have {HYPHENS} on each side")));
+            return Err(self.wrong(&format!("\"{text}\" must have {HYPHENS} on each side")));
         }
         if self.open.is_none() || text.is_empty() {
             return Ok(());
@@ -116,7 +115,7 @@ impl Sections {
     fn end(self) -> Result<String, Error> {
         match &self.open {
             Some((label, line)) => {
-                let reason = format!("the {label} that begins here has no end");
+                let reason = format!("the {label} that begins here has no END line");
                 Err(Error::Wrong { line: *line, column: 1, reason })
             }
             None => Ok(self.text),
@@ -153,14 +152,14 @@ mod tests {
         let whole = format!("{old}{new}");
         for (name, saved) in [
             ("whole", whole.clone()),
-            ("without a line end", format!("{}{new}", old.trim_end())),
-            ("a mark between", format!("{old}\u{feff}{new}")),
-            ("a mark before", format!("\u{feff}{whole}")),
-            ("of Windows", whole.replace('\n', "\r\n")),
+            ("no newline between sections", format!("{}{new}", old.trim_end())),
+            ("a BOM between sections", format!("{old}\u{feff}{new}")),
+            ("a leading BOM", format!("\u{feff}{whole}")),
+            ("CRLF line endings", whole.replace('\n', "\r\n")),
             ("with comments", format!("# Old\n{old}\n\nNew: CN=new\n{new}# End")),
             ("indented", whole.replace('\n', "\n    ")),
             ("in one line", whole.replace('\n', " ")),
-            ("by its former name", whole.replace("CERTIFICATE", "X509 CERTIFICATE")),
+            ("legacy label", whole.replace("CERTIFICATE", "X509 CERTIFICATE")),
         ] {
             let read = pem(saved.as_bytes()).unwrap().replace("b2xkb2xk", "b2xk\nb2xk");
             assert_eq!(read, whole, "{name}");
@@ -174,9 +173,9 @@ mod tests {
         let one = section("CERTIFICATE", "b2xk");
         let (begin, end) = ("-----BEGIN CERTIFICATE-----\n", "-----END CERTIFICATE-----\n");
         for (saved, line, words) in [
-            (format!("{one}{begin}bmV3\n"), 4, "has no end"),
-            (format!("{begin}b2xk\n{one}"), 3, "line 1 has no end"),
-            (format!("{one}bmV3\n{end}"), 5, "no beginning"),
+            (format!("{one}{begin}bmV3\n"), 4, "has no END line"),
+            (format!("{begin}b2xk\n{one}"), 3, "line 1 has no END line"),
+            (format!("{one}bmV3\n{end}"), 5, "without a matching BEGIN"),
             (format!("{one}{}", one.replacen("-----", "----", 1)), 4, "on each side"),
             (one.replace("-----", "\u{2014}\u{2014}"), 1, "on each side"),
             (section("TRUSTED CERTIFICATE", "b2xk"), 1, "openssl x509"),

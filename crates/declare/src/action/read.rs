@@ -123,10 +123,8 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
 fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<CommandLine> {
     let Written { command, shell, interpreter, container, .. } = written.get_ref();
     if let (Some(interpreter), None) = (interpreter, shell) {
-        let what = format!(
-            "actions.{}.interpreter: it reads the script in `shell`, and there is none",
-            reading.name
-        );
+        let what =
+            format!("actions.{}.interpreter: this key requires a script in `shell`", reading.name);
         reading.wrongs.push(Wrong::missing(&interpreter.span(), &what));
         return None;
     }
@@ -141,14 +139,14 @@ fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<Comm
                 .ok()
         }
         (Some(_), Some(script)) => {
-            let what = "there is a `command` as well; an action has one of the two";
+            let what = "`command` is also set; use only one of them";
             reading.wrong(script, "shell", what);
             None
         }
         (None, None) if container.is_some() => Some(CommandLine::of_image()),
         (None, None) => {
             let what = format!(
-                "actions.{}: missing key \"command\", or \"shell\": one of them says what it runs",
+                "actions.{}: missing key \"command\" or \"shell\": set one of them to say what the action runs",
                 reading.name
             );
             reading.wrongs.push(Wrong::missing(&written.span(), &what));
@@ -161,16 +159,20 @@ fn command(reading: &mut Reading<'_>, written: &Spanned<Written>) -> Option<Comm
 fn reuse(reading: &mut Reading<'_>, command: Option<&CommandLine>, written: &Written) -> u32 {
     let Some(reuse) = written.reuse.as_ref().filter(|jobs| *jobs.get_ref() > 0) else { return 0 };
     if written.container.is_some() {
-        reading.wrong(reuse, "reuse", "each job has a container of its own: leave it out");
+        reading.wrong(
+            reuse,
+            "reuse",
+            "cannot be combined with `container`, because each job gets its own container",
+        );
     }
     if written.cpu_time.is_some() {
-        let what = "`cpu_time` would count all jobs of a process together: use `deadline` instead";
+        let what = "cannot be combined with `cpu_time`, which would count all jobs of a process together: use `deadline` instead";
         reading.wrong(reuse, "reuse", what);
     }
     if let Some(name) = command.and_then(|command| command.parameters().next()) {
         let what = format!(
-            "the command has {{param:{name}}}, which would stay that of the first job: read \
-             parameters from the STINT_PARAM_ variables"
+            "the command uses {{param:{name}}}, which would keep the first job's value: read parameters \
+             from the STINT_PARAM_ variables instead"
         );
         reading.wrong(reuse, "reuse", &what);
     }
@@ -196,14 +198,14 @@ fn container(reading: &mut Reading<'_>, written: &Written) -> Option<Container> 
         ("wait_for_background", written.wait_for_background == Some(true)),
     ] {
         if is_said {
-            reading.wrong(container, key, "it cannot be set for a container: leave it out");
+            reading.wrong(container, key, "not supported in a container: remove it");
         }
     }
     if let (Some(group), None) = (&written.group, &written.user) {
-        reading.wrong(group, "group", "in a container it needs `user` as well");
+        reading.wrong(group, "group", "in a container, this also requires `user`");
     }
     if let Some(dir) = written.working_dir.as_ref().filter(|dir| !dir.get_ref().is_absolute()) {
-        reading.wrong(dir, "working_dir", "write it from /: it is a path in the container");
+        reading.wrong(dir, "working_dir", "must be an absolute path inside the container");
     }
     Some(container.get_ref().clone())
 }
@@ -218,8 +220,7 @@ fn environment(
         // certificates.
         if variable.get_ref().starts_with("STINT_") && variable.get_ref() != "STINT_CA" {
             let what = format!(
-                "{} is not yours to set: names that begin with STINT_ are for what the worker \
-                 tells the process",
+                "{} cannot be set: names that start with STINT_ are reserved for the worker",
                 variable.get_ref()
             );
             reading.wrong(&variable, "environment", &what);
@@ -232,14 +233,18 @@ fn environment(
 fn confinement(reading: &mut Reading<'_>, written: &Written) -> Confinement {
     for (key, name) in [("user", &written.user), ("group", &written.group)] {
         if let Some(name) = name.as_ref().filter(|name| name.get_ref().is_empty()) {
-            reading.wrong(name, key, "empty: write a name or a number, or leave it out");
+            reading.wrong(
+                name,
+                key,
+                "must not be empty: use a name or a numeric id, or remove the key",
+            );
         }
     }
     if let Some(size) = written.memory.as_ref().filter(|size| size.get_ref().0 < MEMORY_MIN) {
-        reading.wrong(size, "memory", "less than 1MiB, in which nothing runs");
+        reading.wrong(size, "memory", "must be at least 1MiB");
     }
     if let Some(time) = written.cpu_time.as_ref().filter(|t| t.get_ref().0 < CPU_TIME_MIN) {
-        reading.wrong(time, "cpu_time", "less than 1s, which is the smallest there is");
+        reading.wrong(time, "cpu_time", "must be at least 1s");
     }
     let text = |name: &Option<Spanned<String>>| name.as_ref().map(|name| name.get_ref().clone());
     Confinement {
@@ -274,13 +279,13 @@ pub(crate) fn backoff(written: written::Backoff, mut wrong: impl FnMut(&str)) ->
     let longest = Duration::from_millis(limits::BACKOFF_MAX.as_ms());
     let most = limits::BACKOFF_FACTOR_MAX;
     if !(100..=most).contains(&factor_percent) {
-        wrong(&format!("factor_percent is {factor_percent}: it is 100, no growth, to {most}"));
+        wrong(&format!("factor_percent is {factor_percent}: expected 100 (no growth) to {most}"));
     }
     if jitter_percent > 100 {
-        wrong(&format!("jitter_percent is {jitter_percent}: it is 0 to 100"));
+        wrong(&format!("jitter_percent is {jitter_percent}: expected 0 to 100"));
     }
     if first.max(max.unwrap_or_default()) > longest {
-        wrong("no retry waits for longer than 168h, which is a week");
+        wrong("a retry delay must be at most 168h (one week)");
     }
     if max.is_some_and(|max| max < first) {
         wrong("max is less than first");
@@ -310,7 +315,7 @@ fn parameters(
         let is_in_command = in_command.any(|one| one == name.get_ref());
         let key = format!("parameters.{}", name.get_ref());
         if is_in_command && required == Some(false) && default.is_none() {
-            let what = "the command has it, so it is required unless it has a default";
+            let what = "the command uses this parameter, so it is required unless it has a default";
             reading.wrong(&name, &key, what);
             continue;
         }

@@ -80,7 +80,7 @@ fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Spanned<Vec<String
         type Value = Words;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a list like [\"/bin/backup\", \"--all\"]; a line for a shell is written as `shell`")
+            f.write_str("a list like [\"/bin/backup\", \"--all\"]; for a shell command line, use the key `shell`")
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Words, A::Error> {

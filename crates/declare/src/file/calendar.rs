@@ -49,7 +49,7 @@ impl<'de> Deserialize<'de> for Date {
         let value = toml::Value::deserialize(deserializer)?;
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         text.parse().map(Self).map_err(|_| {
-            let what = format!("{text} is no date: write it like \"2026-12-25\"");
+            let what = format!("{text} is not a date: write it like \"2026-12-25\"");
             serde::de::Error::custom(what)
         })
     }
@@ -78,7 +78,10 @@ pub(super) fn calendar(
 fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
     let is_blank = |texts: &Vec<String>| texts.iter().any(|text| text.trim().is_empty());
     let of_filter = |texts: &Spanned<Vec<String>>| {
-        (texts.span(), is_blank(texts.get_ref()).then_some("an empty text would match every event"))
+        (
+            texts.span(),
+            is_blank(texts.get_ref()).then_some("an empty string would match every event"),
+        )
     };
     let of_zone = |name: &Spanned<String>| {
         let is_unknown = stint_schedule::Zone::named(name.get_ref()).is_none();
@@ -90,7 +93,7 @@ fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
         ("time_zone", written.time_zone.as_ref().map(of_zone)),
     ] {
         let Some((place, problem)) = given else { continue };
-        let needless = written.file.is_none().then_some("this applies to the events of a `file`");
+        let needless = written.file.is_none().then_some("this key requires `file`");
         if let Some(problem) = needless.or(problem) {
             wrongs.push(Wrong::new(&place, &format!("{path}.{key}: {problem}")));
         }
@@ -99,7 +102,7 @@ fn check_options(path: &str, written: &Written, wrongs: &mut Vec<Wrong>) {
 
 fn read_file(source: &Source, file: &Path, written: &Written) -> Result<Calendar, String> {
     let Some(dir) = &source.dir else {
-        return Err("files are not read here: write its days as `dates`".to_owned());
+        return Err("files are not read here: list the days in `dates` instead".to_owned());
     };
     let file = dir.join(file);
     let said = |why: String| format!("{}: {why}", file.display());
@@ -120,15 +123,17 @@ fn read_text(text: &str, written: &Written, today: NaiveDate) -> Result<Calendar
             .calendar(calendar)?;
     }
     if days.is_empty() {
-        let left = if filter.is_empty() { "" } else { " and that `include` and `exclude` select" };
-        return Err(format!("there is no event in it that takes place{left}"));
+        let left = if filter.is_empty() { "" } else { " that match `include` and `exclude`" };
+        return Err(format!("the file has no events{left}"));
     }
     for Date(day) in &written.dates {
         days.add(*day, *day, None);
     }
     let (events, is_cut) = days.finish();
     let Some((last, _)) = events.last_key_value() else {
-        return Err(format!("it has more than {CALENDAR_DAYS_MAX} days, and all are long past"));
+        return Err(format!(
+            "the file has more than {CALENDAR_DAYS_MAX} days, all of them before last year"
+        ));
     };
     let horizon = is_cut.then(|| {
         format!(

@@ -59,7 +59,7 @@ impl<'de> Deserialize<'de> for Value {
             type Value = Value;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text in quotes")
+                f.write_str("a quoted string")
             }
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Value, E> {
@@ -148,7 +148,8 @@ pub(super) fn schedule(
         let time = time?;
         if time.get_ref().0.span() > most {
             let hours = most.as_ms() / 3_600_000;
-            let what = format!("{path}.{key}: {} is more than {hours}h", time.get_ref().0);
+            let what =
+                format!("{path}.{key}: {} exceeds the maximum of {hours}h", time.get_ref().0);
             wrongs.push(Wrong::new(&time.span(), &what));
         }
         Some(time.into_inner().0)

@@ -176,19 +176,19 @@ async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_protocols() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     for (schedule, time_zone, field, problem) in [
-        ("", "", "schedule", "the schedule has 0 fields: write six"),
-        ("* * *", "", "schedule", "the schedule has 3 fields: write six"),
-        ("0 0 25 * * *", "", "schedule", "the hours field \"25\": 25 is outside of 0 to 23"),
-        ("0 12 * * ? *", "", "schedule", "? only stands for a day"),
-        ("TZ=Asia/Tokyo @daily", "UTC", "timeZone", "leave one out"),
+        ("", "", "schedule", "the schedule has 0 fields: expected five"),
+        ("* * *", "", "schedule", "the schedule has 3 fields: expected five"),
+        ("0 0 25 * * *", "", "schedule", "the hours field \"25\": 25 is outside the range 0 to 23"),
+        ("0 12 * * ? *", "", "schedule", "? is only valid in the day fields"),
+        ("TZ=Asia/Tokyo @daily", "UTC", "timeZone", "remove one"),
         ("0 0 0 30 2 *", "", "schedule", "the schedule would never fire"),
         ("@sometimes", "", "schedule", "\"@sometimes\" is not a schedule"),
         ("@every", "", "schedule", "@every needs a duration"),
-        ("@every 1ms", "", "schedule", "write a duration from 1s"),
+        ("@every 1ms", "", "schedule", "the interval must be from 1s"),
         ("\0", "", "schedule", "remove it"),
-        (&"1,".repeat(200), "", "schedule", "the schedule has 400 bytes"),
-        ("@daily", "Mars/Olympus", "timeZone", "no time zone \"Mars/Olympus\""),
-        ("@daily", &"x".repeat(100_000), "timeZone", "no time zone \"xxx"),
+        (&"1,".repeat(200), "", "schedule", "the schedule is 400 bytes long"),
+        ("@daily", "Mars/Olympus", "timeZone", "unknown time zone \"Mars/Olympus\""),
+        ("@daily", &"x".repeat(100_000), "timeZone", "unknown time zone \"xxx"),
     ] {
         let body = json!({"action": "noop", "schedule": schedule, "timeZone": time_zone});
         let answer = house.post("/api/v0/crons", &body.to_string()).await;

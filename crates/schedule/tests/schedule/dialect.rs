@@ -314,7 +314,7 @@ fn what_the_first_release_cannot_read_needs_a_higher_level() {
 
 #[test]
 fn a_cron_of_the_first_release_means_what_it_has_meant() {
-    let hourly = Schedule::kept("0 12 * * ? *", None).expect("it was accepted once");
+    let hourly = Schedule::kept("0 12 * * ? *", None).expect("stored crons are parsed leniently");
     let after = at("2026-12-23T12:30:00Z");
     assert_eq!(hourly.next_after(after, after), Some(at("2026-12-23T13:12:00Z")));
 }

@@ -47,6 +47,6 @@ impl Dice {
     pub(crate) fn one_of<'a, T>(&mut self, all: &'a [T]) -> &'a T {
         let last = u64::try_from(all.len()).expect("a length") - 1;
         let index = usize::try_from(self.from(0, last)).expect("an index");
-        all.get(index).expect("one of them")
+        all.get(index).expect("the index is in range")
     }
 }

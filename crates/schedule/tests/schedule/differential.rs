@@ -119,7 +119,7 @@ struct Never;
 
 fn check(case: &Case) -> Result<Option<Difference>, Never> {
     let Case { line, zone, after } = case;
-    let name = zone.name().expect("it has one");
+    let name = zone.name().expect("the zone has a name");
     let about = format!("{:?} in {name} after {}", line.ours, times::utc(*after));
     let parser =
         CronParser::builder().seconds(Seconds::Optional).year(Year::Disallowed).sloppy_ranges(true);

@@ -20,7 +20,7 @@ pub(crate) fn is_interval(line: &str, cron: &Cron) -> bool {
         [seconds, minutes, hours, _, _, _] | [seconds, minutes, hours, _, _, _, _] => {
             (*seconds, *minutes, *hours)
         }
-        _ => panic!("{line} is no line"),
+        _ => panic!("invalid expression: {line}"),
     };
     let pattern = &cron.pattern;
     [(seconds, &pattern.seconds), (minutes, &pattern.minutes), (hours, &pattern.hours)]

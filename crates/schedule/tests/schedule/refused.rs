@@ -17,86 +17,92 @@ fn refused(text: &str) -> ScheduleError {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "it is a table")]
+#[expect(clippy::too_many_lines, reason = "a table of test cases")]
 fn an_error_says_what_is_wrong_where_and_what_to_write() {
     for (text, message) in [
         (
             "",
-            "the schedule has 0 fields: write six (seconds, minutes, hours, day of month, month, day of week), five (without seconds), @daily and the like, or @every 1h30m",
+            "the schedule has 0 fields: expected five (minutes, hours, day of month, month, day of \
+             week), six (with seconds first), a name like @daily, or @every 1h30m",
         ),
         ("* * * *", "the schedule has 4 fields"),
         (
             "0 0 3 * * * 2030",
-            "the seventh field \"2030\" is a year, and crons go on: write *, or leave it out",
+            "the seventh field \"2030\" restricts the year, which is not supported: use * or omit it",
         ),
         ("0 0 3 * * * * *", "the schedule has 8 fields"),
         (
             "0 12 * * ? *",
-            "the month field \"?\": ? only stands for a day, of the month or of the week: write * for each; and leave out a year at the end, as AWS has it",
+            "the month field \"?\": ? is only valid in the day fields: use * instead; in an AWS \
+             expression, remove the trailing year",
         ),
-        ("? 3 * * *", "the minutes field \"?\": ? only stands for a day"),
+        ("? 3 * * *", "the minutes field \"?\": ? is only valid in the day fields"),
         (
             "0 0 12 ? * 2-6 *",
-            "the day of week field \"2-6\": in a schedule with a year, as Quartz has it, 1 is Sunday and elsewhere Monday: write the name of the day instead of 2, such as MON",
+            "the day of week field \"2-6\": weekday numbers are ambiguous in a schedule with a year (1 \
+             is Sunday in Quartz, and Monday elsewhere): use a day name instead of 2, such as MON",
         ),
-        ("0 0 12 ? * 2#1 *", "write the name of the day instead of 2"),
+        ("0 0 12 ? * 2#1 *", "use a day name instead of 2"),
         (
             "H 3 * * *",
-            "the minutes field \"H\": H stands for a time that is drawn: write a number, and set the cron's jitter",
+            "the minutes field \"H\": H is a random value, which is not supported: use a number, and set \
+             the cron's jitter",
         ),
-        ("0~59 3 * * *", "0~59 stands for a time that is drawn"),
-        ("H/15 H(0-7) * * *", "H/15 stands for a time that is drawn"),
-        ("60 * * * * *", "the seconds field \"60\": 60 is outside of 0 to 59"),
-        ("60 * * * *", "the minutes field \"60\": 60 is outside of 0 to 59"),
-        ("0 24 * * *", "the hours field \"24\": 24 is outside of 0 to 23"),
-        ("0 0 0 * *", "the day of month field \"0\": 0 is outside of 1 to 31"),
-        ("0 0 32 * *", "the day of month field \"32\": 32 is outside of 1 to 31"),
-        ("0 0 1 13 *", "the month field \"13\": 13 is outside of 1 to 12"),
-        ("0 0 * * 8", "the day of week field \"8\": 8 is outside of 0 to 7"),
+        ("0~59 3 * * *", "0~59 is a random value"),
+        ("H/15 H(0-7) * * *", "H/15 is a random value"),
+        ("60 * * * * *", "the seconds field \"60\": 60 is outside the range 0 to 59"),
+        ("60 * * * *", "the minutes field \"60\": 60 is outside the range 0 to 59"),
+        ("0 24 * * *", "the hours field \"24\": 24 is outside the range 0 to 23"),
+        ("0 0 0 * *", "the day of month field \"0\": 0 is outside the range 1 to 31"),
+        ("0 0 32 * *", "the day of month field \"32\": 32 is outside the range 1 to 31"),
+        ("0 0 1 13 *", "the month field \"13\": 13 is outside the range 1 to 12"),
+        ("0 0 * * 8", "the day of week field \"8\": 8 is outside the range 0 to 7"),
         (
             "0 0 * * MONDAY",
-            "the day of week field \"MONDAY\": \"MONDAY\" means nothing here: write a number from 0 to 7 or SUN to SAT, a range like MON-FRI, *, MON#1 or FRIL",
+            "the day of week field \"MONDAY\": \"MONDAY\" is not valid here: expected a number from 0 to \
+             7 or SUN to SAT, a range like MON-FRI, *, MON#1 or FRIL",
         ),
         (
             "0 0 * MON *",
-            "the month field \"MON\": \"MON\" means nothing here: write a number from 1 to 12 or JAN to DEC",
+            "the month field \"MON\": \"MON\" is not valid here: expected a number from 1 to 12 or JAN to DEC",
         ),
-        ("0 L * * *", "the hours field \"L\": \"L\" means nothing here"),
-        ("0 0 32W * *", "the day of month field \"32W\": 32 is outside of 1 to 31"),
-        ("0 0 L-31 * *", "the day of month field \"L-31\": 31 is outside of 1 to 30"),
-        ("0 0 L3 * *", "\"L3\" means nothing here: write a day like 15W, L-3, LW, MON#1 or FRIL"),
-        ("0 0 W * *", "\"\" means nothing here: write a day like 15W"),
-        ("0 0 * * 5#6", "the day of week field \"5#6\": 6 is outside of 1 to 5"),
-        ("0 0 * * MON#", "\"\" means nothing here"),
-        ("0 0 * * L", "the day of week field \"L\": \"L\" means nothing here"),
-        ("0 0 * * MON-FRI#1", "\"MON-FRI\" means nothing here"),
+        ("0 L * * *", "the hours field \"L\": \"L\" is not valid here"),
+        ("0 0 32W * *", "the day of month field \"32W\": 32 is outside the range 1 to 31"),
+        ("0 0 L-31 * *", "the day of month field \"L-31\": 31 is outside the range 1 to 30"),
+        ("0 0 L3 * *", "\"L3\" is not valid here: expected a day like 15W, L-3, LW, MON#1 or FRIL"),
+        ("0 0 W * *", "\"\" is not valid here: expected a day like 15W"),
+        ("0 0 * * 5#6", "the day of week field \"5#6\": 6 is outside the range 1 to 5"),
+        ("0 0 * * MON#", "\"\" is not valid here"),
+        ("0 0 * * L", "the day of week field \"L\": \"L\" is not valid here"),
+        ("0 0 * * MON-FRI#1", "\"MON-FRI\" is not valid here"),
         (
             "-5 * * * *",
-            "the minutes field \"-5\": \"\" means nothing here: write a number from 0 to 59",
+            "the minutes field \"-5\": \"\" is not valid here: expected a number from 0 to 59",
         ),
-        ("1-2-3 * * * *", "\"2-3\" means nothing here"),
-        ("+5 * * * *", "\"+5\" means nothing here"),
-        ("5.5 * * * *", "\"5.5\" means nothing here"),
-        ("**  * * * *", "\"**\" means nothing here"),
-        ("*5 * * * *", "\"*5\" means nothing here"),
-        ("1,,2 * * * *", "the minutes field \"1,,2\": nothing stands beside a comma"),
-        (",1 * * * *", "nothing stands beside a comma"),
-        ("1, * * * *", "nothing stands beside a comma"),
+        ("1-2-3 * * * *", "\"2-3\" is not valid here"),
+        ("+5 * * * *", "\"+5\" is not valid here"),
+        ("5.5 * * * *", "\"5.5\" is not valid here"),
+        ("**  * * * *", "\"**\" is not valid here"),
+        ("*5 * * * *", "\"*5\" is not valid here"),
+        ("1,,2 * * * *", "the minutes field \"1,,2\": a list item is empty"),
+        (",1 * * * *", "a list item is empty"),
+        ("1, * * * *", "a list item is empty"),
         (
             "*/0 * * * *",
-            "the minutes field \"*/0\": \"/0\" is no step here: write a number from 1 to 60",
+            "the minutes field \"*/0\": \"/0\" is not a valid step: use a number from 1 to 60",
         ),
-        ("*/90 * * * *", "\"/90\" is no step here: write a number from 1 to 60"),
-        ("0 */25 * * *", "\"/25\" is no step here: write a number from 1 to 24"),
-        ("*/ * * * *", "\"/\" is no step here"),
-        ("*/2/3 * * * *", "\"/2/3\" is no step here"),
-        ("*/+2 * * * *", "\"/+2\" is no step here"),
-        ("*/* * * * *", "\"/*\" is no step here"),
-        ("0 0 L/2 * *", "\"L/2\" means nothing here"),
-        ("@reboot", "@reboot: a cluster has no such moment"),
+        ("*/90 * * * *", "\"/90\" is not a valid step: use a number from 1 to 60"),
+        ("0 */25 * * *", "\"/25\" is not a valid step: use a number from 1 to 24"),
+        ("*/ * * * *", "\"/\" is not a valid step"),
+        ("*/2/3 * * * *", "\"/2/3\" is not a valid step"),
+        ("*/+2 * * * *", "\"/+2\" is not a valid step"),
+        ("*/* * * * *", "\"/*\" is not a valid step"),
+        ("0 0 L/2 * *", "\"L/2\" is not valid here"),
+        ("@reboot", "@reboot is not supported"),
         (
             "@boot",
-            "\"@boot\" is not a schedule: the names are @yearly, @annually, @monthly, @weekly, @daily, @midnight, @hourly and @every with a duration",
+            "\"@boot\" is not a schedule: expected @yearly, @annually, @monthly, @weekly, @daily, \
+             @midnight, @hourly, or @every with a duration",
         ),
         ("@daily @hourly", "\"@daily @hourly\" is not a schedule"),
         ("@", "\"@\" is not a schedule"),
@@ -106,9 +112,9 @@ fn an_error_says_what_is_wrong_where_and_what_to_write() {
         ("@every 1h 30m", "@every: \"1h 30m\" is not a duration"),
         ("@every -1h", "@every: \"-1h\" is negative"),
         ("@every 9999999h", "@every: \"9999999h\" is too long"),
-        ("@every 0s", "@every \"0s\": write a duration from 1s to 87600h"),
-        ("@every 999ms", "@every \"999ms\": write a duration from 1s to 87600h"),
-        ("@every 87600h1ns", "@every \"87600h1ns\": write a duration from 1s to 87600h"),
+        ("@every 0s", "@every \"0s\": the interval must be from 1s to 87600h"),
+        ("@every 999ms", "@every \"999ms\": the interval must be from 1s to 87600h"),
+        ("@every 87600h1ns", "@every \"87600h1ns\": the interval must be from 1s to 87600h"),
     ] {
         let found = refused(text).to_string();
         assert!(found.contains(message), "{text:?}: {found}");
@@ -130,7 +136,7 @@ fn a_schedule_that_never_fires_is_an_error() {
     }
     assert_eq!(
         refused("0 0 31 2,4 *").to_string(),
-        "the schedule would never fire: no month of \"2,4\" has a day of \"31\"; change the day of \
+        "the schedule would never fire: day \"31\" does not occur in month \"2,4\"; change the day of \
          month field or the month field"
     );
 }
@@ -149,8 +155,7 @@ fn a_zone_must_be_one_of_the_iana_database() {
     let error = Schedule::parse("TZ=Asia/Tokyo @daily", Some("Europe/Berlin")).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "the schedule has the time zone Asia/Tokyo in front, and Europe/Berlin stands beside it: leave one \
-         out"
+        "the schedule's time zone prefix Asia/Tokyo conflicts with its time zone setting Europe/Berlin: remove one"
     );
     let error = Schedule::parse("@daily", Some(&"x".repeat(1_000_000))).unwrap_err();
     assert!(error.to_string().len() < 200, "{error}");
@@ -196,7 +201,10 @@ fn hostile_texts_are_refused_in_little_time_and_space() {
     assert_eq!(refused(&"1".repeat(257)), ScheduleError::TooLong(257));
     let nul = ScheduleError::Character { character: '\0', at: 2 };
     assert_eq!(refused("* \0 * * *"), nul);
-    assert_eq!(nul.to_string(), "byte 2 of the schedule is the character '\\0': remove it");
+    assert_eq!(
+        nul.to_string(),
+        "the schedule contains the control character '\\0' at byte 2: remove it"
+    );
     let escape = ScheduleError::Character { character: '\u{1b}', at: 0 };
     assert_eq!(refused("\u{1b}[2J * * * *"), escape);
     assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());

@@ -26,7 +26,7 @@ pub(crate) fn schedule(text: &str, zone: Option<&str>) -> Schedule {
 
 /// Looks up a zone, and panics if it is unknown.
 pub(crate) fn zone(name: &str) -> Zone {
-    Zone::named(name).unwrap_or_else(|| panic!("{name} is no zone"))
+    Zone::named(name).unwrap_or_else(|| panic!("unknown zone: {name}"))
 }
 
 /// Returns the first `count` ticks after `after`, in UTC.

@@ -97,7 +97,10 @@ pub(super) fn parse(text: &str) -> Result<Vec<Component>, String> {
         } else if name.trim_end().eq_ignore_ascii_case("END") {
             let closed = open.pop().ok_or_else(|| format!("line {line}: END without a BEGIN"))?;
             if closed.name != argument() {
-                return Err(format!("{}: line {line} ends something else", unclosed(&closed)));
+                return Err(format!(
+                    "{}: the END at line {line} does not match it",
+                    unclosed(&closed)
+                ));
             }
             open.last_mut().map_or(&mut calendars, |outer| &mut outer.children).push(closed);
         } else if let Some(known) =

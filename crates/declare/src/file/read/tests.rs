@@ -145,9 +145,9 @@ fn what_is_wrong_between_parts_is_told_with_its_place() {
         ("[actions.a]\nshell = 'a'\nwhere = 'zone = eu'", "3:9: actions.a.where: at character 6"),
         ("[defaults]\nprefer = 'near'", "defaults.prefer: expected \"spread\""),
         ("[actions.a]\nshell = 'a'\nreuse = 1000000000", "actions.a.reuse: 1000000000 is out of"),
-        ("[actions.a]\ncommand = ['a', '{param:b}']\nreuse = 9", "stay that of the first job"),
-        ("[actions.a]\ncontainer.image = 'a'\nreuse = 9", "a container of its own"),
-        ("[actions.a]\ncontainer.image = 'a'\nnice = 9", "actions.a.nice: it cannot be set"),
+        ("[actions.a]\ncommand = ['a', '{param:b}']\nreuse = 9", "keep the first job's value"),
+        ("[actions.a]\ncontainer.image = 'a'\nreuse = 9", "its own container"),
+        ("[actions.a]\ncontainer.image = 'a'\nnice = 9", "actions.a.nice: not supported"),
         ("[actions.a]\ncontainer = { image = 'a b' }", "is not an image"),
         ("set = 'a b'", "set: "),
         ("# [actions.a]\n", "nothing is declared"),
@@ -218,7 +218,7 @@ fn a_line_for_a_shell_is_told_where_it_belongs() {
     let [only] = found.as_slice() else { panic!("{found:?}") };
     assert!(
         only.starts_with("jobs.toml:2:11: actions.a.command: ")
-            && only.contains("written as \"shell\""),
+            && only.contains("use the key \"shell\""),
         "{only}"
     );
 }

@@ -38,7 +38,7 @@ impl<'de> Deserialize<'de> for Count {
     }
 }
 
-const NOTHING: &str = "0 would let nothing through: write 1 or more, or leave it out";
+const NOTHING: &str = "0 would block everything: use 1 or more, or remove the key";
 
 /// A non-zero duration.
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -50,9 +50,7 @@ impl TryFrom<Time> for Period {
 
     fn try_from(Time(time): Time) -> Result<Self, String> {
         if time.span().as_ms() == 0 {
-            return Err(format!(
-                "{time} is no time at all: write one like \"10m\", or leave it out"
-            ));
+            return Err(format!("{time} is zero: use a duration like \"10m\", or remove the key"));
         }
         Ok(Self(time.span()))
     }
@@ -75,8 +73,9 @@ impl TryFrom<String> for Starts {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let none =
-            || format!("{text:?} is no rate: write it like \"30/m\" (s, m, h, d) or \"100/15m\"");
+        let none = || {
+            format!("{text:?} is not a rate: write it like \"30/m\" (s, m, h, d) or \"100/15m\"")
+        };
         let (count, per) = text.split_once('/').ok_or_else(none)?;
         let count = count.trim().parse().map_err(|_| none())?;
         let per = per.trim();
@@ -99,7 +98,7 @@ impl TryFrom<String> for Key {
         let parts = key_parts(&text)?;
         if !parts.iter().any(|part| matches!(part, KeyPart::Parameter(_))) {
             return Err(format!(
-                "{text:?} is the same for all jobs: name a parameter, as in \"{{param:customer}}\", or \
+                "{text:?} is the same for all jobs: include a parameter, as in \"{{param:customer}}\", or \
                  use max_running"
             ));
         }
@@ -108,7 +107,7 @@ impl TryFrom<String> for Key {
             |(KeyPart::Text(text) | KeyPart::Parameter(text)): &KeyPart| text.len() > bytes;
         if parts.len() > most || parts.iter().any(is_long) {
             return Err(format!(
-                "too long: a key has up to {most} parts of up to {bytes} bytes each"
+                "too long: a key can have at most {most} parts of at most {bytes} bytes each"
             ));
         }
         Ok(Self(parts))
@@ -139,7 +138,10 @@ impl<'de, const MAX: usize> Deserialize<'de> for Names<MAX> {
         }
         let names = from.deserialize_any(OneOrMore)?;
         if names.len() > MAX {
-            return Err(Error::custom(format!("it has {} names; it can have {MAX}", names.len())));
+            return Err(Error::custom(format!(
+                "too many names ({}); the limit is {MAX}",
+                names.len()
+            )));
         }
         for name in &names {
             is_label(name).map_err(|why| Error::custom(format!("{name:?}: {why}")))?;
