@@ -142,7 +142,7 @@ fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_su
     // Only the leader is named: the others are found by what it says of its members.
     let terminal = Terminal::open(&["--address", &cluster.replicas[leader].address], &[]);
     terminal.until_said("no jobs");
-    terminal.until_said(&format!("asks {}", cluster.replicas[leader].id));
+    terminal.until_said(&format!("via {}", cluster.replicas[leader].id));
 
     let job = cluster.submit(leader, r#"{"action":"sleep","parameters":{"seconds":"300"}}"#);
     terminal.until("the job", |screen| {
@@ -164,16 +164,16 @@ fn a_job_is_seen_and_canceled_by_keys_and_the_death_of_the_leader_is_said_and_su
     cluster.kill(leader);
     terminal.until("another to be asked, and another to lead", |screen| {
         let dead = &cluster.replicas[leader].id;
-        screen.contains("leads 3")
-            && screen.contains("asks ")
+        screen.contains("voters 3")
+            && screen.contains("via ")
             && !screen.lines().next().is_some_and(|head| head.contains(dead))
     });
     // All of the output comes, from whoever runs it in the end.
     terminal.until_said("word 300");
-    terminal.until_said("it has ended");
+    terminal.until_said("lines; complete");
     let notes = terminal.seen().notes.clone();
-    assert!(notes.iter().any(|note| note.contains("does not answer,")), "{notes:?}");
-    assert!(notes.iter().any(|note| note.contains("leads now")), "{notes:?}");
+    assert!(notes.iter().any(|note| note.contains("is not responding,")), "{notes:?}");
+    assert!(notes.iter().any(|note| note.contains("is now the leader")), "{notes:?}");
 
     terminal.press("\u{1b}");
     let after = cluster.submit((leader + 1) % 3, r#"{"action":"noop"}"#);
@@ -212,11 +212,11 @@ fn a_viewer_is_offered_no_change_and_signals_give_the_terminal_back() {
     let variables = [("STINT_TOKEN", viewer), ("NO_COLOR", "1")];
     let terminal = Terminal::open(&["--address", &address], &variables);
     terminal.until_said(shown_of(&job));
-    terminal.until_said("ann (may look only)");
+    terminal.until_said("ann (read-only)");
     terminal.press("cdr");
     // The help comes after what the keys before it have done.
     terminal.press("?");
-    let help = terminal.until("the help", |screen| screen.contains("these keys"));
+    let help = terminal.until("the help", |screen| screen.contains("show this help"));
     assert!(!help.contains("cancel"), "{help}");
     assert_eq!(cluster.job(0, &job)["status"], "running");
     let seen = terminal.seen();

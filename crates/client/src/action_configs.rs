@@ -1,4 +1,4 @@
-//! The action config calls.
+//! Action config calls.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// All action configs, in the order of their actions.
+    /// Lists all action configs, sorted by action.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -37,7 +37,7 @@ impl Client {
         }
     }
 
-    /// The config of an action.
+    /// Returns an action's config.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -57,8 +57,7 @@ impl Client {
         .await
     }
 
-    /// Sets what every job of an action is told beside its own parameters, in place of what was set
-    /// before.
+    /// Sets the default parameters of an action's jobs, replacing the previous ones.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -68,7 +67,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers it.
+    /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers the action.
     pub async fn put_action_config(
         &self,
         action: &str,
@@ -83,7 +82,7 @@ impl Client {
         .await
     }
 
-    /// Removes the config of an action. Jobs that are submitted already keep what they have.
+    /// Deletes an action's config. Jobs that were already submitted are not affected.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -94,8 +93,8 @@ impl Client {
     ///
     /// # Errors
     /// [`NoSuchActionConfig`](crate::Code::NoSuchActionConfig) if the action has none.
-    /// [`Error::OutcomeUnknown`] if the call was sent and there is no answer: it is not repeated
-    /// then, since that could remove what somebody else has put in between.
+    /// [`Error::OutcomeUnknown`] if the request was sent but no response arrived. It is not retried, because
+    /// that could delete a config that was created in the meantime.
     pub async fn delete_action_config(&self, action: &str) -> Result<(), Error> {
         self.change(Repeat::Harmful, |channel| async {
             let request = v0::DeleteActionConfigRequest { action: action.to_owned() };

@@ -1,4 +1,4 @@
-//! The calls about actions.
+//! Action calls.
 
 use stint_proto::v0;
 
@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// The actions that the workers of the cluster offer.
+    /// Lists the actions that the cluster's workers offer.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -35,7 +35,7 @@ impl Client {
         }
     }
 
-    /// One action: what its parameters may be, and what a job has that does not say.
+    /// Returns an action with its parameter rules and job defaults.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -48,7 +48,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers it.
+    /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers the action.
     pub async fn get_action(&self, name: &str) -> Result<v0::Action, Error> {
         self.call(Repeat::Harmless, |channel| async {
             let request = v0::GetActionRequest { action: name.to_owned() };

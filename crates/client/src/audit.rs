@@ -1,4 +1,4 @@
-//! The audit call.
+//! Audit log calls.
 
 use stint_proto::v0;
 
@@ -8,24 +8,24 @@ use crate::limits;
 use crate::retry::Repeat;
 
 impl Client {
-    /// Who changed what, the newest first: what the request asks for, in the words of the API.
+    /// Lists the audit records that match the request, newest first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
     /// use stint_client::v0::ListAuditRequest;
     ///
-    /// let of_ann = ListAuditRequest { user: "ann".into(), limit: Some(100), ..Default::default() };
-    /// for record in client.list_audit(of_ann).await? {
+    /// let by_ann = ListAuditRequest { user: "ann".into(), limit: Some(100), ..Default::default() };
+    /// for record in client.list_audit(by_ann).await? {
     ///     println!("{} {}: {}", record.operation, record.object, record.result);
     /// }
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// Gives as many as `limit` says, if there are so many, from as many pages as that takes.
+    /// Returns up to `limit` records, fetching as many pages as needed.
     ///
     /// # Errors
-    /// [`NotAuthorized`](crate::Code::NotAuthorized) unless the token is an administrator's.
+    /// [`NotAuthorized`](crate::Code::NotAuthorized) without an admin token.
     pub async fn list_audit(
         &self,
         wanted: v0::ListAuditRequest,
@@ -49,7 +49,7 @@ impl Client {
             if page.next.is_empty() || found >= wanted {
                 return Ok(records);
             }
-            // What was to be left out first has been left out.
+            // The first page has already applied `start`.
             (which.after, which.start, which.limit) = (page.next, 0, Some(wanted - found));
         }
     }

@@ -1,4 +1,4 @@
-//! Whose signature the certificates of the replicas have to have.
+//! The CA certificates that replica certificates are verified against.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use tonic::transport::{Certificate, ClientTlsConfig};
 
 use crate::error::Error;
 
-/// The certificates of the authorities, as a file has them.
+/// The CA certificates from one PEM file.
 #[derive(Debug, Clone)]
 pub(crate) struct Authority(Certificate);
 
@@ -15,24 +15,26 @@ impl Authority {
     pub(crate) fn read(file: &Path) -> Result<Self, Error> {
         let bad = |reason: String| Error::BadCertificate { file: file.to_owned(), reason };
         let bytes = fs::read(file).map_err(|error| {
-            bad(format!("the CA certificate cannot be read: {error}; it is a file in PEM"))
+            bad(format!("the CA certificate cannot be read: {error}; expected a PEM file"))
         })?;
         let text = stint_text::pem(&bytes)
-            .map_err(|error| bad(format!("no CA certificate in PEM: {error}")))?;
-        // What has no certificate in it would trust nobody, and say so only at the first call.
+            .map_err(|error| bad(format!("not a CA certificate in PEM format: {error}")))?;
+        // A file without a certificate would trust nothing, and only fail on the first call.
         if !text.contains("-----BEGIN CERTIFICATE-----") {
-            let reason = "there is no certificate in it; that of an authority in PEM begins with \
-                          -----BEGIN CERTIFICATE-----";
+            let reason = "the file contains no certificate; a CA certificate in PEM format \
+                 starts with -----BEGIN CERTIFICATE-----";
             return Err(bad(reason.to_owned()));
         }
         let authority = Self(Certificate::from_pem(text));
         tonic::transport::Endpoint::from_static("https://localhost")
             .tls_config(authority.config())
-            .map_err(|error| bad(format!("no CA certificate in PEM: {}", describe(&error))))?;
+            .map_err(|error| {
+                bad(format!("not a CA certificate in PEM format: {}", describe(&error)))
+            })?;
         Ok(authority)
     }
 
-    /// How to speak to a replica, whose certificate has to name the host that is asked for.
+    /// Returns the TLS settings. A replica's certificate must match the host name used to reach it.
     pub(crate) fn config(&self) -> ClientTlsConfig {
         ClientTlsConfig::new().ca_certificate(self.0.clone())
     }
@@ -43,7 +45,7 @@ impl Authority {
     }
 }
 
-/// The innermost cause of an error, which says most.
+/// Returns the innermost cause of an error, which is the most specific.
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let mut innermost = error;
     while let Some(cause) = innermost.source() {

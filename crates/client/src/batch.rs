@@ -1,4 +1,4 @@
-//! Many jobs in one call.
+//! Batch submission.
 
 use stint_proto::v0;
 
@@ -8,7 +8,7 @@ use crate::limits;
 use crate::retry::Repeat;
 
 impl Client {
-    /// Schedules up to 10,000 jobs in up to 4 MiB, all or none, and returns their ids in the same order.
+    /// Submits up to 10,000 jobs (at most 4 MiB) atomically, and returns their IDs in the same order.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -22,10 +22,11 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// If the batch or each of its jobs has an `idempotency_key`, it is repeated until a replica answers.
+    /// If the batch or each of its jobs has an `idempotency_key`, the call is retried until a replica
+    /// responds.
     ///
     /// # Errors
-    /// Those of [`Client::submit_job`]. What is said of one job begins with `jobs[N]`, counted from 0.
+    /// The same as [`Client::submit_job`]. A message about one job starts with `jobs[N]`, counting from 0.
     pub async fn submit_jobs(
         &self,
         batch: v0::SubmitJobsRequest,
@@ -38,7 +39,7 @@ impl Client {
         Ok(self.change_within(limits::BATCH_ATTEMPT_MAX, repeat, ask).await?.jobs)
     }
 
-    /// [`Client::submit_jobs`] without a key for the batch as a whole.
+    /// Like [`Client::submit_jobs`], without an idempotency key for the whole batch.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {

@@ -1,4 +1,4 @@
-//! The token that goes with each call.
+//! Adds the API token to each call.
 
 use std::fmt;
 
@@ -10,19 +10,19 @@ use tonic::{Request, Status};
 
 use crate::error::Error;
 
-/// A connection over which each call says who calls.
+/// A channel that authenticates each call.
 pub(crate) type Authorized = InterceptedService<Channel, Bearer>;
 
-/// Says who calls, if there is a token that says it.
+/// An interceptor that adds the bearer token, if there is one.
 #[derive(Clone, Default)]
 pub(crate) struct Bearer(Option<MetadataValue<Ascii>>);
 
 impl Bearer {
-    /// Goes with `token`.
+    /// Fails if the token is not a valid header value.
     pub(crate) fn new(token: &str) -> Result<Self, Error> {
         let mut value: MetadataValue<Ascii> =
             format!("Bearer {}", stint_text::word(token)).parse().map_err(|_| Error::BadToken)?;
-        // Whoever logs headers does not log this one.
+        // Keep the token out of header logs.
         value.set_sensitive(true);
         Ok(Self(Some(value)))
     }
@@ -30,7 +30,7 @@ impl Bearer {
 
 impl fmt::Debug for Bearer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "Bearer" } else { "nobody" })
+        f.write_str(if self.0.is_some() { "Bearer" } else { "anonymous" })
     }
 }
 

@@ -1,4 +1,4 @@
-//! How a client is told where its cluster is.
+//! Client configuration.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::retry::Patience;
 
-/// Makes a [`Client`].
+/// Builds a [`Client`].
 #[derive(Clone)]
 pub struct Builder {
     endpoints: Vec<String>,
@@ -24,7 +24,7 @@ pub struct Builder {
 }
 
 impl fmt::Debug for Builder {
-    /// The token is nobody's business.
+    /// Omits the token.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { endpoints, ca_certificate, token: _, deadline, absence, prefers_leader } = self;
         let mut all = f.debug_struct("Builder");
@@ -51,59 +51,57 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Where the replicas are, as `host:port`, `https://host:port` or `http://host:port`; any number
-    /// of them, in any order. Adds to those given before. Without a scheme connections are
-    /// encrypted if there is a [`Self::ca_certificate`].
+    /// Adds replica addresses in any order, as `host:port`, `https://host:port` or `http://host:port`. An
+    /// address without a scheme uses TLS if a [`Self::ca_certificate`] is set.
     #[must_use]
     pub fn endpoints<T: Into<String>>(mut self, endpoints: impl IntoIterator<Item = T>) -> Self {
         self.endpoints.extend(endpoints.into_iter().map(Into::into));
         self
     }
 
-    /// The file, in PEM, of the certificates of the authorities that have signed those of the
-    /// replicas. No others count, and those of the system do not. `https://` takes it.
+    /// Sets the PEM file of the CA certificates that signed the replicas' certificates. Only these are
+    /// trusted, and the system's are not used. Required for `https://`.
     #[must_use]
     pub fn ca_certificate(mut self, file: impl Into<PathBuf>) -> Self {
         self.ca_certificate = Some(file.into());
         self
     }
 
-    /// The token that says who calls; a cluster that is open needs none.
+    /// Sets the API token. An open cluster needs none.
     #[must_use]
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.token = Some(token.into());
         self
     }
 
-    /// How long one call goes on looking for a replica that answers; 30 s unless set.
+    /// Sets how long one call keeps trying to reach a replica. The default is 30 s.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.deadline = deadline;
         self
     }
 
-    /// How long one call goes on while nobody listens at any endpoint, and none has ever answered: there
-    /// may be no cluster. As long as the deadline unless set.
+    /// Sets how long one call keeps trying when every endpoint refuses connections and none has ever
+    /// responded, which suggests that there is no cluster. The default is the deadline.
     #[must_use]
     pub fn absence(mut self, absence: Duration) -> Self {
         self.absence = absence;
         self
     }
 
-    /// Whether changes go to the endpoint that leads, which saves the cluster a hop; so unless set. Otherwise
-    /// no other endpoint is asked for as long as one answers.
+    /// Sets whether writes go directly to the leader, which saves a hop. The default is `true`. With `false`,
+    /// the client stays on one endpoint for as long as it responds.
     #[must_use]
     pub fn prefer_leader(mut self, prefers_leader: bool) -> Self {
         self.prefers_leader = prefers_leader;
         self
     }
 
-    /// Makes the client. It connects at the first call.
+    /// Builds the client. It connects on the first call.
     ///
     /// # Errors
-    /// [`Error::BadEndpoint`] if there is no endpoint, or one that cannot be understood;
-    /// [`Error::BadCertificate`] if the file is of no use; [`Error::BadToken`] if the token cannot
-    /// be sent.
+    /// [`Error::BadEndpoint`] if there is no endpoint or one is invalid, [`Error::BadCertificate`] if the CA
+    /// file is unusable, and [`Error::BadToken`] if the token contains invalid characters.
     pub fn build(self) -> Result<Client, Error> {
         let authority = self.ca_certificate.as_deref().map(Authority::read).transpose()?;
         let endpoints = Endpoints::new(&self.endpoints, authority.as_ref())?;

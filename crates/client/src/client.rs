@@ -1,4 +1,4 @@
-//! The client itself: one call, on whichever replica answers.
+//! The client, and the loop that sends one call to the replicas until one responds.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -29,7 +29,7 @@ use crate::limits;
 use crate::reason::Reason;
 use crate::retry::{Attempt, Patience, Repeat, Search};
 
-/// A client of one cluster. Clones share their connections.
+/// A client for one cluster. Clones share their connections.
 #[derive(Debug, Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -45,7 +45,7 @@ struct Inner {
 }
 
 impl Client {
-    /// A new client, to be told where its cluster is.
+    /// Returns a builder for a new client.
     ///
     /// ```
     /// let client = stint_client::Client::builder()
@@ -78,12 +78,12 @@ impl Client {
         &self.inner.endpoints
     }
 
-    /// The highest feature level that the cluster was seen to have.
+    /// Returns the highest feature level seen in the cluster.
     pub(crate) fn level(&self) -> &AtomicU32 {
         &self.inner.level
     }
 
-    /// The connection to this replica, by which each call says who calls.
+    /// Returns an authenticated channel to this replica.
     pub(crate) fn line(&self, endpoint: &Endpoint) -> Authorized {
         Authorized::new(endpoint.channel(), self.inner.bearer.clone())
     }
@@ -92,7 +92,7 @@ impl Client {
         Search::begin(&self.inner.endpoints, self.inner.patience)
     }
 
-    /// Asks one replica after the other until one answers, or until it would do harm to go on.
+    /// Tries the replicas in turn until one responds, or until a retry would be unsafe.
     pub(crate) async fn call<T, F>(
         &self,
         repeat: Repeat,
@@ -104,7 +104,7 @@ impl Client {
         self.ask(self.search(), limits::ATTEMPT_MAX, repeat, ask).await
     }
 
-    /// The same of a call for whose answer each replica has so long.
+    /// Like `call`, with a custom timeout for each attempt.
     pub(crate) async fn call_within<T, F>(
         &self,
         longest: Duration,
@@ -117,7 +117,7 @@ impl Client {
         self.ask(self.search(), longest, repeat, ask).await
     }
 
-    /// A call that changes something: it begins at the leader.
+    /// Sends a write, starting at the leader.
     pub(crate) async fn change<T, F>(
         &self,
         repeat: Repeat,
@@ -129,7 +129,7 @@ impl Client {
         self.change_within(limits::ATTEMPT_MAX, repeat, ask).await
     }
 
-    /// The same of a change for whose answer each replica has so long.
+    /// Like `change`, with a custom timeout for each attempt.
     pub(crate) fn change_within<T, F>(
         &self,
         longest: Duration,
@@ -162,7 +162,7 @@ impl Client {
             let endpoint = search.endpoint(endpoints);
             let attempt_max = search.attempt_max(longest);
             let was_connected = endpoint.dialer.witness();
-            // It has kilobytes, which each future around this one would copy.
+            // Box the future, because it has kilobytes that every enclosing future would copy.
             let asked = Box::pin(ask(self.line(endpoint)));
             let answer = tokio::time::timeout(attempt_max, asked).await;
             let failure = match answer {
@@ -199,77 +199,62 @@ impl Client {
     }
 }
 
-/// The job calls over this connection.
 pub(crate) fn jobs(line: Authorized) -> JobsClient<Authorized> {
     JobsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The calls about what happens over this connection.
 pub(crate) fn events(line: Authorized) -> EventsClient<Authorized> {
     EventsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The worker calls over this connection.
 pub(crate) fn workers(line: Authorized) -> WorkersClient<Authorized> {
     WorkersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The queue calls over this connection.
 pub(crate) fn queues(line: Authorized) -> QueuesClient<Authorized> {
     QueuesClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The cron calls over this connection.
 pub(crate) fn crons(line: Authorized) -> CronsClient<Authorized> {
     CronsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The action config calls over this connection.
 pub(crate) fn action_configs(line: Authorized) -> ActionConfigsClient<Authorized> {
     ActionConfigsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The calls about actions over this connection.
 pub(crate) fn actions(line: Authorized) -> ActionsClient<Authorized> {
     ActionsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The calls about declarations over this connection.
 pub(crate) fn declarations(line: Authorized) -> DeclarationsClient<Authorized> {
     DeclarationsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The settings calls over this connection.
 pub(crate) fn settings(line: Authorized) -> SettingsClient<Authorized> {
     SettingsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The cluster calls over this connection.
 pub(crate) fn cluster(line: Authorized) -> ClusterClient<Authorized> {
     ClusterClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The audit calls over this connection.
 pub(crate) fn audit(line: Authorized) -> AuditClient<Authorized> {
     AuditClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The token calls over this connection.
 pub(crate) fn tokens(line: Authorized) -> TokensClient<Authorized> {
     TokensClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The call about what needs somebody over this connection.
 pub(crate) fn attention(line: Authorized) -> AttentionClient<Authorized> {
     AttentionClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The check calls over this connection.
 pub(crate) fn checks(line: Authorized) -> ChecksClient<Authorized> {
     ChecksClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }
 
-/// The notifier calls over this connection.
 pub(crate) fn notifiers(line: Authorized) -> NotifiersClient<Authorized> {
     NotifiersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
 }

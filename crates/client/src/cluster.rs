@@ -1,4 +1,4 @@
-//! The cluster calls.
+//! Cluster status, membership and backup calls.
 
 use bytes::Bytes;
 use stint_proto::v0;
@@ -11,12 +11,12 @@ use crate::limits;
 use crate::retry::Repeat;
 
 impl Client {
-    /// What the replica that answers knows of its cluster.
+    /// Returns the cluster status as seen by the responding replica.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
     /// let status = client.cluster_status().await?;
-    /// println!("replica {} says that {} leads", status.replica, status.leader);
+    /// println!("replica {} reports leader {}", status.replica, status.leader);
     /// # Ok(())
     /// # }
     /// ```
@@ -27,16 +27,16 @@ impl Client {
         .await
     }
 
-    /// What happened lately, in steps that ended after `since`, oldest first, as the replica that answers
-    /// has applied it since its start; and how many jobs there are of each status.
+    /// Returns the job counts by status, and the samples that ended after `since`, oldest first. The samples
+    /// only cover the time since the responding replica started.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
-    /// let lately = client.statistics(None).await?;
-    /// if let Some(step) = lately.samples.last() {
-    ///     println!("{} jobs run, {} are due", step.running, step.due);
+    /// let statistics = client.statistics(None).await?;
+    /// if let Some(sample) = statistics.samples.last() {
+    ///     println!("{} jobs are running, {} are due", sample.running, sample.due);
     /// }
-    /// println!("{} jobs have failed", lately.jobs.get("error").copied().unwrap_or(0));
+    /// println!("{} jobs have failed", statistics.jobs.get("error").copied().unwrap_or(0));
     /// # Ok(())
     /// # }
     /// ```
@@ -51,8 +51,8 @@ impl Client {
         .await
     }
 
-    /// What the replica that answers knows of itself: its configuration, what it has logged lately, its
-    /// metrics and its machine. It takes the role `admin`.
+    /// Returns the responding replica's configuration, recent log lines, metrics and host information.
+    /// Requires the `admin` role.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -68,8 +68,8 @@ impl Client {
         .await
     }
 
-    /// Makes an invitation, by which one new replica can join. `expires_in` is a duration in Go's
-    /// grammar; empty is an hour.
+    /// Creates an invitation for one new replica. `expires_in` is a Go-style duration such as `30m`; empty
+    /// means one hour.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -89,7 +89,7 @@ impl Client {
         .await
     }
 
-    /// Removes a replica from the cluster. It need not be alive; its id is never reused.
+    /// Removes a live or dead replica from the cluster. Its ID is never reused.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client, dead: &str) -> Result<(), stint_client::Error> {
@@ -99,8 +99,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchMember`](crate::Code::NoSuchMember) if there is none, [`Conflict`](crate::Code::Conflict)
-    /// if nothing could be agreed on without it.
+    /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
+    /// [`Conflict`](crate::Code::Conflict) if the cluster would have no quorum without it.
     pub async fn remove_replica(&self, id: &str) -> Result<(), Error> {
         self.call(Repeat::Harmless, |channel| async {
             let request = v0::RemoveReplicaRequest { id: id.to_owned() };
@@ -110,7 +110,7 @@ impl Client {
         Ok(())
     }
 
-    /// Has a replica lead.
+    /// Transfers leadership to a replica.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client, id: &str) -> Result<(), stint_client::Error> {
@@ -120,8 +120,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchMember`](crate::Code::NoSuchMember) if there is none, [`Conflict`](crate::Code::Conflict)
-    /// if it cannot be reached, or does not vote yet.
+    /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
+    /// [`Conflict`](crate::Code::Conflict) if it is unreachable or not yet a voter.
     pub async fn transfer_leader(&self, id: &str) -> Result<(), Error> {
         self.call(Repeat::Harmless, |channel| async {
             let request = v0::TransferLeaderRequest { id: id.to_owned() };
@@ -131,9 +131,9 @@ impl Client {
         Ok(())
     }
 
-    /// All that the cluster keeps, as the bytes of a file for `stint restore`. It takes the role `admin`.
+    /// Streams a backup of the whole cluster, for use with `stint restore`. Requires the `admin` role.
     ///
-    /// Should the replica fail in between, that is an error: another one would make another backup.
+    /// The stream does not fail over, because another replica would produce a different backup.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -141,8 +141,8 @@ impl Client {
     ///
     /// let mut file = std::fs::File::create_new("stint.backup")?;
     /// let mut backup = client.backup().await?;
-    /// while let Some(piece) = backup.next().await? {
-    ///     file.write_all(&piece)?;
+    /// while let Some(chunk) = backup.next().await? {
+    ///     file.write_all(&chunk)?;
     /// }
     /// file.sync_all()?;
     /// # Ok(())
@@ -156,24 +156,24 @@ impl Client {
     }
 }
 
-/// A backup on its way.
+/// A backup that is being downloaded.
 #[derive(Debug)]
 pub struct Backup {
     pieces: Streaming<v0::BackupResponse>,
 }
 
 impl Backup {
-    /// The next bytes of the file; `None` once all of them have come.
+    /// Returns the next chunk of the file, or `None` at the end.
     ///
     /// # Errors
-    /// [`Error::Interrupted`] if no more will come: what there is so far is no backup.
+    /// [`Error::Interrupted`] if the stream breaks. The bytes received so far are not a usable backup.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let broken = |reason: String| Error::Interrupted { reason };
         match timeout(limits::BACKUP_SILENCE_MAX, self.pieces.message()).await {
             Ok(Ok(piece)) => Ok(piece.map(|piece| piece.data)),
             Ok(Err(status)) => Err(broken(status.message().to_owned())),
             Err(_) => {
-                Err(broken(format!("nothing came for {} s", limits::BACKUP_SILENCE_MAX.as_secs())))
+                Err(broken(format!("no data for {} s", limits::BACKUP_SILENCE_MAX.as_secs())))
             }
         }
     }

@@ -1,5 +1,4 @@
-//! The cron calls. An action has any number of crons, of which one has no name: that is the one of whoever
-//! says no name.
+//! Cron calls. An action can have many named crons and one unnamed cron, which calls without a name refer to.
 
 use stint_proto::v0;
 
@@ -13,7 +12,7 @@ mod one;
 pub use one::OneCron;
 
 impl Client {
-    /// The crons without a name, in the order of their actions.
+    /// Lists the unnamed crons, sorted by action.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -27,7 +26,7 @@ impl Client {
         self.list(false).await
     }
 
-    /// All crons, in the order of their actions and names.
+    /// Lists all crons, sorted by action and name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -59,7 +58,7 @@ impl Client {
         }
     }
 
-    /// The cron of an action.
+    /// Returns an action's unnamed cron.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -75,7 +74,7 @@ impl Client {
         self.cron(action, "").get().await
     }
 
-    /// The cron of an action that has this name, to be looked at or changed.
+    /// Returns a handle to the cron with this action and name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -88,7 +87,7 @@ impl Client {
         OneCron::new(self.clone(), action, name)
     }
 
-    /// Creates a cron of an action, or changes the one that it has by this name.
+    /// Creates a cron, or replaces the one with the same action and name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -106,8 +105,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidParameters`](crate::Code::InvalidParameters) if the schedule means nothing, with
-    /// what is wrong with it, or if it names a calendar that is not there; [`NoSuchAction`](crate::Code::NoSuchAction).
+    /// [`InvalidParameters`](crate::Code::InvalidParameters) if the schedule is invalid or a calendar does
+    /// not exist, and [`NoSuchAction`](crate::Code::NoSuchAction) if the action is unknown.
     pub async fn put_cron(&self, cron: v0::PutCronRequest) -> Result<v0::Cron, Error> {
         let has_calendars = !(cron.except.is_empty() && cron.only.is_empty());
         if !cron.name.is_empty() || cron.paused.is_some() || has_calendars {
@@ -123,7 +122,7 @@ impl Client {
         .await
     }
 
-    /// Removes the cron of an action. The jobs that it has created stay.
+    /// Deletes an action's unnamed cron. The jobs it created are kept.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -134,13 +133,13 @@ impl Client {
     ///
     /// # Errors
     /// [`NoSuchCron`](crate::Code::NoSuchCron) if the action has none.
-    /// [`Error::OutcomeUnknown`] if the call was sent and there is no answer: it is not repeated
-    /// then, since that could remove what somebody else has put in between.
+    /// [`Error::OutcomeUnknown`] if the request was sent but no response arrived. It is not retried, because
+    /// that could delete a cron that was created in the meantime.
     pub async fn delete_cron(&self, action: &str) -> Result<(), Error> {
         self.cron(action, "").delete().await
     }
 
-    /// Lets the ticks of a cron wait until it is resumed. Asking twice is asking once.
+    /// Pauses an action's unnamed cron. This is idempotent.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -156,7 +155,7 @@ impl Client {
         self.cron(action, "").pause().await
     }
 
-    /// Lets the ticks of a cron go on. Those that it has missed become what its policy says.
+    /// Resumes an action's unnamed cron. Missed ticks are handled according to its policy.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -172,7 +171,7 @@ impl Client {
         self.cron(action, "").resume().await
     }
 
-    /// Creates a job of a cron at once, whatever its schedule and its policies say.
+    /// Creates a job from an action's unnamed cron now, regardless of its schedule and policies.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -184,13 +183,13 @@ impl Client {
     ///
     /// # Errors
     /// [`NoSuchCron`](crate::Code::NoSuchCron) if the action has none.
-    /// [`Error::OutcomeUnknown`] if the call was sent and there is no answer: it is not repeated
-    /// then, since that could be a second job.
+    /// [`Error::OutcomeUnknown`] if the request was sent but no response arrived. It is not retried, because
+    /// that could create a second job.
     pub async fn run_cron(&self, action: &str) -> Result<v0::Job, Error> {
         self.cron(action, "").run().await
     }
 
-    /// What became of the latest ticks of a cron, newest first.
+    /// Returns the recent ticks of an action's unnamed cron and their outcomes, newest first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -207,7 +206,7 @@ impl Client {
         self.cron(action, "").history().await
     }
 
-    /// The next ticks of a schedule or of a cron: when jobs are due, the soonest first.
+    /// Returns the upcoming ticks of a schedule or a cron, earliest first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -227,7 +226,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidParameters`](crate::Code::InvalidParameters) if the schedule means nothing;
+    /// [`InvalidParameters`](crate::Code::InvalidParameters) if the schedule is invalid;
     /// [`NoSuchCron`](crate::Code::NoSuchCron) if the action has none.
     pub async fn preview_schedule(
         &self,
@@ -236,15 +235,15 @@ impl Client {
         Ok(self.foretell(request).await?.ticks)
     }
 
-    /// The same, with the time zone that the schedule speaks of.
+    /// Like [`Client::preview_schedule`], but also returns the schedule's time zone.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
     /// use stint_client::v0;
     ///
     /// let cron = v0::PreviewScheduleRequest { action: "update_db".into(), ..Default::default() };
-    /// let foretold = client.foretell(cron).await?;
-    /// println!("{:?}, by the clocks of {}", foretold.ticks, foretold.time_zone);
+    /// let preview = client.foretell(cron).await?;
+    /// println!("{:?} in {}", preview.ticks, preview.time_zone);
     /// # Ok(())
     /// # }
     /// ```

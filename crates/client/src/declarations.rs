@@ -1,4 +1,4 @@
-//! The calls about declarations: actions, schedules and action configs as one text.
+//! Declaration calls, which read and apply actions, schedules and action configs as one TOML text.
 
 use stint_proto::v0;
 
@@ -8,8 +8,8 @@ use crate::limits;
 use crate::retry::Repeat;
 
 impl Client {
-    /// What the cluster declares, as TOML that can be declared; or what came with one set, unless that is
-    /// empty. It takes the role `admin`.
+    /// Exports the declarations of one set as TOML, or all of them if `set` is empty. Requires the `admin`
+    /// role.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -25,8 +25,7 @@ impl Client {
         Ok(answer.await?.text)
     }
 
-    /// Makes the cluster as a text says, as a whole or not at all, and gives what that changes. It takes the
-    /// role `admin`.
+    /// Applies declarations atomically and returns the differences. Requires the `admin` role.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -42,14 +41,14 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidParameters`](crate::Code::InvalidParameters) names all that is wrong in the text, with its
-    /// lines.
+    /// [`InvalidParameters`](crate::Code::InvalidParameters) if the text is invalid. The message lists every
+    /// error with its line.
     pub async fn declare(
         &self,
         declarations: v0::DeclareRequest,
     ) -> Result<v0::DeclareResponse, Error> {
         let declarations = &declarations;
-        // What is declared already changes nothing.
+        // Applying the same declarations twice changes nothing, so a retry is safe.
         self.change_within(limits::DECLARE_MAX, Repeat::Harmless, |channel| async {
             client::declarations(channel).declare(declarations.clone()).await
         })

@@ -1,7 +1,8 @@
-//! Connections that count as made only once the replica has said something.
+//! Connections that only count as established once the replica has sent data.
 //!
 //! The kernel accepts connections for a paused process, and HTTP/2 sends requests without waiting for the
-//! server. Nobody would know what becomes of such a request. One that was held back can go to the next replica.
+//! server, so the outcome of such a request would be unknown. A request that was held back can safely go to
+//! the next replica.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::iter::successors;
@@ -22,10 +23,11 @@ use tower::{BoxError, ServiceExt as _};
 use crate::limits;
 use crate::reason::TLS_ONLY;
 
-/// What a client of HTTP/2 says first (RFC 9113, 3.4). In plain text a replica is silent until it has it.
+/// The HTTP/2 client preface (RFC 9113, section 3.4). A plain-text replica sends nothing until it has
+/// received it.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// Makes the connections to one endpoint.
+/// Opens connections to one endpoint.
 #[derive(Debug, Default)]
 pub(crate) struct Dialer {
     made: AtomicU64,
@@ -33,15 +35,15 @@ pub(crate) struct Dialer {
     timed_out_at: Mutex<Option<Instant>>,
 }
 
-/// One of them, below TLS if there is any.
+/// A TCP connection, below TLS if that is used.
 pub(crate) struct Dialed {
     stream: TcpStream,
     dialer: Arc<Dialer>,
-    /// Runs until the replica has said something.
+    /// The handshake timer, which runs until the replica sends data.
     handshake: Option<Pin<Box<Sleep>>>,
-    /// Bytes of the preface that were sent ahead, and that HTTP/2 has yet to write.
+    /// Preface bytes that were sent early, and must be skipped when HTTP/2 writes them.
     sent_ahead: usize,
-    /// Whether the next write has let others go first.
+    /// Whether the pending write has already yielded to other tasks.
     has_yielded: bool,
 }
 
@@ -72,7 +74,7 @@ impl Dialer {
         Ok(TokioIo::new(dialed))
     }
 
-    /// Gives what tells later whether there has been a connection at any time from now on.
+    /// Returns a function that reports whether a connection has been open at any time since this call.
     pub(crate) fn witness(&self) -> impl Fn() -> bool {
         let ended = self.ended.load(Ordering::SeqCst);
         move || self.made.load(Ordering::SeqCst) > ended
@@ -85,15 +87,16 @@ impl Dialer {
 }
 
 impl Dialed {
-    /// Puts a refusal in plain text into words. HTTP/2 tells it to nobody while there is no request.
+    /// Turns a plain-text rejection into an error message. HTTP/2 would not report it, because no request is
+    /// pending.
     async fn check_greeting(&self) -> io::Result<()> {
         let mut first = [0; 26];
         self.stream.peek(&mut first).await?;
         let why = match first {
             // Empty settings, then GOAWAY (7) with INADEQUATE_SECURITY (12).
             [0, 0, 0, 4, _, _, _, _, _, _, _, _, 7, .., 12] => TLS_ONLY,
-            _ if first.starts_with(b"HTTP/1.1 429") => "it takes no more connections from here",
-            _ if first.starts_with(b"HTTP/1") => "it speaks HTTP/1, and gRPC needs HTTP/2",
+            _ if first.starts_with(b"HTTP/1.1 429") => "too many connections from this address",
+            _ if first.starts_with(b"HTTP/1") => "the server uses HTTP/1, but gRPC needs HTTP/2",
             _ => return Ok(()),
         };
         Err(io::Error::other(why))
@@ -103,12 +106,14 @@ impl Dialed {
         let Some(timer) = &mut self.handshake else { return Poll::Ready(Ok(())) };
         match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0]))? {
             Poll::Pending => timer.as_mut().poll(cx).map(|()| Err(self.dialer.time_out())),
-            Poll::Ready(0) => Poll::Ready(Err(io::Error::other("it has closed the connection"))),
+            Poll::Ready(0) => {
+                Poll::Ready(Err(io::Error::other("the server closed the connection")))
+            }
             Poll::Ready(_) => {
                 self.handshake = None;
                 self.dialer.made.fetch_add(1, Ordering::SeqCst);
-                // The channel then looks again whether its caller still waits: one that has given up before
-                // this count takes its request for not sent.
+                // Yield, so that the channel checks again whether its caller is still waiting. A caller that
+                // gave up before this increment assumes that its request was never sent.
                 cx.waker().wake_by_ref();
                 Poll::Pending
             }
@@ -155,7 +160,8 @@ impl AsyncWrite for Dialed {
             self.sent_ahead -= skipped;
             return Poll::Ready(Ok(skipped));
         }
-        // Answers come in groups, and so do the requests that follow them: one system call takes them all.
+        // Responses arrive in bursts, and so do the next requests. Yield once to batch them into one system
+        // call.
         if bytes < limits::GATHERED_BYTES_MAX && !std::mem::replace(&mut self.has_yielded, true) {
             cx.waker().wake_by_ref();
             return Poll::Pending;

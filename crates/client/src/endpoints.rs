@@ -1,4 +1,4 @@
-//! The replicas that a client knows, and which of them to ask first.
+//! The replicas that a client knows, and which one to try first.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,24 +12,24 @@ use crate::error::Error;
 use crate::leader::Leader;
 use crate::limits;
 
-/// All replicas, at least one, and the one that answered last.
+/// A non-empty list of replicas, and the one that responded last.
 #[derive(Debug)]
 pub(crate) struct Endpoints {
     all: Vec<Endpoint>,
     last_good: AtomicUsize,
-    /// Whether any has ever answered.
+    /// Whether any endpoint has ever responded.
     are_known: AtomicBool,
     pub(crate) leader: Mutex<Leader>,
 }
 
-/// Where one replica is reached.
+/// The address of one replica and the connection to it.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
-    /// As a URL: what errors name.
+    /// The URL, as shown in errors.
     pub(crate) url: String,
     pub(crate) dialer: Arc<Dialer>,
     connector: tonic::transport::Endpoint,
-    /// Made at the first use, because making it takes a running Tokio.
+    /// Created on first use, because that needs a Tokio runtime.
     channel: OnceLock<Channel>,
 }
 
@@ -40,11 +40,17 @@ impl Endpoints {
             reason: reason.to_owned(),
         };
         if texts.is_empty() {
-            return Err(bad("", "a client needs at least one, such as http://127.0.0.1:7400"));
+            return Err(bad(
+                "",
+                "a client needs at least one endpoint, such as http://127.0.0.1:7400",
+            ));
         }
         if texts.len() > limits::ENDPOINTS_MAX {
             let last = texts.last().map_or("", String::as_str);
-            return Err(bad(last, &format!("more than {} are given", limits::ENDPOINTS_MAX)));
+            return Err(bad(
+                last,
+                &format!("at most {} endpoints are allowed", limits::ENDPOINTS_MAX),
+            ));
         }
         let all =
             texts.iter().map(|text| Endpoint::new(text, authority)).collect::<Result<_, _>>()?;
@@ -60,13 +66,13 @@ impl Endpoints {
         self.all.len()
     }
 
-    /// The endpoint of this number, counted round and round.
+    /// Returns the endpoint at this index, wrapping around.
     pub(crate) fn get(&self, number: usize) -> &Endpoint {
         let place = number % self.all.len();
-        self.all.get(place).expect("a remainder is less than the length, which is not zero")
+        self.all.get(place).expect("the index is reduced modulo the non-zero length")
     }
 
-    /// The number of the one that answered last.
+    /// Returns the index of the endpoint that responded last.
     pub(crate) fn last_good(&self) -> usize {
         self.last_good.load(Ordering::Relaxed)
     }
@@ -76,15 +82,15 @@ impl Endpoints {
         self.are_known.store(true, Ordering::Relaxed);
     }
 
-    /// Whether there has been a cluster here.
+    /// Returns whether any endpoint has ever responded.
     pub(crate) fn are_known(&self) -> bool {
         self.are_known.load(Ordering::Relaxed)
     }
 }
 
 impl Endpoint {
-    /// Reads `host:port`, `https://host:port` or `http://host:port`. Without a scheme it is encrypted
-    /// if there is an authority to believe.
+    /// Parses `host:port`, `https://host:port` or `http://host:port`. Without a scheme, TLS is used if there
+    /// is a CA.
     fn new(text: &str, authority: Option<&Authority>) -> Result<Self, Error> {
         let bad =
             |reason: &str| Error::BadEndpoint { endpoint: text.to_owned(), reason: reason.into() };
@@ -92,9 +98,9 @@ impl Endpoint {
         let (authority, bare) = match (bare.strip_prefix("https://"), authority) {
             (Some(_), None) => {
                 return Err(bad(
-                    "https:// takes the CA certificate that the replicas' certificates are \
-                     signed by, because those of the system are not used: give its file with \
-                     --ca FILE, STINT_CA or Builder::ca_certificate",
+                    "https:// needs the CA certificate that signed the replicas' certificates, \
+                     because the system's are not used; set it with --ca FILE, STINT_CA or \
+                     Builder::ca_certificate",
                 ));
             }
             (Some(bare), Some(authority)) => (Some(authority), bare),
@@ -103,10 +109,11 @@ impl Endpoint {
                 None => (authority, bare),
             },
         };
-        let (host, port) =
-            bare.rsplit_once(':').ok_or_else(|| bad("write it like http://127.0.0.1:7400"))?;
+        let (host, port) = bare
+            .rsplit_once(':')
+            .ok_or_else(|| bad("expected a host and a port, like http://127.0.0.1:7400"))?;
         if host.is_empty() || port.parse::<u16>().is_err() {
-            return Err(bad("write it like http://127.0.0.1:7400"));
+            return Err(bad("expected a host and a port, like http://127.0.0.1:7400"));
         }
         let scheme = if authority.is_some() { "https" } else { "http" };
         let url = format!("{scheme}://{bare}");
@@ -123,7 +130,7 @@ impl Endpoint {
         Ok(Self { url, dialer: Arc::default(), connector, channel: OnceLock::new() })
     }
 
-    /// The connection, which comes about when it is used, and again after it has failed.
+    /// Returns the channel, which connects on first use and reconnects after a failure.
     pub(crate) fn channel(&self) -> Channel {
         let connect = || {
             let dialer = Arc::clone(&self.dialer);
@@ -162,7 +169,11 @@ mod tests {
         let url = |text: &str| Endpoint::new(text, Some(&authority)).unwrap().url;
         assert_eq!(url("https://[::1]:7400/"), "https://[::1]:7400");
         assert_eq!(url("replica-1.example:7400"), "https://replica-1.example:7400");
-        assert_eq!(url("http://127.0.0.1:7400"), "http://127.0.0.1:7400", "by explicit choice");
+        assert_eq!(
+            url("http://127.0.0.1:7400"),
+            "http://127.0.0.1:7400",
+            "an explicit scheme wins"
+        );
     }
 
     #[test]

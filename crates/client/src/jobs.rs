@@ -1,4 +1,4 @@
-//! The job calls.
+//! Job calls.
 
 use stint_proto::v0;
 
@@ -9,7 +9,7 @@ use crate::limits;
 use crate::retry::Repeat;
 
 impl Client {
-    /// Schedules a job, and returns it once the cluster will not lose it any more.
+    /// Submits a job, and returns it once it is durably committed.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -26,13 +26,13 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// With an `idempotency_key` (1 to 255 visible ASCII characters) the same submission is the same
-    /// job, however often it is made, and so it is repeated until a replica answers.
+    /// With an `idempotency_key` (1 to 255 visible ASCII characters), repeating the submission returns the
+    /// same job, so the call is retried until a replica responds.
     ///
     /// # Errors
-    /// [`Error::OutcomeUnknown`] if a submission without a key was sent and there is no answer: it
-    /// is never repeated then, since that could make two jobs of it. [`Code::Conflict`] if another
-    /// submission has the key, or the job of the key was deleted.
+    /// [`Error::OutcomeUnknown`] if a submission without a key was sent but no response arrived. It is never
+    /// retried, because that could create a second job. [`Code::Conflict`] if a different submission used the
+    /// key, or the key's job was deleted.
     pub async fn submit_job(&self, submission: v0::SubmitJobRequest) -> Result<v0::Job, Error> {
         if !submission.r#where.is_empty() {
             self.needs_level(level::PLACEMENT, "jobs with `where`").await?;
@@ -46,7 +46,7 @@ impl Client {
         .await
     }
 
-    /// The job as it is now.
+    /// Returns the current state of a job.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -57,7 +57,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchJob`] if there is none.
+    /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn get_job(&self, id: &str) -> Result<v0::Job, Error> {
         self.call(Repeat::Harmless, |channel| async {
             client::jobs(channel).get_job(v0::GetJobRequest { id: id.to_owned() }).await
@@ -65,7 +65,7 @@ impl Client {
         .await
     }
 
-    /// The jobs that match, most recently scheduled first, or the other way round by `order`.
+    /// Lists the matching jobs, most recently scheduled first unless `order` says otherwise.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -84,7 +84,7 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// Gives as many as `limit` says, if there are so many, from as many pages as that takes.
+    /// Returns up to `limit` jobs, fetching as many pages as needed.
     pub async fn list_jobs(&self, which: v0::ListJobsRequest) -> Result<Vec<v0::Job>, Error> {
         let mut which = which;
         let wanted = match which.limit {
@@ -100,28 +100,28 @@ impl Client {
             if page.next.is_empty() || found >= wanted {
                 return Ok(jobs);
             }
-            // What was to be left out first is left out, or counted by `next`.
+            // Any jobs that remain to be skipped are encoded in `next`.
             (which.after, which.start, which.limit) = (page.next, 0, Some(wanted - found));
         }
     }
 
-    /// One page of such a list. It may be short, or empty, although the list goes on: a replica looks
-    /// at a bounded number of jobs for one.
+    /// Returns one page of matching jobs. A page can be short or empty even if more follow, because a replica
+    /// scans a bounded number of jobs per request.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
     /// use stint_client::v0;
     ///
-    /// let mut which = v0::ListJobsRequest { text: "alpine".into(), ..Default::default() };
+    /// let mut request = v0::ListJobsRequest { text: "alpine".into(), ..Default::default() };
     /// loop {
-    ///     let page = client.page_jobs(which.clone()).await?;
+    ///     let page = client.page_jobs(request.clone()).await?;
     ///     for job in page.jobs {
     ///         println!("{} is {}", job.id, job.status);
     ///     }
     ///     if page.next.is_empty() {
     ///         break;
     ///     }
-    ///     which.after = page.next;
+    ///     request.after = page.next;
     /// }
     /// # Ok(())
     /// # }
@@ -137,7 +137,7 @@ impl Client {
         .await
     }
 
-    /// The runs of a job, oldest first, and how many they are.
+    /// Returns a job's attempts, oldest first, and their total number.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -150,7 +150,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchJob`] if there is none.
+    /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_attempts(&self, id: &str) -> Result<v0::ListJobAttemptsResponse, Error> {
         self.call(Repeat::Harmless, |channel| async {
             let request = v0::ListJobAttemptsRequest { id: id.to_owned() };
@@ -159,7 +159,7 @@ impl Client {
         .await
     }
 
-    /// Runs a job that is over once more, as a new job, which is the answer.
+    /// Runs a finished job again, and returns the new job.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -169,11 +169,11 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// With an `idempotency_key` that is not empty the same retry is the same job, however often it
-    /// is asked for, and so it is repeated until a replica answers.
+    /// With a non-empty `idempotency_key`, repeating the call returns the same new job, so it is retried
+    /// until a replica responds.
     ///
     /// # Errors
-    /// [`Code::Conflict`] if the job is not over; [`Code::NoSuchJob`] if there is none.
+    /// [`Code::Conflict`] if the job is unfinished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let has_key = !idempotency_key.is_empty();
         let repeat = if has_key { Repeat::Harmless } else { Repeat::Harmful };
@@ -184,9 +184,9 @@ impl Client {
         .await
     }
 
-    /// Does the same to many jobs, as far as one call comes. The answer says where to go on: call
-    /// again with its `next`, until that is empty. A call that has a `next` or an `idempotency_key`
-    /// may be repeated, and so it is until a replica answers; of the others that retry it is not known.
+    /// Cancels, deletes or retries one batch of the matching jobs. Call it again with the response's `next`
+    /// until that is empty. The call is retried until a replica responds, except for a `retry` operation that
+    /// has neither `next` nor an `idempotency_key`.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -197,7 +197,7 @@ impl Client {
     /// bulk.filter = Some(filter);
     /// loop {
     ///     let done = client.bulk_jobs(bulk.clone()).await?;
-    ///     println!("{} of {} are run again", done.changed, done.matched);
+    ///     println!("retried {} of {}", done.changed, done.matched);
     ///     if done.next.is_empty() {
     ///         break;
     ///     }
@@ -218,7 +218,7 @@ impl Client {
             .await
     }
 
-    /// Cancels a job: a waiting one at once, of a running one its worker is told.
+    /// Cancels a job. A waiting job is canceled immediately, and a running job is stopped by its worker.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -228,7 +228,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::Conflict`] if the job is over; [`Code::NoSuchJob`] if there is none.
+    /// [`Code::Conflict`] if the job has finished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
         let canceled = self
             .change(Repeat::Harmless, |channel| async {
@@ -236,14 +236,14 @@ impl Client {
             })
             .await;
         let Err(error) = canceled else { return Ok(()) };
-        // That it is over already may be the doing of an attempt whose answer was lost.
+        // An earlier attempt whose response was lost may have canceled it.
         if is_repetition_of(&error, &Code::Conflict) && self.get_job(id).await?.status == "cancel" {
             return Ok(());
         }
         Err(error)
     }
 
-    /// Cancels a job if it is not over, and removes it with its output.
+    /// Deletes a job and its output, canceling it first if it is unfinished.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -253,7 +253,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchJob`] if there is none.
+    /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn delete_job(&self, id: &str) -> Result<(), Error> {
         let deleted = self
             .change(Repeat::Harmless, |channel| async {
@@ -261,14 +261,14 @@ impl Client {
             })
             .await;
         match deleted {
-            // Likewise: gone is what was asked for.
+            // An earlier attempt whose response was lost may have deleted it.
             Err(error) if !is_repetition_of(&error, &Code::NoSuchJob) => Err(error),
             Ok(_) | Err(_) => Ok(()),
         }
     }
 }
 
-/// Whether this is an answer of `code` to a call of which an attempt may have been carried out.
+/// Returns whether `error` has this code and follows an attempt that may have taken effect.
 fn is_repetition_of(error: &Error, code: &Code) -> bool {
     error.code() == Some(code) && matches!(error, Error::Refused { is_repetition: true, .. })
 }

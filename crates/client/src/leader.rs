@@ -1,11 +1,12 @@
-//! Which endpoint leads, as answers tell it. Any replica takes a change, so a wrong guess costs one hop.
+//! Tracks which endpoint is the leader, from response headers. Any replica accepts writes, so a wrong guess
+//! only costs one hop.
 
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
 use crate::limits;
 
-/// What was heard of the endpoints, by their places.
+/// The leader's replica ID, and what is known about each endpoint.
 #[derive(Debug)]
 pub(crate) struct Leader {
     id: Option<u64>,
@@ -23,7 +24,8 @@ impl Leader {
         Self { id: None, endpoints: vec![Heard::default(); count] }
     }
 
-    /// Where a change should begin: at the leader, or else at an endpoint that may turn out to be it.
+    /// Returns the endpoint at which a write should start: the leader, or an unidentified endpoint that may
+    /// be it.
     pub(crate) fn guess(&mut self) -> Option<usize> {
         let id = self.id?;
         let mut all = self.endpoints.iter().enumerate();
@@ -32,12 +34,12 @@ impl Leader {
         }
         let is_new = |heard: &Heard| heard.replica.is_none() && !heard.is_avoided();
         let place = self.endpoints.iter().position(is_new)?;
-        // One call finds out, so that only one waits if nobody is there.
+        // Let only one call probe the endpoint, so that only one waits if it is down.
         self.avoid(place);
         Some(place)
     }
 
-    /// Learns from the headers of an answer. Older replicas have none.
+    /// Records the replica and leader IDs from response headers. Older replicas send none.
     pub(crate) fn hear(&mut self, place: usize, headers: &MetadataMap) {
         let id = |name: &str| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
         self.id = id("stint-leader");
@@ -46,12 +48,12 @@ impl Leader {
         }
     }
 
-    /// Leaves it to the next answer to say who leads.
+    /// Forgets the leader until the next response names one.
     pub(crate) fn doubt(&mut self) {
         self.id = None;
     }
 
-    /// Leaves an endpoint alone for a while: the others may reach a leader that this client does not.
+    /// Avoids an endpoint for a while. The other replicas may reach a leader that this client cannot.
     pub(crate) fn avoid(&mut self, place: usize) {
         if let Some(heard) = self.endpoints.get_mut(place) {
             heard.avoided_since = Some(Instant::now());

@@ -1,5 +1,5 @@
-//! An older replica passes over fields that it does not know. Where it would then do something else than was
-//! asked for, the client makes sure that there is none.
+//! Feature level checks. An older replica ignores unknown fields, so if that would change the meaning of a
+//! call, the client first checks that the cluster has no such replica.
 
 use std::sync::atomic::Ordering;
 
@@ -8,20 +8,21 @@ use stint_proto::v0;
 use crate::client::Client;
 use crate::error::{Code, Error};
 
-/// The feature level at which crons have names.
+/// The feature level that added named crons.
 pub(crate) const NAMES: u32 = 3;
 
-/// The one at which there are labels, `where` and `everywhere`.
+/// The feature level that added labels, `where` and `everywhere`.
 pub(crate) const PLACEMENT: u32 = 5;
 
 impl Client {
-    /// Refuses unless all replicas know this level. Once the cluster has it, nobody is asked again.
+    /// Fails unless all replicas support this feature level. Once the cluster has reached it, the result is
+    /// cached.
     pub(crate) async fn needs_level(&self, level: u32, what: &str) -> Result<(), Error> {
         if self.level().load(Ordering::Relaxed) >= level {
             return Ok(());
         }
         let status = match Box::pin(self.cluster_status()).await {
-            // The token of a run may not ask.
+            // A job's token may not read the cluster status.
             Err(Error::Refused { code: Code::NotAuthorized, .. }) => return Ok(()),
             status => status?,
         };
@@ -33,7 +34,8 @@ impl Client {
         Err(Error::Refused {
             code: Code::NoLeader,
             message: format!(
-                "{what} need feature level {level}, and the cluster has {has}: upgrade all of its replicas first"
+                "{what} need feature level {level}, but the cluster has {has}: upgrade all of \
+                 its replicas first"
             ),
             endpoint: status.replica,
             is_repetition: false,
@@ -61,8 +63,8 @@ mod tests {
             is_known(NAMES, &status)
         };
         assert!(!all_know(2, &[Some(3), Some(2), Some(3)]));
-        assert!(!all_know(2, &[Some(3), None]), "nobody knows what it runs");
+        assert!(!all_know(2, &[Some(3), None]), "one replica's version is unknown");
         assert!(all_know(2, &[Some(3), Some(4)]), "the level is about to rise");
-        assert!(all_know(3, &[Some(3), None]), "no older one is let in any more");
+        assert!(all_know(3, &[Some(3), None]), "older replicas can no longer join");
     }
 }

@@ -1,4 +1,4 @@
-//! The output of a job, line by line, from whichever replica answers.
+//! Streams a job's output, failing over between replicas.
 
 use std::collections::VecDeque;
 
@@ -14,20 +14,20 @@ use crate::reason::Reason;
 use crate::retry::{Attempt, Search};
 use crate::wait::is_over;
 
-/// Which lines of a job's output are asked for; by default all that there are.
+/// Selects lines of a job's output. The default is all lines written so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LogRange {
-    /// Go on with what the job prints until it is over.
+    /// Whether to keep streaming until the job finishes.
     pub follow: bool,
-    /// From the line of this number on, counted from 0.
+    /// The first line, counting from 0.
     pub offset: u64,
-    /// At most so many; 0 is all.
+    /// The maximum number of lines. 0 means all.
     pub limit: u64,
 }
 
 impl Client {
-    /// The output of a job. If the replica fails in between, another one goes on with the next
-    /// line: each line comes once, in the order of the numbers.
+    /// Streams a job's output. If the replica fails, the stream resumes on another one, so each line arrives
+    /// once and in order.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -55,38 +55,37 @@ impl Client {
     }
 }
 
-/// The lines of a job's output, as they come.
+/// A stream of a job's output lines.
 #[derive(Debug)]
 pub struct Logs {
     client: Client,
     id: String,
-    /// What is still to come.
+    /// The lines that have not been received yet.
     range: LogRange,
     state: State,
     ready: VecDeque<v0::LogLine>,
     search: Search,
-    /// Since when the stream is open.
+    /// When the current stream was opened.
     opened_at: Option<Instant>,
-    /// Whether a line has come since the stream was opened last.
+    /// Whether the current stream has delivered a line.
     has_progressed: bool,
 }
 
 #[derive(Debug)]
 enum State {
-    /// To be opened, at first or again.
+    /// The stream needs to be opened or reopened.
     Closed,
     Open(Box<Streaming<v0::GetJobLogsResponse>>),
-    /// All lines have come.
+    /// All lines have been received.
     Ended,
 }
 
 impl Logs {
-    /// The next line; `None` after the last one. Waiting can be given up and taken up again
-    /// without losing a line.
+    /// Returns the next line, or `None` after the last one. This is cancellation safe.
     ///
     /// # Errors
-    /// [`Code::NoSuchJob`] if there is no such job; [`Error::Unreachable`] if no replica has sent
-    /// anything for as long as the client's deadline.
+    /// [`Code::NoSuchJob`] if the job does not exist, and [`Error::Unreachable`] if no replica sends anything
+    /// within the client's deadline.
     pub async fn next(&mut self) -> Result<Option<v0::LogLine>, Error> {
         loop {
             if let Some(line) = self.ready.pop_front() {
@@ -109,7 +108,7 @@ impl Logs {
         }
     }
 
-    /// The lines as a [`Stream`], which ends after the first error.
+    /// Converts this into a [`Stream`], which ends after the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<v0::LogLine, Error>> + Send {
         futures_util::stream::try_unfold(self, |mut logs| async {
             let line = logs.next().await?;
@@ -136,7 +135,7 @@ impl Logs {
         }
     }
 
-    /// Takes in what the stream gave: lines, its end, or its failure.
+    /// Handles one result from the stream: lines, its end, or an error.
     async fn take(
         &mut self,
         received: Result<Option<v0::GetJobLogsResponse>, Status>,
@@ -157,7 +156,7 @@ impl Logs {
         }
     }
 
-    /// Keeps a line that has not come before, and moves the range past it.
+    /// Buffers a line unless it is a duplicate, and advances the range.
     fn take_line(&mut self, line: v0::LogLine) {
         if line.line_num < self.range.offset || matches!(self.state, State::Ended) {
             return;
@@ -173,38 +172,36 @@ impl Logs {
         }
     }
 
-    /// A followed stream has ended. If the job is not over, its replica has stopped, and another
-    /// one goes on.
+    /// Handles the end of a followed stream. If the job is unfinished, the replica has stopped, so fail over.
     async fn close_if_over(&mut self) -> Result<(), Error> {
         let Some(job) = self.job().await? else {
             self.state = State::Ended;
             return Ok(());
         };
-        // Lines that nobody can give are not asked for again and again.
+        // Do not keep retrying for lines that no replica has.
         let is_complete = job.line_count <= self.range.offset || !self.has_progressed;
         if is_over(&job) && is_complete {
             self.state = State::Ended;
             return Ok(());
         }
-        let reason = Reason::passing("the output ended before the job");
+        let reason = Reason::passing("the output stream ended before the job finished");
         self.give_up(Attempt::NotCarriedOut(reason)).await
     }
 
-    /// A followed stream is silent. If there is something that it does not say, another one goes
-    /// on.
+    /// Handles a silent followed stream by failing over if the job has more lines or has finished.
     async fn close_if_behind(&mut self) -> Result<(), Error> {
         let is_behind = match self.job().await? {
             Some(job) => is_over(&job) || job.line_count > self.range.offset,
             None => true,
         };
         if is_behind {
-            let reason = Reason::passing("it is behind the other replicas");
+            let reason = Reason::passing("the replica is lagging behind");
             self.give_up(Attempt::NotCarriedOut(reason)).await?;
         }
         Ok(())
     }
 
-    /// The job, if there still is one.
+    /// Returns the job, or `None` if it no longer exists.
     async fn job(&self) -> Result<Option<v0::Job>, Error> {
         match self.client.get_job(&self.id).await {
             Ok(job) => Ok(Some(job)),
@@ -213,11 +210,11 @@ impl Logs {
         }
     }
 
-    /// Closes the stream, to be opened again on the next replica, unless the failure is an answer.
+    /// Closes the stream so that it reopens on the next replica. A refusal is returned instead.
     async fn give_up(&mut self, failure: Attempt) -> Result<(), Error> {
         self.state = State::Closed;
-        // A stream that did its work for a while, and not one that fails whenever it is opened,
-        // gives the search its whole time back.
+        // Reset the deadline only if the stream worked for a while, so that one that always fails is not
+        // retried forever.
         let opened_at = self.opened_at.take();
         let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::PAUSE_MAX);
         if has_lasted || opened_at.is_some() && self.has_progressed {

@@ -1,4 +1,4 @@
-//! The calls on queues of actions.
+//! Queue calls.
 
 use stint_proto::v0;
 
@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// The queues of all actions that the cluster knows.
+    /// Lists the queues of all known actions.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -35,8 +35,8 @@ impl Client {
         }
     }
 
-    /// Has no job of an action claimed for now; those that run go on. Those who wonder are told the
-    /// reason, which may be empty.
+    /// Stops workers from claiming an action's jobs. Running jobs continue. The reason is shown to other
+    /// users and may be empty.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -55,7 +55,7 @@ impl Client {
         .await
     }
 
-    /// Has the jobs of an action claimed again.
+    /// Lets workers claim an action's jobs again.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {

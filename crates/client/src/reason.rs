@@ -1,4 +1,4 @@
-//! Why an attempt gave no result: in words, and how much they tell.
+//! Describes why an attempt failed, and ranks how informative that is.
 
 use std::error::Error;
 use std::io::{self, ErrorKind};
@@ -7,48 +7,48 @@ use std::time::Duration;
 
 use tonic::{ConnectError, Status};
 
-/// What a port that takes no plain text is said to answer.
-pub(crate) const TLS_ONLY: &str = "it speaks TLS only: use https:// and give the CA certificate \
-                                   (--ca FILE, STINT_CA or Builder::ca_certificate)";
+/// The message for a TLS port that rejected a plain-text connection.
+pub(crate) const TLS_ONLY: &str = "the server only accepts TLS: use https:// and give the CA \
+     certificate (--ca FILE, STINT_CA or Builder::ca_certificate)";
 
-/// Why an attempt gave no result.
+/// Why an attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reason {
     pub(crate) text: String,
     pub(crate) weight: Weight,
 }
 
-/// How much a reason tells whoever has to do something about it: the more, the greater.
+/// The kinds of failure, from least to most informative.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Weight {
-    /// Nothing came in time, and that is all.
+    /// The attempt timed out.
     Silence,
-    /// Nobody listens there.
+    /// The connection was refused, or the host name is unknown.
     Absence,
-    /// What may be otherwise in a moment.
+    /// A failure that may go away by itself.
     Passing,
-    /// What stays as it is until somebody changes it.
+    /// A failure that persists until the configuration is fixed.
     Lasting,
 }
 
 impl Reason {
-    /// What is over in a moment, perhaps.
+    /// Creates a reason that may go away by itself.
     pub(crate) fn passing(text: impl Into<String>) -> Self {
         Self { text: text.into(), weight: Weight::Passing }
     }
 
-    /// What somebody has to change.
+    /// Creates a reason that needs a configuration change.
     pub(crate) fn lasting(text: impl Into<String>) -> Self {
         Self { text: text.into(), weight: Weight::Lasting }
     }
 
-    /// The replica said nothing for too long.
+    /// Creates the reason for a timeout.
     pub(crate) fn silence(waited: Duration) -> Self {
         let text = format!("no answer within {:.1} s", waited.as_secs_f32());
         Self { text, weight: Weight::Silence }
     }
 
-    /// The message with its innermost cause, which is where the operating system speaks.
+    /// Combines a status message with its innermost cause, which is usually the operating system's error.
     pub(crate) fn of(status: &Status) -> Self {
         let mut text = status.message().to_owned();
         if let Some(innermost) = causes(status).last().map(ToString::to_string)
@@ -59,7 +59,8 @@ impl Reason {
         if text.is_empty() {
             status.code().description().clone_into(&mut text);
         }
-        // What a replica says of others may have the same words.
+        // Only give advice for connection errors: a replica's message about its peers can contain the same
+        // words.
         let is_connected = !causes(status).any(<dyn Error>::is::<ConnectError>);
         match advice(&text).filter(|_| !is_connected) {
             Some(advice) => Self::lasting(format!("{text}; {advice}")),
@@ -68,14 +69,14 @@ impl Reason {
     }
 }
 
-/// What has caused a status, from the outermost to the innermost.
+/// Returns the causes of a status, from outermost to innermost.
 pub(crate) fn causes(status: &Status) -> impl Iterator<Item = &(dyn Error + 'static)> {
     successors(status.source(), |&error| error.source())
 }
 
 fn weight(status: &Status, text: &str) -> Weight {
     let kind = causes(status).filter_map(|error| error.downcast_ref()).map(io::Error::kind).last();
-    // The resolver has no kind of its own; that it cannot be asked now is something else.
+    // Resolver errors have no `ErrorKind`. A temporary DNS failure does not mean that the host is unknown.
     let is_nowhere =
         text.contains("failed to lookup address") && !text.contains("Temporary failure");
     match kind {
@@ -87,19 +88,19 @@ fn weight(status: &Status, text: &str) -> Weight {
     }
 }
 
-/// What to do about a handshake that failed, known by the words of TLS.
+/// Returns advice for a failed TLS handshake, recognized by its error text.
 fn advice(text: &str) -> Option<&'static str> {
     let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
     if says(&["UnknownIssuer", "BadSignature"]) {
         return Some(
-            "its certificate is not signed by the CA certificate that was given (--ca FILE, \
+            "the server's certificate is not signed by the given CA certificate (--ca FILE, \
              STINT_CA or Builder::ca_certificate)",
         );
     }
     if says(&["not valid for name", "NotValidForName"]) {
-        return Some("address it by a name or number that its certificate has");
+        return Some("use a host name or IP address that is in the server's certificate");
     }
-    says(&["InvalidContentType"]).then_some("it does not speak TLS: use http://host:port")
+    says(&["InvalidContentType"]).then_some("the server does not use TLS: use http://host:port")
 }
 
 #[cfg(test)]

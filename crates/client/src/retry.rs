@@ -1,7 +1,7 @@
-//! What may be asked twice: the only place that decides it.
+//! The retry policy. This is the only place that decides whether a call may be sent again.
 //!
-//! A failed attempt is one of three: the replica has answered; it certainly has not carried the
-//! call out; or nobody knows. Only the last needs care.
+//! An attempt fails in one of three ways: the replica refused the call, the call certainly had no effect, or
+//! the outcome is unknown. Only the last needs care.
 
 use std::error;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
@@ -17,23 +17,23 @@ use crate::error::{Code, Error, Failure};
 use crate::limits;
 use crate::reason::{Reason, TLS_ONLY, Weight, causes};
 
-/// What a repetition of a call could do.
+/// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repeat {
-    /// Nothing that the first one would not have done.
+    /// Repeating it has no additional effect.
     Harmless,
-    /// The same once more: it is repeated only if it has certainly not been carried out.
+    /// Repeating it could apply it twice, so it is only retried if it certainly had no effect.
     Harmful,
 }
 
-/// Why an attempt gave no result.
+/// How an attempt failed.
 #[derive(Debug)]
 pub(crate) enum Attempt {
-    /// The replica said no, under this code.
+    /// The replica refused the call with this code and message.
     Answered(Code, String),
-    /// It was not sent, or the replica says that nothing was done.
+    /// The request was not sent, or the replica reported that it had no effect.
     NotCarriedOut(Reason),
-    /// It was sent, and nobody knows.
+    /// The request was sent and its outcome is unknown.
     Unknown(Reason),
 }
 
@@ -48,7 +48,7 @@ impl Attempt {
             return Self::NotCarriedOut(Reason::lasting(TLS_ONLY));
         }
         if info_is_missing && !was_sent(status) {
-            // Such as what still waited for a connection that a replica which stops has closed.
+            // For example, the request was still queued when a stopping replica closed the connection.
             return Self::NotCarriedOut(Reason::of(status));
         }
         if code == Some(Code::NoLeader) || grpc == Grpc::Unavailable {
@@ -60,8 +60,8 @@ impl Attempt {
                 Self::Unknown(reason)
             };
         }
-        // A deadline that passed somewhere on the way, or a stream that was reset; and without our
-        // details, the transport, or something in between.
+        // The outcome is unknown after an expired deadline or a reset stream, and after a transport or proxy
+        // error, which lacks stint's error details.
         let is_unclear = matches!(grpc, Grpc::DeadlineExceeded | Grpc::Cancelled | Grpc::Aborted);
         match code {
             Some(code) if !is_unclear => Self::Answered(code, status.message().to_owned()),
@@ -72,30 +72,30 @@ impl Attempt {
         }
     }
 
-    /// The replica said nothing for too long.
+    /// Returns the failure for a timeout.
     pub(crate) fn silence(waited: Duration) -> Self {
         Self::Unknown(Reason::silence(waited))
     }
 }
 
-/// Whether the replica itself does not know if the call was carried out.
+/// Returns whether the replica reported that it does not know the outcome.
 fn says_unknown(info: &ErrorInfo) -> bool {
     info.metadata.get("outcome").is_some_and(|outcome| outcome == "unknown")
 }
 
-/// Whether HTTP/2 itself speaks, and not a server: that is how a port that speaks TLS refuses plain
-/// text, before it looks at any request.
+/// Returns whether the status comes from the HTTP/2 layer instead of a server. That is how a TLS port rejects
+/// plain text, before it reads any request.
 fn is_of_hyper(status: &Status) -> bool {
     causes(status).any(<dyn error::Error>::is::<hyper::Error>)
 }
 
-/// Whether a code without our details comes from the transport rather than from a server.
+/// Returns whether a code without stint's error details comes from the transport instead of a server.
 fn is_of_the_transport(grpc: Grpc) -> bool {
     matches!(grpc, Grpc::Unknown | Grpc::Internal | Grpc::DataLoss | Grpc::Ok)
 }
 
-/// Whether the request may have been looked at. What never left is known by its cause, and so is what
-/// a replica that stops has said it did not begin with.
+/// Returns whether the replica may have processed the request. It has not after a connect error, a request
+/// canceled before sending, or a graceful GOAWAY.
 fn was_sent(status: &Status) -> bool {
     let was_dropped = |error: &hyper::Error| error.is_canceled();
     let was_ignored = |error: &h2::Error| {
@@ -108,7 +108,7 @@ fn was_sent(status: &Status) -> bool {
     })
 }
 
-/// The v0 code that comes closest to a gRPC code without details.
+/// Returns the closest v0 code for a gRPC code without details.
 fn named(code: Grpc) -> Code {
     match code {
         Grpc::InvalidArgument | Grpc::OutOfRange => Code::InvalidParameters,
@@ -128,30 +128,30 @@ fn named(code: Grpc) -> Code {
     }
 }
 
-/// How long one call looks for a replica that answers.
+/// How long one call keeps trying replicas.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Patience {
     pub(crate) deadline: Duration,
-    /// The same while nobody listens anywhere, and nobody ever has.
+    /// The shorter limit that applies if all endpoints refuse connections and none has ever responded.
     pub(crate) absence: Duration,
 }
 
-/// The search of one call for a replica that answers: whose turn it is, and how long still.
+/// The failover state of one call: the current endpoint, the backoff and the remaining time.
 #[derive(Debug)]
 pub(crate) struct Search {
     number: usize,
-    /// Whether it asks there because that may be the leader. Reads do not follow it.
+    /// Whether the endpoint was chosen as the likely leader. Such a choice does not redirect reads.
     is_at_leader: bool,
     began: Instant,
     patience: Patience,
     in_this_round: usize,
     pause: Duration,
-    /// Of each endpoint, by its place, the failure that tells most; of several the last.
+    /// The most informative failure of each endpoint, by index. The latest wins a tie.
     failures: Vec<Option<Reason>>,
 }
 
 impl Search {
-    /// Begins with the endpoint that answered last.
+    /// Starts at the endpoint that responded last.
     pub(crate) fn begin(endpoints: &Endpoints, patience: Patience) -> Self {
         Self {
             number: endpoints.last_good(),
@@ -164,19 +164,19 @@ impl Search {
         }
     }
 
-    /// Begins with the leader instead, as far as that is known.
+    /// Starts at the leader instead, if it is known.
     pub(crate) fn prefer_leader(&mut self, endpoints: &Endpoints) {
         if let Some(place) = endpoints.leader.lock().guess() {
             (self.number, self.is_at_leader) = (place, true);
         }
     }
 
-    /// Its answer had these headers.
+    /// Records the current endpoint's response headers.
     pub(crate) fn hear(&self, endpoints: &Endpoints, headers: &MetadataMap) {
         endpoints.leader.lock().hear(self.number % endpoints.len(), headers);
     }
 
-    /// It has given no result.
+    /// Records a failure of the current endpoint.
     pub(crate) fn has_failed(&self, endpoints: &Endpoints, reason: &Reason) {
         let mut leader = endpoints.leader.lock();
         leader.doubt();
@@ -185,7 +185,7 @@ impl Search {
         }
     }
 
-    /// Begins anew where it stands, with the whole time before it.
+    /// Resets the deadline and the backoff, staying at the current endpoint.
     pub(crate) fn renew(&mut self) {
         self.began = Instant::now();
         self.in_this_round = 0;
@@ -193,19 +193,19 @@ impl Search {
         self.failures.fill(None);
     }
 
-    /// Whose turn it is.
+    /// Returns the current endpoint.
     pub(crate) fn endpoint<'a>(&self, endpoints: &'a Endpoints) -> &'a Endpoint {
         endpoints.get(self.number)
     }
 
-    /// It has answered: others are to ask it first.
+    /// Records a response, so that later calls try this endpoint first.
     pub(crate) fn has_answered(&self, endpoints: &Endpoints) {
         if !self.is_at_leader {
             endpoints.has_answered(self.number);
         }
     }
 
-    /// How long it may take to answer, if no answer may take longer than this.
+    /// Returns the timeout for the next attempt: `longest`, capped by the remaining time.
     pub(crate) fn attempt_max(&self, longest: Duration) -> Duration {
         self.left().min(longest)
     }
@@ -214,7 +214,7 @@ impl Search {
         self.patience.deadline.saturating_sub(self.began.elapsed())
     }
 
-    /// Goes on to the next endpoint; after a whole round in vain not without a pause.
+    /// Moves to the next endpoint, backing off after each full round of failures.
     pub(crate) async fn go_on(
         &mut self,
         endpoints: &Endpoints,
@@ -224,7 +224,7 @@ impl Search {
         tracing::debug!(
             endpoint = endpoint.url,
             reason = reason.text,
-            "no answer, asking the next"
+            "attempt failed, trying the next replica"
         );
         self.has_failed(endpoints, &reason);
         self.is_at_leader = false;
@@ -253,13 +253,13 @@ impl Search {
         Ok(())
     }
 
-    /// Whether each replica has said what does not change by waiting.
+    /// Returns whether every replica has failed in a way that waiting cannot fix.
     fn is_hopeless(&self) -> bool {
         let is_lasting = |reason: &Reason| reason.weight == Weight::Lasting;
         self.failures.iter().all(|failure| failure.as_ref().is_some_and(is_lasting))
     }
 
-    /// Whether there seems to be no cluster, and that for long enough.
+    /// Returns whether the cluster appears not to exist, and has for long enough.
     fn is_nobody_there(&self, endpoints: &Endpoints) -> bool {
         let is_absent = |reason: &Reason| reason.weight == Weight::Absence;
         !endpoints.are_known()
@@ -279,8 +279,8 @@ impl Search {
     }
 }
 
-/// Between half of `longest` and all of it, so that clients that failed together do not come back
-/// together. The standard library's hash keys are random, which is random enough here.
+/// Returns a random duration from half of `longest` to all of it, so that clients that failed together do not
+/// retry together. The standard library's random hash keys are random enough for this.
 pub(crate) fn jittered(longest: Duration) -> Duration {
     let drawn = RandomState::new().build_hasher().finish() % 512;
     let share = u32::try_from(512 + drawn).unwrap_or(512);
@@ -345,7 +345,7 @@ mod tests {
         search.go_on(&endpoints, absent()).await.unwrap();
         assert!(search.go_on(&endpoints, absent()).await.is_err());
 
-        // One that has answered comes back.
+        // An endpoint that has responded before is expected to come back.
         endpoints.has_answered(0);
         let mut search = Search::begin(&endpoints, patience);
         for _ in 0..3 {
@@ -359,14 +359,11 @@ mod tests {
         let patience = Patience { deadline: Duration::from_mins(1), absence: Duration::MAX };
         let mut search = Search::begin(&endpoints, patience);
         let silence = || Reason::silence(Duration::ZERO);
-        for reason in [Reason::lasting("it speaks TLS only"), silence(), silence()] {
+        for reason in [Reason::lasting("TLS only"), silence(), silence()] {
             search.go_on(&endpoints, reason).await.unwrap();
         }
         let error = search.go_on(&endpoints, Reason::lasting("another name")).await.unwrap_err();
         let text = error.to_string();
-        assert!(
-            text.ends_with("http://a:1: it speaks TLS only; http://b:2: another name"),
-            "{text}"
-        );
+        assert!(text.ends_with("http://a:1: TLS only; http://b:2: another name"), "{text}");
     }
 }

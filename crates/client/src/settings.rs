@@ -1,4 +1,4 @@
-//! The settings calls.
+//! Settings calls.
 
 use stint_proto::v0;
 
@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// The settings of the cluster.
+    /// Returns the cluster settings.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -23,7 +23,7 @@ impl Client {
         .await
     }
 
-    /// Changes the settings that are there, and gives all as they are then.
+    /// Changes the settings that are present in the request, and returns all settings.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -37,7 +37,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidParameters`](crate::Code::InvalidParameters) names the setting.
+    /// [`InvalidParameters`](crate::Code::InvalidParameters) if a value is invalid. The message names the
+    /// setting.
     pub async fn change_settings(
         &self,
         change: v0::ChangeSettingsRequest,

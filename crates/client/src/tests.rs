@@ -1,4 +1,4 @@
-//! The client against replicas that fail in every way that it knows.
+//! Tests of failover and retries against fake replicas.
 
 mod configuration;
 mod fake;
@@ -15,7 +15,7 @@ use tonic::{Code as Grpc, Status};
 use crate::{Client, Code, Error, LogRange};
 use fake::{Answer, Call, Fake, Nobody, job, lines, no};
 
-/// Longer than any of these tests takes, shorter than anybody waits.
+/// A deadline that no passing test reaches.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 fn client(addresses: &[SocketAddr]) -> Client {
@@ -181,7 +181,7 @@ async fn canceling_again_after_a_lost_answer_is_no_conflict() {
     for (status, expected) in [("cancel", None), ("done", Some(Code::Conflict))] {
         let fake = Fake::start(move |call| match (call.method, call.number) {
             ("cancel", 0) => Answer::No(Status::unavailable("the connection was reset")),
-            ("cancel", _) => no(Grpc::FailedPrecondition, "CONFLICT", "job a is over"),
+            ("cancel", _) => no(Grpc::FailedPrecondition, "CONFLICT", "job a has finished"),
             _ => job(status),
         });
         let outcome = client(&[fake.address]).cancel_job("a").await;
@@ -209,7 +209,7 @@ async fn deleting_again_after_a_lost_answer_is_done() {
     });
     client(&[fake.address]).delete_job("a").await.unwrap();
     let error = client(&[fake.address]).delete_job("a").await.unwrap_err();
-    assert_eq!(error.code(), Some(&Code::NoSuchJob), "the first answer counts");
+    assert_eq!(error.code(), Some(&Code::NoSuchJob), "without a retry, the error is returned");
 }
 
 #[tokio::test]
@@ -221,7 +221,7 @@ async fn lines_go_on_at_the_next_replica_and_come_once() {
         _ => job("running"),
     };
     let first = Fake::start(dies);
-    // The second one also sends again what was sent before.
+    // The second replica also resends lines that were already delivered.
     let second = Fake::start(|call| match call.method {
         "logs" => Answer::Lines(vec![lines(call.logs.offset.saturating_sub(2)..9)]),
         _ => job("done"),
@@ -330,7 +330,7 @@ async fn waiting_ends_with_its_timeout() {
     let error = client(&[fake.address]).wait_job("a", timeout).await.unwrap_err();
     let Error::StillWaiting { status, .. } = &error else { panic!("{error:?}") };
     assert_eq!(status, "running");
-    assert!(fake.calls("get") < 15, "{} looks", fake.calls("get"));
+    assert!(fake.calls("get") < 15, "{} polls", fake.calls("get"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The token calls.
+//! Token calls.
 
 use stint_proto::v0;
 
@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// All tokens, expired ones too, without their secrets.
+    /// Lists all tokens, including expired ones, without their secrets.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -26,7 +26,7 @@ impl Client {
         Ok(list.tokens)
     }
 
-    /// The authenticated caller, and what that user may do.
+    /// Returns the user and role of the client's token.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -42,7 +42,7 @@ impl Client {
         .await
     }
 
-    /// Gives somebody a token. The answer has its secret, which is told this once.
+    /// Creates a token. The response contains its secret, which cannot be retrieved later.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -65,7 +65,7 @@ impl Client {
         .await
     }
 
-    /// Makes a token worthless.
+    /// Revokes a token.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client, id: &str) -> Result<(), stint_client::Error> {
@@ -75,8 +75,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchToken`](crate::Code::NoSuchToken) if there is none, [`Conflict`](crate::Code::Conflict)
-    /// if nobody could manage tokens without it.
+    /// [`NoSuchToken`](crate::Code::NoSuchToken) if the token does not exist, and
+    /// [`Conflict`](crate::Code::Conflict) if no token that can manage tokens would remain.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
         self.change(Repeat::Harmful, |line| async {
             client::tokens(line).revoke_token(v0::RevokeTokenRequest { id: id.to_owned() }).await

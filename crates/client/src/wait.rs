@@ -1,4 +1,4 @@
-//! Waiting for a job to be over.
+//! Waits for jobs to finish.
 
 use std::time::Duration;
 
@@ -9,10 +9,9 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::limits;
 
-/// Whether nothing will change this job any more, unless it is deleted.
+/// Returns whether the job has finished, so that only deletion can still change it.
 ///
-/// A job that lost its worker is over if it may not run a second time; one that may says why it
-/// waits.
+/// A job that lost its worker is finished if it may not run again. Otherwise it has a wait reason.
 pub fn is_over(job: &v0::Job) -> bool {
     if job.children_left.is_some_and(|left| left > 0) {
         return false;
@@ -25,8 +24,8 @@ pub fn is_over(job: &v0::Job) -> bool {
 }
 
 impl Client {
-    /// Waits until a job is over, and returns it. How it ended is its `status`; one that ended as
-    /// `error` with retries left has been followed by another job, which is not waited for.
+    /// Waits for a job to finish and returns it; its `status` gives the outcome. If it failed with retries
+    /// left, the retry is a separate job, which is not waited for.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -40,16 +39,17 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::StillWaiting`] if it is not over after `timeout`; [`Error::Unreachable`] if no
-    /// replica answered for as long as the client's deadline.
+    /// [`Error::StillWaiting`] if the job is unfinished after `timeout`, and [`Error::Unreachable`] if no
+    /// replica responds within the client's deadline.
     pub async fn wait_job(&self, id: &str, timeout: Option<Duration>) -> Result<v0::Job, Error> {
         self.wait_job_with(id, timeout, |_| {}).await
     }
 
-    /// Waits until all jobs that the process of a job has submitted are over, and returns the job,
-    /// whose `children_failed` says how many of them have ended other than `done`. For the process
-    /// itself, which keeps what it holds of its worker meanwhile: where the children need that,
-    /// have it end instead, and the cluster waits for them.
+    /// Waits for all children of a job to finish, and returns the job. Its `children_failed` counts the
+    /// children that did not end as `done`.
+    ///
+    /// This is meant for the job's own process, which keeps its worker capacity while it waits. If the
+    /// children need that capacity, exit instead and let the cluster wait for them.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -61,7 +61,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Error::StillWaiting`] if they are not after `timeout`.
+    /// [`Error::StillWaiting`] if a child is unfinished after `timeout`.
     pub async fn wait_children(
         &self,
         id: &str,
@@ -86,8 +86,8 @@ impl Client {
         }
     }
 
-    /// Like [`Self::wait_job`], and tells `seen` of the job at first and after each change of
-    /// its status, attempt, worker or reason to wait.
+    /// Like [`Self::wait_job`], but calls `seen` with the job initially and after each change of its status,
+    /// attempt, worker or wait reason.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -118,7 +118,7 @@ impl Client {
                     }
                     before = Some(job);
                 }
-                // It was there, and there is time: an outage is waited out.
+                // The job has been seen and there is a timeout, so wait out the outage.
                 Some(Err(Error::Unreachable { .. })) if before.is_some() && deadline.is_some() => {}
                 Some(Err(error)) => return Err(error),
                 None => {
@@ -139,7 +139,7 @@ fn still_waiting(id: &str, status: &str, began: Instant) -> Error {
     Error::StillWaiting { id, status, waited: began.elapsed() }
 }
 
-/// The result, unless the deadline is earlier.
+/// Awaits `result`, or returns `None` if the deadline comes first.
 async fn within<T>(deadline: Option<Instant>, result: impl Future<Output = T>) -> Option<T> {
     match deadline {
         Some(deadline) => tokio::time::timeout_at(deadline, result).await.ok(),
@@ -147,13 +147,13 @@ async fn within<T>(deadline: Option<Instant>, result: impl Future<Output = T>) -
     }
 }
 
-/// Whether the job has lost its worker. What it waits for is read a moment after its status: that
-/// it waits for nothing, and so is over, is believed when it was seen twice.
+/// Returns whether the job has lost its worker. The replica reads the wait reason just after the status, so
+/// such a job only counts as finished when it is seen twice without one.
 fn is_lost(job: &v0::Job) -> bool {
     matches!(job.status.as_str(), "worker_dead" | "worker_shutdown")
 }
 
-/// Whether the job got anywhere. More output is no change.
+/// Returns whether the job has made progress. New output does not count.
 fn has_changed(before: &v0::Job, job: &v0::Job) -> bool {
     before.status != job.status
         || before.attempt != job.attempt

@@ -1,4 +1,4 @@
-//! What happens in the cluster, from whichever replica answers.
+//! Streams cluster events, failing over between replicas.
 
 use futures_util::Stream;
 use stint_proto::v0;
@@ -11,18 +11,18 @@ use crate::limits;
 use crate::reason::Reason;
 use crate::retry::{Attempt, Search};
 
-/// What is to be watched; by default all that happens from now on.
+/// Selects the events to watch. The default is all events from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct WatchRange {
-    /// From the entry of this index of the log on, which may be in the future.
+    /// The log index to start at, which may be in the future.
     pub from: Option<u64>,
-    /// Of these only: `jobs`, `workers`, `crons`. None is all.
+    /// The kinds of events to include: `jobs`, `workers`, `crons`. Empty means all.
     pub kinds: Vec<String>,
 }
 
 impl Client {
-    /// What happens in the cluster. If the replica fails in between, another one goes on: each
-    /// event comes once, in the order of the log. Bookmarks, which say how far that is, come too.
+    /// Watches the cluster's events. If the replica fails, the watch resumes on another one, so each event
+    /// arrives once and in log order. Bookmarks, which report progress, are included.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -33,7 +33,7 @@ impl Client {
     /// loop {
     ///     let event = watch.next().await?;
     ///     println!("{} {} {}", event.index, event.kind, event.name);
-    ///     // Whoever keeps `event.next` can go on there another time.
+    ///     // Save `event.next` to resume from here later.
     /// }
     /// # }
     /// ```
@@ -52,39 +52,39 @@ impl Client {
     }
 }
 
-/// What happens, as it happens. It has no end.
+/// An endless stream of cluster events.
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
-    /// What is still to come.
+    /// The events that have not been received yet.
     range: WatchRange,
-    /// Whether crons with a name are told of, too.
+    /// Whether to include events of named crons.
     is_all: bool,
-    /// The index and the number of the last event, of whose entry there may be more.
+    /// The index and number of the last event. Its log entry may have further events.
     seen: Option<(u64, u32)>,
     stream: Option<Box<Streaming<v0::WatchResponse>>>,
     search: Search,
-    /// Since when the stream is open.
+    /// When the current stream was opened.
     opened_at: Option<Instant>,
-    /// Whether a message has come since the stream was opened last.
+    /// Whether the current stream has delivered a message.
     has_progressed: bool,
-    /// Replicas that do not have what comes next, and what each said.
+    /// The replicas that no longer have the next event, with their errors.
     compacted: Vec<(String, Error)>,
 }
 
 impl Watch {
-    /// The same, and it tells of crons that have a name, too.
+    /// Also includes the events of named crons.
     #[must_use]
     pub fn with_all_crons(self) -> Self {
         Self { is_all: true, ..self }
     }
 
-    /// The next event or bookmark. Waiting can be given up and taken up again without losing one.
+    /// Returns the next event or bookmark. This is cancellation safe.
     ///
     /// # Errors
-    /// [`Code::Compacted`](crate::Code::Compacted) if what comes next is not kept any more by any
-    /// replica that answers: read the jobs and workers there are, and watch from the index that the
-    /// error says, or from now on; [`Error::Unreachable`] if no replica has answered for as long as the client's deadline.
+    /// [`Code::Compacted`](crate::Code::Compacted) if no reachable replica still has the next event. In that
+    /// case, list the current jobs and workers, then watch from the index in the error or from now.
+    /// [`Error::Unreachable`] if no replica responds within the client's deadline.
     pub async fn next(&mut self) -> Result<v0::WatchResponse, Error> {
         loop {
             let Some(stream) = &mut self.stream else {
@@ -98,7 +98,7 @@ impl Watch {
                     }
                 }
                 Ok(Ok(None)) => {
-                    let reason = Reason::passing("the replica has ended the stream");
+                    let reason = Reason::passing("the replica ended the stream");
                     self.give_up(Attempt::NotCarriedOut(reason)).await?;
                 }
                 Ok(Err(status)) => self.give_up(Attempt::of(&status)).await?,
@@ -107,12 +107,12 @@ impl Watch {
         }
     }
 
-    /// The index from which another watch would go on: all before it has come.
+    /// Returns the index from which a new watch would resume. All earlier events have been delivered.
     pub fn next_index(&self) -> Option<u64> {
         self.range.from
     }
 
-    /// The events and bookmarks as a [`Stream`], which ends after the first error.
+    /// Converts this into a [`Stream`] of events and bookmarks, which ends after the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<v0::WatchResponse, Error>> + Send {
         futures_util::stream::try_unfold(self, |mut watch| async {
             let message = watch.next().await?;
@@ -143,7 +143,7 @@ impl Watch {
         }
     }
 
-    /// Moves the range past a message, unless it has come before.
+    /// Advances the range past a message, or returns `None` for a duplicate.
     fn take(&mut self, message: v0::WatchResponse) -> Option<v0::WatchResponse> {
         let is_known = self.range.from.is_some_and(|from| message.next < from);
         let is_bookmark = message.kind == "bookmark";
@@ -160,11 +160,11 @@ impl Watch {
         Some(message)
     }
 
-    /// Closes the stream, to be opened again on the next replica, unless the failure is an answer.
+    /// Closes the stream so that it reopens on the next replica. A refusal is returned instead.
     async fn give_up(&mut self, failure: Attempt) -> Result<(), Error> {
         self.stream = None;
-        // A stream that did its work, and not one that fails whenever it is opened, gives the
-        // search its whole time back.
+        // Reset the deadline only if the stream worked for a while, so that one that always fails is not
+        // retried forever.
         let opened_at = self.opened_at.take();
         let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::PAUSE_MAX);
         if has_lasted || opened_at.is_some() && self.has_progressed {
@@ -188,8 +188,8 @@ impl Watch {
         }
     }
 
-    /// A replica that has started anew, or was sent a snapshot, has less than the others: only when
-    /// all have been asked is it true that nobody has it.
+    /// Tries the other replicas before reporting compaction. One that restarted or received a snapshot
+    /// retains fewer events than the others.
     async fn look_elsewhere(&mut self, refused: Error, reason: Reason) -> Result<(), Error> {
         let endpoint = self.search.endpoint(self.client.endpoints()).url.clone();
         self.compacted.retain(|(known, _)| *known != endpoint);
@@ -198,6 +198,6 @@ impl Watch {
         if is_left && self.search.go_on(self.client.endpoints(), reason).await.is_ok() {
             return Ok(());
         }
-        Err(self.compacted.pop().map(|(_, refused)| refused).expect("one has just said so"))
+        Err(self.compacted.pop().map(|(_, refused)| refused).expect("an error was just pushed"))
     }
 }

@@ -1,4 +1,4 @@
-//! The worker calls.
+//! Worker calls.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::level;
 use crate::retry::Repeat;
 
 impl Client {
-    /// All workers that the cluster knows, dead ones included.
+    /// Lists all workers, including dead ones.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -24,14 +24,14 @@ impl Client {
         Ok(self.workers_where(v0::ListWorkersRequest::default()).await?.workers)
     }
 
-    /// The workers that match: as many as `limit` says, or all, from as many pages as that takes.
+    /// Lists the matching workers, up to `limit` or all if it is 0, fetching as many pages as needed.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
     /// use stint_client::v0;
     ///
-    /// let which = v0::ListWorkersRequest { r#where: "gpu && zone != us".into(), ..Default::default() };
-    /// println!("{} match", client.workers_where(which).await?.workers.len());
+    /// let request = v0::ListWorkersRequest { r#where: "gpu && zone != us".into(), ..Default::default() };
+    /// println!("{} match", client.workers_where(request).await?.workers.len());
     /// # Ok(())
     /// # }
     /// ```
@@ -51,7 +51,7 @@ impl Client {
         }
     }
 
-    /// One page of such a list. Its `next` is the `after` of the one that follows.
+    /// Returns one page of matching workers. Pass its `next` as `after` to get the following page.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -65,7 +65,7 @@ impl Client {
         which: v0::ListWorkersRequest,
     ) -> Result<v0::ListWorkersResponse, Error> {
         if !which.r#where.is_empty() {
-            self.needs_level(level::PLACEMENT, "labels of workers").await?;
+            self.needs_level(level::PLACEMENT, "worker labels").await?;
         }
         let which = &which;
         self.call(Repeat::Harmless, |channel| async {
@@ -74,9 +74,10 @@ impl Client {
         .await
     }
 
-    /// Makes an invitation with which machines join as workers without a vote. It is told this once.
+    /// Creates an invitation for remote workers. Its secret cannot be retrieved later.
     ///
-    /// If an answer is lost another one is made: nobody knows the secret of the first, and it expires.
+    /// If the response is lost, a second invitation is created. The first is harmless, because its secret is
+    /// unknown and it expires.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -96,7 +97,7 @@ impl Client {
         .await
     }
 
-    /// States that the host of a dead worker is off, so that its jobs need not wait for their
+    /// Confirms that the host of a dead worker is off, so that its jobs need not wait for their
     /// `disconnect_timeout`. If the host is in fact running, these jobs can run twice at the same time.
     ///
     /// ```no_run
@@ -107,7 +108,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchWorker`] if there is none; [`Code::Conflict`] if its lease has not expired.
+    /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if its lease has not
+    /// expired.
     pub async fn confirm_worker_off(&self, id: &str) -> Result<(), Error> {
         let ask = |channel| async {
             let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
@@ -116,7 +118,7 @@ impl Client {
         self.change(Repeat::Harmful, ask).await.map(drop)
     }
 
-    /// Shuts out a worker without a vote, for good.
+    /// Permanently revokes a remote worker.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -126,7 +128,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NoSuchWorker`] if there is none; [`Code::Conflict`] if it is the worker of a replica.
+    /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if it belongs to a
+    /// replica.
     pub async fn revoke_worker(&self, id: &str) -> Result<(), Error> {
         let ask = |channel| async {
             client::workers(channel)
@@ -134,7 +137,7 @@ impl Client {
                 .await
         };
         match self.change(Repeat::Harmless, ask).await {
-            // That it is gone may be the doing of an attempt whose answer was lost.
+            // An earlier attempt whose response was lost may have removed it.
             Ok(_) | Err(Error::Refused { code: Code::NoSuchWorker, is_repetition: true, .. }) => {
                 Ok(())
             }
@@ -142,7 +145,7 @@ impl Client {
         }
     }
 
-    /// Sets what a worker has, in place of what its configuration says.
+    /// Sets a worker's capacity, overriding its configuration.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -152,7 +155,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if there is none.
+    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn set_worker_capacity(
         &self,
         id: &str,
@@ -168,8 +171,8 @@ impl Client {
         Ok(())
     }
 
-    /// Has a worker take no more jobs, also when it has started anew. What it runs goes on to its
-    /// end, or is stopped after `limit`, a duration as Go writes it; empty is never.
+    /// Stops giving jobs to a worker, even after it restarts. Running jobs continue until they finish or
+    /// `limit` expires. `limit` is a Go-style duration such as `10m`; empty means no limit.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -179,7 +182,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if there is none.
+    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn drain_worker(&self, id: &str, limit: &str) -> Result<(), Error> {
         self.change(Repeat::Harmless, |channel| async {
             let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
@@ -189,7 +192,7 @@ impl Client {
         Ok(())
     }
 
-    /// Has a worker take jobs again.
+    /// Lets a drained worker take jobs again.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -199,7 +202,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if there is none.
+    /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn resume_worker(&self, id: &str) -> Result<(), Error> {
         self.change(Repeat::Harmless, |channel| async {
             let request = v0::ResumeWorkerRequest { id: id.to_owned() };

@@ -1,22 +1,22 @@
-//! The output of a job as the job has written it.
+//! Decodes output lines back into the bytes that the job wrote.
 //!
-//! Lines are texts, and processes write bytes. So replicas write a byte that is not UTF-8 as `\xNN`, from
-//! `\x80` on, end a piece of a line that goes on in `\x..`, and write a backslash that would begin one of
-//! these as `\x5c`.
+//! API lines are text, but processes write bytes. Replicas therefore escape an invalid UTF-8 byte as `\xNN`
+//! (from `\x80` up), end a partial line with `\x..`, and escape a backslash that would look like one of these
+//! as `\x5c`.
 
 use stint_proto::v0::LogLine;
 
-/// What a job has written of a line.
+/// The original bytes of an output line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Written {
     /// The bytes, without a line feed.
     pub bytes: Vec<u8>,
-    /// Whether the line ends here. If not, it goes on in the next line of its source.
+    /// Whether the line ends here. If not, it continues in the next line from the same source.
     pub is_ended: bool,
 }
 
 impl Written {
-    /// What the job has written of this line.
+    /// Decodes a line.
     ///
     /// ```
     /// use stint_client::{Written, v0::LogLine};
@@ -25,7 +25,7 @@ impl Written {
     /// assert_eq!(Written::of(&line).bytes, br"bin\x86");
     /// ```
     pub fn of(line: &LogLine) -> Self {
-        // What stint says itself is text.
+        // Lines from stint itself are not escaped.
         if line.source == "stint" {
             return Self { bytes: line.data.clone().into_bytes(), is_ended: true };
         }
@@ -45,7 +45,7 @@ impl Written {
     }
 }
 
-/// The byte that is written in four characters here, if one is.
+/// Decodes the four-character escape at the start of `text`, if there is one.
 fn escaped(text: &[u8]) -> Option<u8> {
     let digits = text.strip_prefix(br"\x")?.get(..2)?;
     let is_digit = |digit: &u8| digit.is_ascii_digit() || (b'a'..=b'f').contains(digit);

@@ -113,7 +113,7 @@ pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error>
     shown_to(layers, if with_secrets { Reader::Program } else { Reader::Operator })
 }
 
-/// Like [`show`], but redacted further for debug bundles.
+/// Like [`show()`], but redacted further for debug bundles.
 pub(crate) fn told(layers: &Layers) -> Result<String, Error> {
     shown_to(layers, Reader::Helper)
 }

@@ -1,7 +1,6 @@
-//! The state of the picture: what is known, where somebody looks, and what keys do to that.
+//! The application state: cluster data, navigation and dialogs.
 //!
-//! It touches neither network nor terminal. What it wants to be found out is [`App::wanted`], what it
-//! wants to be done is [`App::orders`].
+//! It does no I/O. [`App::wanted`] says what to fetch, and [`App::orders`] which operations to run.
 
 mod keys;
 #[cfg(test)]
@@ -22,7 +21,7 @@ use crate::output::Output;
 use crate::picture::{News, Picture};
 use crate::screen;
 
-/// One of the lists.
+/// A top-level list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tab {
     Jobs,
@@ -51,17 +50,17 @@ impl Tab {
     }
 }
 
-/// What stands before the rest and takes the keys.
+/// A modal element that receives all keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Dialog {
     Help,
-    /// It is asked whether this is meant.
+    /// Asks the user to confirm an operation.
     Confirm(Deed),
-    /// What is typed after `/`.
+    /// The filter or search text being typed after `/`.
     Typing(String),
 }
 
-/// What has to be found out for what is shown.
+/// The data that the current view needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Wanted {
     pub(crate) tab: Tab,
@@ -73,7 +72,7 @@ pub(crate) struct Wanted {
     pub(crate) output: Option<String>,
 }
 
-/// The time, by the clock that people have and by the one that never goes back.
+/// The current wall-clock and monotonic time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Now {
     pub(crate) wall: SystemTime,
@@ -86,27 +85,27 @@ impl Now {
     }
 }
 
-/// All of it.
+/// The complete state of the user interface.
 #[derive(Debug, Clone)]
 pub(crate) struct App {
     pub(crate) picture: Picture,
     pub(crate) tab: Tab,
     pub(crate) views: BTreeMap<Tab, View>,
-    /// How many workers are asked for.
+    /// How many workers to request.
     workers_limit: usize,
     pub(crate) limit: u32,
-    /// The job whose details are shown, and the first line of them that is.
+    /// The job whose details are shown, and their scroll position.
     pub(crate) job: Option<(String, usize)>,
     pub(crate) output: Option<Output>,
     pub(crate) dialog: Option<Dialog>,
-    /// What has been done or has happened, and when.
+    /// The status message, and when it was set.
     pub(crate) note: Option<(String, Instant)>,
-    /// Whether whoever calls may change anything.
+    /// Whether the caller's role allows changes.
     pub(crate) may_change: bool,
     pub(crate) user: String,
     pub(crate) has_colours: bool,
     pub(crate) now: Now,
-    /// Rows that the last frame had room for.
+    /// The number of visible rows in the last frame.
     pub(crate) height: usize,
     pub(crate) is_over: bool,
     orders: Vec<Deed>,
@@ -134,7 +133,7 @@ impl App {
         }
     }
 
-    /// It is later.
+    /// Advances the clock and expires the status message.
     pub(crate) fn tick(&mut self, now: Now) {
         self.now = now;
         let is_old = |at: &Instant| now.steady.duration_since(*at) > limits::NOTE_SHOWN;
@@ -143,11 +142,11 @@ impl App {
         }
     }
 
-    /// Something has been found out.
+    /// Applies an update from a background task.
     pub(crate) fn told(&mut self, news: News) {
         let now = self.now.steady;
         if let News::Done(outcome) = news {
-            let text = outcome.unwrap_or_else(|why| format!("not done: {why}"));
+            let text = outcome.unwrap_or_else(|why| format!("failed: {why}"));
             self.note = Some((text, now));
             return;
         }
@@ -157,7 +156,8 @@ impl App {
         }
     }
 
-    /// Takes lines in. What is left of such news is that something was heard.
+    /// Moves output lines into the buffer. The emptied update is returned, because it still counts as a sign
+    /// of life.
     fn take_output(&mut self, news: News) -> News {
         match news {
             News::Lines(job, lines) => {
@@ -185,18 +185,18 @@ impl App {
         }
     }
 
-    /// What is shown of the output, if it is that of this job.
+    /// Returns the output buffer if it belongs to this job.
     fn output_of(&mut self, job: &str) -> Option<&mut Output> {
         self.output.as_mut().filter(|output| output.job == job)
     }
 
-    /// What has to be found out now.
+    /// Returns the data that the current view needs.
     pub(crate) fn wanted(&self) -> Wanted {
         let view = self.view();
         let limit = if self.tab != Tab::Workers {
             self.limit
         } else if view.sort.is_some() || view.is_reversed || !view.filter.words().is_empty() {
-            // That is done here, and takes all of them.
+            // Sorting and word filters are applied locally, so they need all workers.
             0
         } else {
             u32::try_from(self.workers_limit).unwrap_or(0)
@@ -210,27 +210,27 @@ impl App {
         }
     }
 
-    /// What has to be done, each once.
+    /// Takes the confirmed operations that have not been started.
     pub(crate) fn orders(&mut self) -> Vec<Deed> {
         std::mem::take(&mut self.orders)
     }
 
-    /// How the list is looked at.
+    /// Returns the current tab's selection, sort order and filter.
     pub(crate) fn view(&self) -> View {
         self.views.get(&self.tab).cloned().unwrap_or_default()
     }
 
-    /// The rows of the list as they are shown.
+    /// Returns the current tab's rows, filtered and sorted.
     pub(crate) fn rows(&self) -> Vec<Row> {
         self.view().arrange(screen::rows(self.tab, &self.picture, self.now.wall))
     }
 
-    /// The name or id of what is chosen in the list.
+    /// Returns the name or ID of the selected row.
     pub(crate) fn chosen(&self) -> Option<String> {
         self.view().chosen(&self.rows()).map(|row| row.key.clone())
     }
 
-    /// The job that keys are about.
+    /// Returns the job that job commands apply to.
     pub(crate) fn subject(&self) -> Option<String> {
         let output = self.output.as_ref().map(|output| output.job.clone());
         let job = || self.job.as_ref().map(|(id, _)| id.clone());
@@ -242,7 +242,7 @@ impl App {
         self.subject().is_some_and(|id| self.picture.job(&id).is_some_and(fits))
     }
 
-    /// Whether a command would do anything now. What would be refused is not offered.
+    /// Returns whether a command applies now. Commands that the cluster would refuse are not offered.
     pub(crate) fn offers(&self, command: Command) -> bool {
         let is_list = self.job.is_none() && self.output.is_none();
         let is_pausable = matches!(self.tab, Tab::Workers | Tab::Queues | Tab::Crons);
@@ -278,7 +278,7 @@ impl App {
         }
     }
 
-    /// What `p` would do to what is chosen.
+    /// Returns the operation that `p` performs on the selected row.
     fn pausing(&self) -> Option<Deed> {
         let name = self.chosen()?;
         let picture = &self.picture;
@@ -300,7 +300,7 @@ impl App {
         }
     }
 
-    /// How long nothing was heard, if that is too long.
+    /// Returns the time since the last update, if it exceeds the limit.
     pub(crate) fn silence(&self) -> Option<std::time::Duration> {
         let heard = self.picture.heard_at?;
         Some(self.now.steady.saturating_duration_since(heard))

@@ -1,10 +1,10 @@
-//! A list as rows of cells: which of them are shown, in which order, and which one is chosen.
+//! The table model: cells, rows, filtering, sorting and selection.
 
 use std::cmp::Ordering;
 
 use crate::filter::Filter;
 
-/// How much a cell stands out.
+/// The highlighting of a cell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tone {
     Plain,
@@ -14,11 +14,11 @@ pub(crate) enum Tone {
     Faint,
 }
 
-/// One cell.
+/// One table cell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Cell {
     pub(crate) text: String,
-    /// By what it is sorted, if not by its text.
+    /// The sort key, if it is not the text.
     pub(crate) order: Option<i64>,
     pub(crate) tone: Tone,
 }
@@ -28,7 +28,7 @@ impl Cell {
         Self { text: text.into(), order: None, tone: Tone::Plain }
     }
 
-    /// A number, by whose size it is sorted.
+    /// Creates a cell that sorts numerically.
     pub(crate) fn number(n: u64) -> Self {
         Self::new(n.to_string()).by(i64::try_from(n).unwrap_or(i64::MAX))
     }
@@ -42,52 +42,52 @@ impl Cell {
     }
 }
 
-/// One column.
+/// One table column.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Column {
     pub(crate) name: &'static str,
-    /// Its characters; 0 is all that is left, for the last one.
+    /// Width in characters. 0 takes the remaining space, for the last column.
     pub(crate) width: u16,
-    /// It is left out of terminals that are narrower.
+    /// The minimum terminal width at which the column is shown.
     pub(crate) from: u16,
 }
 
-/// A column that is always there.
+/// Creates a column that is always shown.
 pub(crate) const fn column(name: &'static str, width: u16) -> Column {
     Column { name, width, from: 0 }
 }
 
-/// A column of wide terminals.
+/// Creates a column that is only shown in terminals at least `from` wide.
 pub(crate) const fn wide(name: &'static str, width: u16, from: u16) -> Column {
     Column { name, width, from }
 }
 
-/// One thing.
+/// One table row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Row {
-    /// Its id, or its name.
+    /// The ID or name of the row's subject.
     pub(crate) key: String,
-    /// As many as there are columns.
+    /// One cell per column.
     pub(crate) cells: Vec<Cell>,
 }
 
-/// How somebody looks at a list.
+/// The selection, scroll position, sort order and filter of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct View {
-    /// What is chosen; nothing is whatever is first, so that a live list stays at its head.
+    /// The selected row's key. `None` selects whichever row is first, so that a live list stays at the top.
     selected: Option<String>,
-    /// Where that was when it was last seen.
+    /// The selected row's last known index.
     place: usize,
-    /// The first row that is shown.
+    /// The first visible row.
     pub(crate) offset: usize,
-    /// The column that it is sorted by, if it is not as it came.
+    /// The sort column. `None` keeps the server's order.
     pub(crate) sort: Option<usize>,
     pub(crate) is_reversed: bool,
     pub(crate) filter: Filter,
 }
 
 impl View {
-    /// The rows that are shown, in their order.
+    /// Filters and sorts the rows.
     pub(crate) fn arrange(&self, rows: Vec<Row>) -> Vec<Row> {
         let words = self.filter.words();
         let fits = |row: &Row| {
@@ -107,7 +107,7 @@ impl View {
         rows
     }
 
-    /// Which of these rows is chosen.
+    /// Returns the index of the selected row.
     pub(crate) fn index(&self, rows: &[Row]) -> Option<usize> {
         let last = rows.len().checked_sub(1)?;
         let Some(selected) = &self.selected else { return Some(0) };
@@ -115,12 +115,12 @@ impl View {
         Some(found.unwrap_or_else(|| self.place.min(last)))
     }
 
-    /// What is chosen of these rows.
+    /// Returns the selected row.
     pub(crate) fn chosen<'a>(&self, rows: &'a [Row]) -> Option<&'a Row> {
         rows.get(self.index(rows)?)
     }
 
-    /// Chooses a row so many further down; whether it would have gone beyond the end.
+    /// Moves the selection by `by` rows. Returns whether it tried to move past the end.
     pub(crate) fn go(&mut self, rows: &[Row], by: isize) -> bool {
         let Some(index) = self.index(rows) else { return true };
         let wanted = index.saturating_add_signed(by);
@@ -131,7 +131,7 @@ impl View {
         wanted > last
     }
 
-    /// Sorts by the next of so many columns, and after the last as it came.
+    /// Sorts by the next column, returning to the server's order after the last.
     pub(crate) fn sort_by_next(&mut self, columns: usize) {
         self.sort = match self.sort {
             None => Some(0),
@@ -141,12 +141,12 @@ impl View {
         self.top();
     }
 
-    /// Back to the first row.
+    /// Selects the first row.
     pub(crate) fn top(&mut self) {
         (self.selected, self.place, self.offset) = (None, 0, 0);
     }
 
-    /// Moves what is shown, so that the chosen row is among `height` rows.
+    /// Scrolls so that the selected row is within `height` visible rows.
     pub(crate) fn scroll(&mut self, index: usize, height: usize) {
         let lowest = (index + 1).saturating_sub(height);
         self.offset = self.offset.clamp(lowest, index.max(lowest));
@@ -178,7 +178,7 @@ mod tests {
     fn numbers_are_sorted_as_numbers() {
         let mut view = View::default();
         let all = rows(&[("b", 10), ("c", 9), ("a", 100)]);
-        assert_eq!(keys(&view.arrange(all.clone())), ["b", "c", "a"], "as it came");
+        assert_eq!(keys(&view.arrange(all.clone())), ["b", "c", "a"], "unsorted");
         view.sort_by_next(2);
         assert_eq!(keys(&view.arrange(all.clone())), ["a", "b", "c"]);
         view.sort_by_next(2);
@@ -194,14 +194,18 @@ mod tests {
         assert!(!view.go(&before, 1));
         let after = rows(&[("d", 1), ("c", 1), ("b", 1), ("a", 1)]);
         assert_eq!(view.chosen(&after).map(|row| row.key.as_str()), Some("a"));
-        // And where it is gone, what is in its place.
+        // If the selected row disappears, the row at its index is selected.
         assert_eq!(
             view.chosen(&rows(&[("d", 1), ("c", 1)])).map(|row| row.key.as_str()),
             Some("c")
         );
-        assert!(view.go(&after, 9), "that is beyond the end");
+        assert!(view.go(&after, 9), "past the end");
         view.go(&after, -9);
-        assert_eq!(view.chosen(&before).map(|row| row.key.as_str()), Some("b"), "the head is live");
+        assert_eq!(
+            view.chosen(&before).map(|row| row.key.as_str()),
+            Some("b"),
+            "the selection follows the top"
+        );
     }
 
     #[test]

@@ -1,8 +1,8 @@
-//! Keys, and what they are for.
+//! Key bindings.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
-/// A key as far as it means anything here.
+/// The keys that the application uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Key {
     Char(char),
@@ -24,11 +24,8 @@ pub(crate) enum Key {
 }
 
 impl Key {
-    /// The key of an event of the terminal, if it is one of ours.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "terminals have many keys that mean nothing here"
-    )]
+    /// Converts a terminal event, ignoring unused keys.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most terminal keys are unused")]
     pub(crate) fn of(event: KeyEvent) -> Option<Self> {
         if event.kind == KeyEventKind::Release {
             return None;
@@ -58,14 +55,14 @@ impl Key {
     }
 }
 
-/// What a key is for.
+/// An action that a key triggers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
     Quit,
     Help,
     NextTab,
     PreviousTab,
-    /// The list of this place, counted from 0.
+    /// Switches to the tab at this zero-based index.
     Show(usize),
     Up,
     Down,
@@ -86,8 +83,7 @@ pub(crate) enum Command {
     Pause,
 }
 
-/// A command, the keys that give it, and what is said of it: shortly in the last line, if at all, and
-/// in the help.
+/// A key binding, with its optional hint for the bottom line and its help text.
 pub(crate) struct Entry {
     pub(crate) command: Command,
     pub(crate) keys: &'static [Key],
@@ -106,39 +102,51 @@ const fn entry(
     Entry { command, keys, shown, short, help }
 }
 
-/// All commands, those that matter most first. Those without help are told of by their neighbour.
+/// All bindings, most important first. Those without help text are covered by the one before.
 pub(crate) const ENTRIES: [Entry; 26] = [
     entry(Command::Quit, &[Key::Char('q'), Key::Interrupt], "q", "quit", "quit"),
-    entry(Command::Help, &[Key::Char('?')], "?", "help", "these keys"),
-    entry(Command::Back, &[Key::Escape, Key::Backspace], "esc", "back", "back; no filter any more"),
-    entry(Command::Open, &[Key::Enter], "enter", "details", "all of the job; of others their jobs"),
-    entry(Command::Output, &[Key::Char('l')], "l", "output", "follow the output of the job"),
+    entry(Command::Help, &[Key::Char('?')], "?", "help", "show this help"),
+    entry(
+        Command::Back,
+        &[Key::Escape, Key::Backspace],
+        "esc",
+        "back",
+        "go back, or clear the filter",
+    ),
+    entry(
+        Command::Open,
+        &[Key::Enter],
+        "enter",
+        "details",
+        "show job details, or the selected row's jobs",
+    ),
+    entry(Command::Output, &[Key::Char('l')], "l", "output", "follow the job's output"),
     entry(
         Command::Filter,
         &[Key::Char('/')],
         "/",
         "filter",
-        "words, status=S; of jobs action=A, of workers where=gpu",
+        "words or status=S; jobs: action=A; workers: where=gpu",
     ),
-    entry(Command::NextMatch, &[Key::Char('n')], "n", "next", "the next line with the words"),
+    entry(Command::NextMatch, &[Key::Char('n')], "n", "next", "go to the next match"),
     entry(Command::Cancel, &[Key::Char('c')], "c", "cancel", "cancel the job"),
     entry(Command::Delete, &[Key::Char('d')], "d", "delete", "delete the job and its output"),
-    entry(Command::Retry, &[Key::Char('r')], "r", "retry", "run the job once more"),
+    entry(Command::Retry, &[Key::Char('r')], "r", "retry", "run the job again"),
     entry(
         Command::Pause,
         &[Key::Char('p')],
         "p",
         "pause",
-        "pause or resume the queue or the cron; drain the worker",
+        "pause or resume a queue or cron; drain a worker",
     ),
     entry(Command::Sort, &[Key::Char('s')], "s", "sort", "sort by the next column"),
-    entry(Command::Reverse, &[Key::Char('S')], "S", "", "sort the other way round"),
+    entry(Command::Reverse, &[Key::Char('S')], "S", "", "reverse the sort order"),
     entry(
         Command::NextTab,
         &[Key::Tab, Key::Right],
         "tab",
         "",
-        "the next list; shift-tab the one before",
+        "next tab; shift-tab for the previous one",
     ),
     entry(Command::PreviousTab, &[Key::BackTab, Key::Left], "", "", ""),
     entry(
@@ -152,22 +160,22 @@ pub(crate) const ENTRIES: [Entry; 26] = [
     entry(Command::Show(2), &[Key::Char('3')], "", "", ""),
     entry(Command::Show(3), &[Key::Char('4')], "", "", ""),
     entry(Command::Show(4), &[Key::Char('5')], "", "", ""),
-    entry(Command::Up, &[Key::Up, Key::Char('k')], "arrows", "", "up and down; k and j too"),
+    entry(Command::Up, &[Key::Up, Key::Char('k')], "arrows", "", "move up and down; also k and j"),
     entry(Command::Down, &[Key::Down, Key::Char('j')], "", "", ""),
-    entry(Command::PageUp, &[Key::PageUp], "page", "", "a screen up or down"),
+    entry(Command::PageUp, &[Key::PageUp], "page", "", "move up or down one screen"),
     entry(Command::PageDown, &[Key::PageDown, Key::Char(' ')], "", "", ""),
-    entry(Command::First, &[Key::Home, Key::Char('g')], "home", "", "to the top"),
+    entry(Command::First, &[Key::Home, Key::Char('g')], "home", "", "go to the top"),
     entry(
         Command::Last,
         &[Key::End, Key::Char('G')],
         "end",
         "",
-        "to the end, where more is loaded, and output followed",
+        "go to the end, load more, or follow the output",
     ),
 ];
 
 impl Command {
-    /// What this key is for.
+    /// Returns the command bound to a key.
     pub(crate) fn of(key: Key) -> Option<Self> {
         ENTRIES.iter().find(|entry| entry.keys.contains(&key)).map(|entry| entry.command)
     }

@@ -1,38 +1,33 @@
-//! What can be changed from here.
+//! The operations that a user can perform.
 
 use std::fmt;
 
 use stint_client::{Client, Error};
 
-/// One change. All of them take the role `operator`.
+/// A change to the cluster. Each requires the `operator` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Deed {
-    /// Of a job, by its id.
+    /// Cancels the job with this ID.
     Cancel(String),
-    /// Of a job, with its output.
+    /// Deletes a job and its output.
     Delete(String),
-    /// Of a job that is over, as a new one.
+    /// Runs a finished job again as a new job.
     Retry {
-        /// The job.
         id: String,
-        /// With the same one it is retried once, however often that is asked for.
+        /// The idempotency key, so that a repeated request creates only one job.
         key: String,
     },
-    /// Of the queue of an action.
+    /// Pauses the queue of this action.
     PauseQueue(String),
-    /// The same back.
     ResumeQueue(String),
-    /// Of a cron.
     PauseCron(CronName),
-    /// The same back.
     ResumeCron(CronName),
-    /// Of a worker, by its id.
+    /// Drains the worker with this ID.
     Drain(String),
-    /// The same back.
     ResumeWorker(String),
 }
 
-/// A cron by its action and its name, which is empty for the one without.
+/// Identifies a cron by its action and name. The name is empty for the unnamed cron.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CronName {
     pub(crate) action: String,
@@ -47,64 +42,64 @@ impl fmt::Display for CronName {
 }
 
 impl Deed {
-    /// What it is and to what, as an order.
+    /// Describes the operation for the confirmation prompt.
     pub(crate) fn words(&self) -> String {
         match self {
             Self::Cancel(id) => format!("cancel job {id}"),
             Self::Delete(id) => format!("delete job {id} and its output"),
-            Self::Retry { id, .. } => format!("run job {id} once more, as a new job"),
+            Self::Retry { id, .. } => format!("run job {id} again as a new job"),
             Self::PauseQueue(action) => {
-                format!("pause the queue of {action}: none of its jobs starts")
+                format!("pause the queue of {action}, so that none of its jobs start")
             }
             Self::ResumeQueue(action) => format!("resume the queue of {action}"),
             Self::PauseCron(cron) => format!("pause the {cron}"),
             Self::ResumeCron(cron) => format!("resume the {cron}"),
-            Self::Drain(id) => format!("drain worker {id}: it takes no more jobs"),
-            Self::ResumeWorker(id) => format!("resume worker {id}: it takes jobs again"),
+            Self::Drain(id) => format!("drain worker {id}, so that it takes no new jobs"),
+            Self::ResumeWorker(id) => format!("resume worker {id}, so that it takes jobs again"),
         }
     }
 
-    /// Does it.
+    /// Performs the operation and returns a confirmation message.
     ///
     /// # Errors
-    /// What the cluster says, or that nobody knows the outcome.
+    /// If the cluster refuses it or the outcome is unknown.
     pub(crate) async fn carry_out(&self, client: &Client) -> Result<String, Error> {
         match self {
             Self::Cancel(id) => {
                 client.cancel_job(id).await?;
-                Ok(format!("job {id} is canceled, or will be as soon as its process has ended"))
+                Ok(format!("requested cancellation of job {id}"))
             }
             Self::Delete(id) => {
                 client.delete_job(id).await?;
-                Ok(format!("job {id} is deleted"))
+                Ok(format!("deleted job {id}"))
             }
             Self::Retry { id, key } => {
                 let job = client.retry_job(id, key).await?;
-                Ok(format!("job {} retries {id}", job.id))
+                Ok(format!("retrying {id} as job {}", job.id))
             }
             Self::PauseQueue(action) => {
                 client.pause_queue(action, "").await?;
-                Ok(format!("the queue of {action} is paused"))
+                Ok(format!("paused the queue of {action}"))
             }
             Self::ResumeQueue(action) => {
                 client.resume_queue(action).await?;
-                Ok(format!("the queue of {action} goes on"))
+                Ok(format!("resumed the queue of {action}"))
             }
             Self::PauseCron(cron) => {
                 client.cron(&cron.action, &cron.name).pause().await?;
-                Ok(format!("the {cron} is paused"))
+                Ok(format!("paused the {cron}"))
             }
             Self::ResumeCron(cron) => {
                 client.cron(&cron.action, &cron.name).resume().await?;
-                Ok(format!("the {cron} goes on"))
+                Ok(format!("resumed the {cron}"))
             }
             Self::Drain(id) => {
                 client.drain_worker(id, "").await?;
-                Ok(format!("worker {id} takes no more jobs"))
+                Ok(format!("draining worker {id}"))
             }
             Self::ResumeWorker(id) => {
                 client.resume_worker(id).await?;
-                Ok(format!("worker {id} takes jobs again"))
+                Ok(format!("resumed worker {id}"))
             }
         }
     }

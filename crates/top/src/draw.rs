@@ -1,4 +1,4 @@
-//! A frame: what is known, as characters in a terminal of some size.
+//! Renders the application state into a terminal buffer.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -8,11 +8,11 @@ use crate::app::{App, Dialog, Tab};
 use crate::cells::{Column, Row, Tone};
 use crate::{limits, screen};
 
-/// Draws all of it.
+/// Draws one frame.
 pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
     let area = buffer.area;
     if area.width < limits::COLUMNS_MIN || area.height < limits::ROWS_MIN {
-        let text = format!("stint top takes {}x{}", limits::COLUMNS_MIN, limits::ROWS_MIN);
+        let text = format!("stint top needs {}x{}", limits::COLUMNS_MIN, limits::ROWS_MIN);
         return put(buffer, area, 0, &text, Style::new());
     }
     let ink = Ink { has_colours: app.has_colours };
@@ -38,7 +38,7 @@ pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
     dialog(app, buffer, area, ink);
 }
 
-/// What tones look like.
+/// Maps tones to terminal styles.
 #[derive(Debug, Clone, Copy)]
 struct Ink {
     has_colours: bool,
@@ -58,7 +58,7 @@ impl Ink {
     }
 }
 
-/// One line of text, cut where there is no more room.
+/// Draws one line of text, truncated to the area.
 fn put(buffer: &mut Buffer, area: Rect, line: u16, text: &str, style: Style) {
     if line < area.height {
         buffer.set_stringn(area.x, area.y + line, text, usize::from(area.width), style);
@@ -84,7 +84,7 @@ fn tabs(app: &App, buffer: &mut Buffer, area: Rect) {
         _ => return,
     };
     let room = usize::from(area.right().saturating_sub(x));
-    // The end of what is typed matters more than its beginning.
+    // If the text does not fit, keep its end, where the user is typing.
     let cut = text.chars().count().saturating_sub(room);
     let text: String = text.chars().skip(cut).collect();
     buffer.set_stringn(x, area.y + 2, text, room, Style::new().add_modifier(Modifier::BOLD));
@@ -126,7 +126,7 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
     }
 }
 
-/// The lines below a list.
+/// Returns the lines below the current list.
 fn below(app: &App) -> Vec<(String, Tone)> {
     match app.tab {
         Tab::Cluster => screen::cluster_lines(&app.picture),
@@ -137,20 +137,20 @@ fn below(app: &App) -> Vec<(String, Tone)> {
 
 fn nothing(app: &App) -> &'static str {
     match app.tab {
-        _ if app.picture.heard_at.is_none() => "asking ...",
-        Tab::Jobs if !app.view().filter.is_empty() => "no such jobs; esc shows all",
+        _ if app.picture.heard_at.is_none() => "loading ...",
+        Tab::Jobs if !app.view().filter.is_empty() => "no matching jobs; esc clears the filter",
         Tab::Jobs => "no jobs",
         Tab::Workers | Tab::Queues | Tab::Crons | Tab::Cluster if !app.view().filter.is_empty() => {
-            "none; esc shows all"
+            "no matches; esc clears the filter"
         }
         Tab::Workers => "no workers; `stint worker invite` adds one",
         Tab::Queues => "no queues",
         Tab::Crons => "no crons",
-        Tab::Cluster => "nothing is known yet",
+        Tab::Cluster => "no data yet",
     }
 }
 
-/// The characters of each column in a terminal this wide; 0 is not there.
+/// Returns each column's width in a terminal of the given width. Hidden columns get 0.
 fn widths(columns: &[Column], room: u16) -> Vec<u16> {
     let mut left = room;
     let mut widths = Vec::with_capacity(columns.len());
@@ -209,7 +209,7 @@ fn details(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
     app.height = usize::from(area.height);
     let Some((id, first)) = &mut app.job else { return };
     let Some(detail) = app.picture.job.as_ref().filter(|detail| detail.job.id == *id) else {
-        return put(buffer, area, 0, &format!("job {id}: asking ..."), ink.style(Tone::Faint));
+        return put(buffer, area, 0, &format!("job {id}: loading ..."), ink.style(Tone::Faint));
     };
     let lines = screen::details::lines(detail, app.now.wall);
     *first = (*first).min(lines.len().saturating_sub(app.height));
@@ -267,7 +267,7 @@ fn dialog(app: &App, buffer: &mut Buffer, area: Rect, ink: Ink) {
     }
 }
 
-/// The text in lines of so many characters, broken between words.
+/// Wraps text at word boundaries.
 fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
@@ -284,7 +284,7 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-/// Each list one after the other with as many lines as it has, in a terminal of so many columns.
+/// Renders all tabs one after another at their full height.
 pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
     let ink = Ink { has_colours: false };
     let mut text = vec![screen::head::cluster(app).0, screen::head::state(app).0];

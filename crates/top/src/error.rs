@@ -1,21 +1,22 @@
-//! What can go wrong with the picture as a whole.
+//! Errors that end `stint top`.
 
 use std::io;
 
 use thiserror::Error;
 
-/// The picture cannot be shown.
+/// The view cannot be shown.
 #[derive(Debug, Error)]
 pub enum Error {
-    /// Standard output is a file or a pipe.
+    /// Standard input or output is not a terminal.
     #[error(
-        "standard input and output have to be a terminal; `stint top --once` prints one picture as text"
+        "standard input and output must be a terminal; use `stint top --once` to print a \
+         snapshot as text"
     )]
     NoTerminal,
-    /// The cluster does not answer, or does not want to.
+    /// The cluster is unreachable or refused the request.
     #[error(transparent)]
     Cluster(#[from] stint_client::Error),
-    /// The terminal does not do what it is told.
-    #[error("the terminal fails: {0}")]
+    /// A terminal operation failed.
+    #[error("terminal error: {0}")]
     Terminal(#[from] io::Error),
 }

@@ -1,17 +1,17 @@
-//! What is typed after `/`: which rows are shown.
+//! The filter typed after `/`.
 
 use stint_client::v0::{ListJobsRequest, ListWorkersRequest};
 
 use crate::limits;
 
-/// Words that a row has, and conditions that the cluster looks for among all jobs.
+/// Words to match in the loaded rows, and `name=value` conditions for the cluster to evaluate.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Filter {
-    /// As it was typed.
+    /// The text as typed.
     pub(crate) text: String,
 }
 
-/// What the cluster can look for.
+/// The conditions that the cluster supports.
 const CONDITIONS: [&str; 6] = ["action", "worker", "status", "text", "running", "order"];
 
 impl Filter {
@@ -23,20 +23,20 @@ impl Filter {
         self.text.is_empty()
     }
 
-    /// The words that are looked for in the rows themselves, in lower case.
+    /// Returns the words to match locally, in lower case.
     pub(crate) fn words(&self) -> Vec<String> {
         let words = self.parts().0.split_whitespace().filter(|word| condition(word).is_none());
         words.map(str::to_lowercase).collect()
     }
 
-    /// What stands before `where=`, and the condition on labels behind it.
+    /// Splits the text into the part before `where=` and the label condition after it.
     fn parts(&self) -> (&str, &str) {
         let parts = self.text.split_once("where=");
         let parts = parts.filter(|(before, _)| before.is_empty() || before.ends_with(' '));
         parts.unwrap_or((&self.text, ""))
     }
 
-    /// Which workers the cluster is asked for; 0 is all.
+    /// Builds the worker list request. A limit of 0 means all.
     pub(crate) fn workers(&self, limit: u32) -> ListWorkersRequest {
         let (words, selector) = self.parts();
         let value = |wanted| {
@@ -52,7 +52,7 @@ impl Filter {
         }
     }
 
-    /// What the cluster is asked for.
+    /// Builds the job list request.
     pub(crate) fn request(&self, limit: u32) -> ListJobsRequest {
         let mut request =
             ListJobsRequest { limit: Some(limit.min(limits::JOBS_MAX)), ..Default::default() };
@@ -71,7 +71,7 @@ impl Filter {
     }
 }
 
-/// The name and the value, if it is a condition.
+/// Parses a word as a `name=value` condition.
 fn condition(word: &str) -> Option<(&str, &str)> {
     word.split_once('=').filter(|(name, _)| CONDITIONS.contains(name))
 }

@@ -1,9 +1,8 @@
-//! The picture of a cluster in a terminal: what `stint top` shows, and what it does.
+//! `stint top`: a live view of a cluster in the terminal.
 //!
-//! It is a client like any other, and knows nothing of how a cluster works. `source` asks and
-//! watches, `App` is all that is known and what keys do, `draw` and `screen` make a frame of it; the
-//! last two touch neither network nor terminal, so that tests can look at what would be seen. Start at
-//! [`run`].
+//! It is an ordinary API client. `source` fetches and watches data, `App` holds the state and handles keys,
+//! and `draw` and `screen` render it. State and rendering do no I/O, so tests can inspect the frames. Start
+//! at [`run`].
 #![deny(missing_docs)]
 
 mod app;
@@ -32,20 +31,20 @@ use std::time::Duration;
 
 use stint_client::Client;
 
-/// Makes a client of the replicas at these addresses, which gives up after so long.
+/// Builds a client for the given replica addresses and timeout.
 pub type Connect =
     Arc<dyn Fn(&[String], Duration) -> Result<Client, stint_client::Error> + Send + Sync>;
 
-/// Where the cluster is, and how it is shown.
+/// How to reach the cluster and how to display it.
 #[derive(Clone)]
 pub struct Options {
-    /// The addresses of replicas.
+    /// The replicas' addresses.
     pub addresses: Vec<String>,
-    /// How they are called: with whose token, over which kind of connection.
+    /// Builds clients with the caller's token and TLS settings.
     pub connect: Connect,
-    /// How long a replica that answers is looked for.
+    /// How long to try to reach a replica.
     pub patience: Duration,
-    /// Whether there may be colours.
+    /// Whether to use colours.
     pub has_colours: bool,
 }
 

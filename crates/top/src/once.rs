@@ -1,4 +1,4 @@
-//! One picture, as text.
+//! `stint top --once`: one snapshot as plain text.
 
 use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
@@ -10,10 +10,10 @@ use crate::filter::Filter;
 use crate::source::{self, Eyes};
 use crate::{Options, draw, limits};
 
-/// Asks for all of it once, and gives what would be seen in a terminal of so many columns.
+/// Fetches everything once and renders all tabs for a terminal of the given width.
 ///
 /// # Errors
-/// [`Error::Cluster`] if the cluster does not answer.
+/// [`Error::Cluster`] if the cluster does not respond.
 pub async fn once(options: &Options, columns: u16) -> Result<String, Error> {
     let (user, may_change) = source::whoami(options).await?;
     let mut app = App::new(user, may_change, false, Now::read());
@@ -38,7 +38,7 @@ pub async fn once(options: &Options, columns: u16) -> Result<String, Error> {
     Ok(draw::as_text(&mut app, columns))
 }
 
-/// The lines of a buffer, without the blanks at their ends.
+/// Returns a buffer's lines without trailing spaces.
 pub(crate) fn lines(buffer: &Buffer) -> Vec<String> {
     let Rect { width, height, .. } = buffer.area;
     let line = |y: u16| {
@@ -46,7 +46,7 @@ pub(crate) fn lines(buffer: &Buffer) -> Vec<String> {
         let mut x = 0;
         while let Some(symbol) = buffer.cell((x, y)).filter(|_| x < width).map(Cell::symbol) {
             line.push_str(symbol);
-            // A wide letter stands in two cells, of which the second is blank.
+            // A wide character takes two cells, and the second is blank.
             x += u16::try_from(Span::raw(symbol).width()).unwrap_or(1).max(1);
         }
         line.trim_end().to_owned()

@@ -1,4 +1,4 @@
-//! The output of a job, as far as it is kept here.
+//! A bounded buffer of one job's output, with scrolling and search.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use stint_client::v0::LogLine;
 use crate::limits;
 use crate::text;
 
-/// One line, without what terminals obey.
+/// One output line with its terminal escape sequences removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Printable {
     pub(crate) number: u64,
@@ -16,7 +16,7 @@ pub(crate) struct Printable {
     pub(crate) text: String,
 }
 
-/// Who has written it.
+/// The stream that a line came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
     Stdout,
@@ -24,14 +24,14 @@ pub(crate) enum Source {
     Stint,
 }
 
-/// The latest lines of one job, and where somebody looks.
+/// The latest lines of one job, and the scroll position.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Output {
     pub(crate) job: String,
     pub(crate) lines: VecDeque<Printable>,
-    /// The first line that is shown; none is the last screen full, whatever comes.
+    /// The first visible line. `None` follows the end.
     pub(crate) place: Option<usize>,
-    /// What is looked for.
+    /// The search text.
     pub(crate) words: String,
     pub(crate) has_ended: bool,
 }
@@ -41,7 +41,7 @@ impl Output {
         Self { job, ..Self::default() }
     }
 
-    /// Takes in lines, and lets go of the oldest.
+    /// Appends lines, dropping the oldest beyond the limit.
     pub(crate) fn take(&mut self, lines: Vec<LogLine>) {
         for line in lines {
             let source = match line.source.as_str() {
@@ -59,20 +59,20 @@ impl Output {
         }
     }
 
-    /// The first line that is shown where there is room for `height`.
+    /// Returns the first visible line in a view of `height` rows.
     pub(crate) fn first(&self, height: usize) -> usize {
         let last = self.lines.len().saturating_sub(height);
         self.place.map_or(last, |place| place.min(last))
     }
 
-    /// Moves so many lines; at the end it follows again.
+    /// Scrolls by `by` lines. Reaching the end resumes following.
     pub(crate) fn go(&mut self, by: isize, height: usize) {
         let last = self.lines.len().saturating_sub(height);
         let place = self.first(height).saturating_add_signed(by);
         self.place = (place < last).then_some(place);
     }
 
-    /// Goes to the next line with the words, from the one below the first that is shown; whether there is one.
+    /// Scrolls to the next match after the first visible line, wrapping around. Returns whether there is one.
     pub(crate) fn go_to_match(&mut self, height: usize) -> bool {
         let words = self.words.to_lowercase();
         let from = self.place.map_or(0, |_| self.first(height) + 1);
@@ -103,7 +103,7 @@ mod tests {
         assert_eq!(output.first(10), 100);
         output.go(-1, 10);
         output.take(lines(110..120));
-        assert_eq!(output.first(10), 99, "what is read stays");
+        assert_eq!(output.first(10), 99, "the scroll position is kept");
         output.go(100, 10);
         output.take(lines(120..130));
         assert_eq!(output.first(10), 120);
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn only_the_latest_lines_are_kept() {
         let mut output = Output::of("a".into());
-        let max = u64::try_from(limits::LINES_MAX).expect("a few");
+        let max = u64::try_from(limits::LINES_MAX).expect("the limit fits in u64");
         output.take(lines(0..max));
         output.place = Some(50);
         output.take(lines(max..max + 20));

@@ -1,4 +1,4 @@
-//! All that is known of the cluster, as it was told last.
+//! The latest known state of the cluster, and the updates that change it.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -8,7 +8,7 @@ use stint_client::v0::{
     Queue, Sample,
 };
 
-/// What is asked for by itself, and can fail by itself.
+/// A kind of data that is fetched, and can fail, independently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     Jobs,
@@ -22,72 +22,72 @@ pub(crate) enum Topic {
     Changes,
 }
 
-/// What replicas say of their cluster, as far as they were asked.
+/// The cluster status, as reported by the replicas that were queried.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Seen {
-    /// What the leader says, or else whoever answers.
+    /// The status from the leader, or else from the first replica that responded.
     pub(crate) status: GetClusterStatusResponse,
-    /// The replica that answered first.
+    /// The ID of the replica that responded first.
     pub(crate) asked: String,
-    /// What each replica says, by its id: of itself it knows best.
+    /// Each replica's own status by ID, which is the best source for its health.
     pub(crate) own: BTreeMap<String, GetClusterStatusResponse>,
 }
 
-/// A job, and the jobs that it has submitted.
+/// A job and its children.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct Detail {
     pub(crate) job: Job,
     pub(crate) children: Vec<Job>,
 }
 
-/// Something that has been found out.
+/// A message from a background task to the user interface.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum News {
-    /// The jobs that were asked for, and whether there are more.
+    /// The requested jobs, and whether there are more.
     Jobs(Vec<Job>, bool),
     Workers(ListWorkersResponse),
-    /// And why jobs of them wait, by action.
+    /// The queues and, if fetched, the wait reasons by action.
     Queues(Vec<Queue>, Option<BTreeMap<String, String>>),
     Crons(Vec<Cron>),
     Cluster(Box<Seen>),
     Statistics(GetStatisticsResponse),
     Job(Box<Detail>),
-    /// Lines of this job's output.
+    /// New output lines of the given job.
     Lines(String, Vec<LogLine>),
-    /// All lines of this job's output have come.
+    /// The given job's output is complete.
     OutputEnded(String),
-    /// The stream of what happens is open, or open again.
+    /// The event stream is connected.
     Watching,
-    /// What was wanted could not be had.
+    /// A request failed.
     Trouble(Topic, String),
-    /// What became of a change.
+    /// The outcome of a user's operation.
     Done(Result<String, String>),
 }
 
-/// All of it.
+/// The latest data for all tabs.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Picture {
     pub(crate) jobs: Vec<Job>,
     pub(crate) has_more_jobs: bool,
     pub(crate) workers: ListWorkersResponse,
     pub(crate) queues: Vec<Queue>,
-    /// Why jobs wait, by action, as far as that was asked.
+    /// Wait reasons by action, for the queues that were queried.
     pub(crate) reasons: BTreeMap<String, String>,
     pub(crate) crons: Vec<Cron>,
     pub(crate) cluster: Option<Seen>,
     pub(crate) samples: Vec<Sample>,
-    /// How many jobs there are by status, live and over.
+    /// Job counts by status, including finished jobs.
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) interval_s: u64,
     pub(crate) job: Option<Detail>,
-    /// What cannot be had now, and why.
+    /// The current error of each topic that is failing.
     pub(crate) trouble: BTreeMap<Topic, String>,
-    /// When something was heard last.
+    /// When the last successful update arrived.
     pub(crate) heard_at: Option<Instant>,
 }
 
 impl Picture {
-    /// Takes in what has been found out. What people want to be told of it is returned.
+    /// Applies an update, and returns a message for the user if there is one.
     pub(crate) fn take(&mut self, news: News, now: Instant) -> Option<String> {
         if let News::Trouble(topic, why) = news {
             self.trouble.insert(topic, why);
@@ -138,25 +138,25 @@ impl Picture {
         None
     }
 
-    /// The job of this id, as it was seen last.
+    /// Returns the last known state of a job.
     pub(crate) fn job(&self, id: &str) -> Option<&Job> {
         let detail = self.job.as_ref().map(|detail| &detail.job);
         detail.into_iter().chain(&self.jobs).find(|job| job.id == id)
     }
 }
 
-/// What is to be said of two looks at the cluster.
+/// Describes a change of the leader or of the responding replica.
 fn changed(before: &Seen, after: &Seen) -> Option<String> {
     let (was, is) = (&before.status.leader, &after.status.leader);
     let mut said = Vec::new();
     if before.asked != after.asked {
-        said.push(format!("{} does not answer, {} is asked", before.asked, after.asked));
+        said.push(format!("{} is not responding, switched to {}", before.asked, after.asked));
     }
     if was != is {
         said.push(if is.is_empty() {
-            format!("{was} leads no more, and nobody does yet")
+            format!("{was} is no longer the leader; waiting for an election")
         } else {
-            format!("{is} leads now")
+            format!("{is} is now the leader")
         });
     }
     (!said.is_empty()).then(|| said.join("; "))

@@ -1,4 +1,4 @@
-//! The picture as long as it is wanted.
+//! The main loop of the interactive view.
 
 use crossterm::event::{Event, EventStream};
 use futures_util::StreamExt as _;
@@ -12,16 +12,16 @@ use crate::source::Source;
 use crate::terminal::Screen;
 use crate::{Options, draw, limits, source};
 
-/// Shows the picture until somebody has seen enough, or a signal ends it.
+/// Runs the interactive view until the user quits or a signal arrives.
 ///
 /// # Errors
-/// [`Error::NoTerminal`] if there is none, [`Error::Cluster`] if the cluster does not answer at first.
-/// Later on, that it does not answer is a part of the picture.
+/// [`Error::NoTerminal`] without a terminal, and [`Error::Cluster`] if the cluster does not respond at
+/// startup. Later failures are shown on the screen.
 ///
 /// # Panics
-/// If the part that asks has panicked: it must not look as if nothing happened.
+/// If a background task panics, so that the view does not silently go stale.
 pub async fn run(options: &Options) -> Result<(), Error> {
-    // Whoever cannot be let in, or has forgotten to start the cluster, is told in the usual way.
+    // Report authentication and connection errors normally, before taking over the terminal.
     let (user, may_change) = source::whoami(options).await?;
     let mut app = App::new(user, may_change, options.has_colours, Now::read());
     let mut screen = Screen::take()?;
@@ -46,10 +46,10 @@ pub async fn run(options: &Options) -> Result<(), Error> {
                         app.press(key);
                     }
                 }
-                // A terminal of another size is drawn on anew.
+                // The next iteration redraws at the new size.
                 Some(Ok(Event::Resize(..) | Event::FocusGained | Event::FocusLost | Event::Mouse(_) | Event::Paste(_))) => {}
                 Some(Err(error)) => return Err(error.into()),
-                // Nobody will ever press a key again.
+                // The input is closed.
                 None => return Ok(()),
             },
             news = inbox.recv() => {

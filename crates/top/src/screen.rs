@@ -1,4 +1,4 @@
-//! What each list has: its columns, and a row for each thing.
+//! The contents of each tab: its columns and rows.
 
 mod cluster;
 mod crons;
@@ -19,7 +19,7 @@ use crate::app::Tab;
 use crate::cells::{Column, Row, Tone};
 use crate::picture::Picture;
 
-/// The columns of a list.
+/// Returns a tab's columns.
 pub(crate) const fn columns(tab: Tab) -> &'static [Column] {
     match tab {
         Tab::Jobs => jobs::COLUMNS,
@@ -30,7 +30,7 @@ pub(crate) const fn columns(tab: Tab) -> &'static [Column] {
     }
 }
 
-/// The rows of a list, as they came.
+/// Returns a tab's rows, before filtering and sorting.
 pub(crate) fn rows(tab: Tab, picture: &Picture, now: SystemTime) -> Vec<Row> {
     match tab {
         Tab::Jobs => jobs::rows(picture, now),
@@ -41,7 +41,7 @@ pub(crate) fn rows(tab: Tab, picture: &Picture, now: SystemTime) -> Vec<Row> {
     }
 }
 
-/// How a status stands out.
+/// Returns the highlighting for a status.
 pub(crate) fn tone_of(status: &str) -> Tone {
     match status {
         "running" => Tone::Good,

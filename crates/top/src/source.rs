@@ -1,4 +1,4 @@
-//! Where news come from: tasks that watch, look and do, until they are dropped.
+//! The background tasks that fetch data, watch for changes and run operations. They stop when dropped.
 
 mod changes;
 mod eyes;
@@ -19,37 +19,37 @@ use crate::{Options, limits};
 use changes::Changes;
 pub(crate) use eyes::Eyes;
 
-/// The role that may look and nothing else.
+/// The read-only role.
 const VIEWER: &str = "viewer";
 
-/// Who calls, and whether that user may change anything.
+/// Returns the caller's user name, and whether the caller may make changes.
 ///
 /// # Errors
-/// Why the cluster does not say.
+/// If the request fails.
 pub(crate) async fn whoami(options: &Options) -> Result<(String, bool), Error> {
     let client = (options.connect)(&options.addresses, options.patience)?;
     match client.caller().await {
         Ok(caller) => Ok((caller.user, caller.role != VIEWER)),
-        // An older replica does not say: then all is offered, and what is refused is shown.
+        // Older replicas lack this call, so offer every operation and show any refusal.
         Err(Error::Refused { code: Code::Other(_), .. }) => Ok((String::new(), true)),
         Err(error) => Err(error),
     }
 }
 
-/// All that is found out, and done.
+/// Owns the background tasks.
 pub(crate) struct Source {
     sender: mpsc::Sender<News>,
     wanted: watch::Sender<Wanted>,
-    /// It looks longer for a replica: a change is asked for once.
+    /// A client with the full timeout, because an operation is only requested once.
     client: Client,
     tasks: JoinSet<()>,
 }
 
 impl Source {
-    /// Begins, and says where the news come.
+    /// Starts the tasks and returns the channel of their updates.
     ///
     /// # Errors
-    /// That the cluster does not answer, or what is wrong with its addresses.
+    /// If the cluster does not respond or its addresses are invalid.
     pub(crate) async fn start(
         options: &Options,
         first: Wanted,
@@ -67,7 +67,7 @@ impl Source {
         Ok((Self { sender, wanted, client, tasks }, news))
     }
 
-    /// Something else may be wanted now.
+    /// Updates what the tasks should fetch.
     pub(crate) fn want(&self, wanted: Wanted) {
         self.wanted.send_if_modified(|before| {
             let is_other = *before != wanted;
@@ -76,7 +76,7 @@ impl Source {
         });
     }
 
-    /// Does it, and tells what came of it.
+    /// Runs an operation in the background and reports its outcome.
     pub(crate) fn carry_out(&mut self, deed: Deed) {
         let (client, sender) = (self.client.clone(), self.sender.clone());
         self.tasks.spawn(async move {
@@ -85,10 +85,10 @@ impl Source {
         });
     }
 
-    /// Returns when a change has been carried out.
+    /// Waits for a task to finish, which normally means that an operation is complete.
     ///
     /// # Panics
-    /// If a task has.
+    /// If that task panicked.
     pub(crate) async fn failed(&mut self) {
         match self.tasks.join_next().await {
             Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
@@ -98,12 +98,12 @@ impl Source {
     }
 }
 
-/// Nobody may be left who wants to know.
+/// Sends an update, ignoring a closed channel.
 async fn tell(sender: &mpsc::Sender<News>, news: News) {
     drop(sender.send(news).await);
 }
 
-/// Looks at what is shown whenever it has changed, and seldom otherwise.
+/// Refreshes the visible data after relevant changes, and periodically otherwise.
 async fn look(
     mut eyes: Eyes,
     mut wanted: watch::Receiver<Wanted>,
@@ -127,7 +127,7 @@ async fn look(
             }
         }
         let due = Instant::now() + again;
-        // Changes of the place are seen to at once, changes of the cluster at most so often.
+        // Navigation refreshes immediately, but refreshes for cluster changes are rate limited.
         let soon = Instant::now() + limits::LOOK_PAUSE;
         loop {
             let matters = changes.borrow().matter_to(&now, &seen);
@@ -149,7 +149,7 @@ async fn look(
     }
 }
 
-/// How soon it is looked at again though nothing has been heard.
+/// Returns the refresh interval when there are no events.
 const fn pause_of(wanted: &Wanted) -> Duration {
     match wanted.tab {
         Tab::Workers if wanted.job.is_none() => limits::LEASES_AGAIN,
@@ -166,7 +166,7 @@ const fn topic_of(tab: Tab) -> Topic {
     }
 }
 
-/// Asks how the replicas are, all of them only where that is shown.
+/// Polls the cluster status and statistics. All replicas are only queried while the cluster tab is open.
 async fn ask_replicas(
     mut eyes: Eyes,
     mut wanted: watch::Receiver<Wanted>,
@@ -185,7 +185,7 @@ async fn ask_replicas(
         }
         tokio::select! {
             () = sleep(limits::STATUS_PAUSE) => {}
-            // Whoever goes to the cluster sees all of it at once.
+            // Opening the cluster tab refreshes it immediately.
             changed = wanted.wait_for(|now| (now.tab == Tab::Cluster) && !is_shown) => {
                 if changed.is_err() {
                     return;

@@ -1,4 +1,4 @@
-//! The terminal: taken over, and given back whatever happens.
+//! Switches the terminal to raw mode and the alternate screen, and always restores it.
 
 use std::io::{self, IsTerminal as _, Stdout, stdin, stdout};
 use std::panic;
@@ -14,24 +14,23 @@ use ratatui::backend::CrosstermBackend;
 
 use crate::error::Error;
 
-/// The terminal while it is ours. It is given back when this is dropped, and by a panic before its
-/// message is printed.
+/// A guard for the terminal. It is restored on drop, and before a panic message is printed.
 pub(crate) struct Screen {
     pub(crate) terminal: Terminal<CrosstermBackend<Stdout>>,
 }
 
 impl Screen {
-    /// Takes it over.
+    /// Takes over the terminal.
     ///
     /// # Errors
-    /// [`Error::NoTerminal`] if there is none.
+    /// [`Error::NoTerminal`] if standard input or output is not a terminal.
     pub(crate) fn take() -> Result<Self, Error> {
         if !stdin().is_terminal() || !stdout().is_terminal() {
             return Err(Error::NoTerminal);
         }
         give_back_before_panics();
         enable_raw_mode()?;
-        // From here on it has to be given back, whatever fails.
+        // From here on, every failure must restore the terminal.
         let terminal = execute!(stdout(), EnterAlternateScreen, Hide)
             .and_then(|()| Terminal::new(CrosstermBackend::new(stdout())));
         match terminal {
@@ -50,13 +49,13 @@ impl Drop for Screen {
     }
 }
 
-/// Nobody is left to be told that it fails.
+/// Restores the terminal. There is nowhere to report a failure.
 fn give_back() {
     drop::<io::Result<()>>(execute!(stdout(), LeaveAlternateScreen, Show));
     drop::<io::Result<()>>(disable_raw_mode());
 }
 
-/// What a panic says is read on the screen where it stays.
+/// Restores the terminal before a panic message is printed, so that the message stays visible.
 fn give_back_before_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -79,47 +78,47 @@ mod tests {
 
     use super::*;
 
-    /// Set in the process that is to panic.
+    /// Set in the child process that should panic.
     const PANICS: &str = "STINT_TOP_PANICS";
-    const NAME: &str = "terminal::tests::a_panic_gives_the_terminal_back_before_it_says_why";
+    const NAME: &str = "terminal::tests::panic_restores_the_terminal_before_its_message";
 
     fn modes(pty: &Pty) -> String {
         let Termios { input_modes, output_modes, local_modes, .. } =
-            rustix::termios::tcgetattr(pty).expect("its modes");
+            rustix::termios::tcgetattr(pty).expect("terminal attributes");
         format!("{input_modes:?} {output_modes:?} {local_modes:?}")
     }
 
     #[test]
-    fn a_panic_gives_the_terminal_back_before_it_says_why() {
+    fn panic_restores_the_terminal_before_its_message() {
         if std::env::var_os(PANICS).is_some() {
             let screen = Screen::take().expect("a terminal");
-            // Whoever unwinds gives it back as well, but only after the words.
+            // Unwinding would also restore the terminal, but only after the message.
             std::mem::forget(screen);
-            panic!("the picture is torn");
+            panic!("deliberate panic");
         }
-        // A terminal of its own, in which this very test runs and panics.
+        // Run this same test in a new terminal, where it panics.
         let (pty, pts) = pty_process::blocking::open().expect("a pseudo-terminal");
         let (before, pty) = (modes(&pty), Arc::new(pty));
-        let this = std::env::current_exe().expect("the tests");
+        let this = std::env::current_exe().expect("the test executable");
         let mut command =
             Command::new(this).args(["--exact", NAME, "--nocapture"]).env(PANICS, "1");
-        let mut child = command.spawn_borrowed(&pts).expect("it starts");
+        let mut child = command.spawn_borrowed(&pts).expect("spawn the child");
         let from = Arc::clone(&pty);
         let reader = thread::spawn(move || {
             let mut said = Vec::new();
-            // Ends with an error when nobody has the other side any more.
+            // The read fails once the other end is closed.
             drop((&*from).read_to_end(&mut said));
             String::from_utf8_lossy(&said).into_owned()
         });
-        assert!(!child.wait().expect("its end").success());
-        // The other side is still held open here, so that what is left can be looked at.
+        assert!(!child.wait().expect("an exit status").success());
+        // The other end is still open here, so the modes can be inspected.
         assert_eq!(modes(&pty), before);
-        // The command holds it too.
+        // The command also holds the other end.
         drop((command, pts));
-        let text = reader.join().expect("what it said");
+        let text = reader.join().expect("the child's output");
         let at = |words| text.find(words).unwrap_or_else(|| panic!("{words:?} in {text:?}"));
         let (taken, left, shown) = (at("\u{1b}[?1049h"), at("\u{1b}[?1049l"), at("\u{1b}[?25h"));
-        let why = at("the picture is torn");
+        let why = at("deliberate panic");
         assert!(taken < left && left < why && shown < why, "{text:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! How things are written in few characters.
+//! Compact formatting of values.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,12 +6,12 @@ use std::time::{Duration, SystemTime};
 
 use stint_client::Timestamp;
 
-/// The text in one line, and without what a terminal would obey: names and values are a client's.
+/// Replaces control characters, so that untrusted text stays on one line and cannot control the terminal.
 pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }
 
-/// A line of output as it would look: without the sequences by which it commands a terminal.
+/// Formats an output line for display: strips escape sequences, expands tabs and truncates it.
 pub(crate) fn output(text: &str, chars_max: usize) -> String {
     let mut shown = String::with_capacity(text.len().min(chars_max));
     let mut chars = text.chars().peekable();
@@ -38,7 +38,7 @@ pub(crate) fn output(text: &str, chars_max: usize) -> String {
     shown
 }
 
-/// Passes over what follows an ESC (ECMA-48): a control sequence, a string, or one character.
+/// Skips what follows an ESC (ECMA-48): a control sequence, a control string, or one character.
 fn pass_sequence(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) {
     match chars.next() {
         Some('[') => while chars.next().is_some_and(|c| !('\u{40}'..='\u{7e}').contains(&c)) {},
@@ -53,7 +53,7 @@ fn pass_sequence(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) {
     }
 }
 
-/// A length in its two largest units at most.
+/// Formats a duration with at most two units.
 pub(crate) fn length(length: Duration) -> String {
     let s = length.as_secs();
     match s {
@@ -64,7 +64,7 @@ pub(crate) fn length(length: Duration) -> String {
     }
 }
 
-/// How long ago, or in how long.
+/// Formats the time since `at`, or until it if it is in the future.
 pub(crate) fn age(at: Option<&Timestamp>, now: SystemTime) -> String {
     let Some(at) = at.and_then(instant) else { return "-".to_owned() };
     match now.duration_since(at) {
@@ -73,20 +73,20 @@ pub(crate) fn age(at: Option<&Timestamp>, now: SystemTime) -> String {
     }
 }
 
-/// How long something is good for still.
+/// Formats the time remaining until `at`.
 pub(crate) fn left(at: Option<&Timestamp>, now: SystemTime) -> String {
     let Some(at) = at.and_then(instant) else { return "-".to_owned() };
-    at.duration_since(now).map_or_else(|_| "over".to_owned(), length)
+    at.duration_since(now).map_or_else(|_| "expired".to_owned(), length)
 }
 
-/// How long one thing is after another.
+/// Formats the time between two instants.
 pub(crate) fn between(from: Option<&Timestamp>, to: Option<&Timestamp>) -> String {
     let lengths = from.and_then(instant).zip(to.and_then(instant));
     let between = lengths.and_then(|(from, to)| to.duration_since(from).ok());
     between.map_or_else(|| "-".to_owned(), length)
 }
 
-/// Milliseconds since 1970, by which things are sorted.
+/// Returns a sort key: milliseconds since the Unix epoch.
 pub(crate) fn order(at: Option<&Timestamp>) -> i64 {
     at.map_or(i64::MIN, |at| {
         at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos / 1_000_000))
@@ -97,33 +97,33 @@ fn instant(at: &Timestamp) -> Option<SystemTime> {
     SystemTime::try_from(*at).ok()
 }
 
-/// How many there are of something: 1 job, 2 jobs.
+/// Formats a count with its noun: 1 job, 2 jobs.
 pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: &str) -> String {
     let end = if count == N::from(1) { "" } else { "s" };
     format!("{count} {what}{end}")
 }
 
-/// Amounts by name.
+/// Formats amounts as `name=amount` pairs.
 pub(crate) fn amounts(map: &BTreeMap<String, i64>) -> String {
     let shown: Vec<_> = map.iter().map(|(name, n)| format!("{}={n}", plain(name))).collect();
     if shown.is_empty() { "-".to_owned() } else { shown.join(" ") }
 }
 
-/// How much of an id is shown: the millisecond of its creation, and enough behind it to tell those of the same
-/// one apart. By this beginning a job is found.
+/// The length of an abbreviated ID: the creation time in milliseconds, plus enough to distinguish jobs from
+/// the same millisecond. The cluster accepts this prefix as an ID.
 pub(crate) const ID_CHARS: u16 = 18;
 
-/// The beginning of an id.
+/// Abbreviates an ID.
 pub(crate) fn short(id: &str) -> String {
     plain(&id.chars().take(usize::from(ID_CHARS)).collect::<String>())
 }
 
-/// The text, or a dash.
+/// Returns the text, or a dash if it is empty.
 pub(crate) fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { plain(text) }
 }
 
-/// A number of bytes.
+/// Formats a size in bytes.
 pub(crate) fn bytes(n: u64) -> String {
     match n {
         0..1_048_576 => format!("{} KiB", n >> 10),

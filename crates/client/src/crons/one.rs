@@ -1,4 +1,4 @@
-//! One cron, by its action and its name.
+//! A handle to one cron, identified by its action and name.
 
 use stint_proto::v0;
 
@@ -7,8 +7,8 @@ use crate::error::Error;
 use crate::level;
 use crate::retry::Repeat;
 
-/// One cron of an action: see [`Client::cron`]. That there is none is
-/// [`NoSuchCron`](crate::Code::NoSuchCron), whatever is asked of it.
+/// A handle to one cron, created by [`Client::cron`]. Every method fails with
+/// [`NoSuchCron`](crate::Code::NoSuchCron) if the cron does not exist.
 #[derive(Debug, Clone)]
 pub struct OneCron {
     client: Client,
@@ -25,12 +25,12 @@ impl OneCron {
         (self.action.clone(), self.name.clone())
     }
 
-    /// Makes sure that a change meets this cron and no other.
+    /// Checks that the cluster supports names, so that the call cannot affect another cron.
     async fn check(&self) -> Result<(), Error> {
         if self.name.is_empty() { Ok(()) } else { self.client.names_are_known().await }
     }
 
-    /// The cron as it is.
+    /// Returns the cron.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -48,7 +48,7 @@ impl OneCron {
         self.client.call(Repeat::Harmless, ask).await
     }
 
-    /// Removes it, as [`Client::delete_cron`] does.
+    /// Deletes the cron, like [`Client::delete_cron`].
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -65,7 +65,7 @@ impl OneCron {
         self.client.change(Repeat::Harmful, ask).await.map(drop)
     }
 
-    /// Lets its ticks wait, as [`Client::pause_cron`] does.
+    /// Pauses the cron, like [`Client::pause_cron`].
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -82,7 +82,7 @@ impl OneCron {
         self.client.change(Repeat::Harmless, ask).await
     }
 
-    /// Lets its ticks go on, as [`Client::resume_cron`] does.
+    /// Resumes the cron, like [`Client::resume_cron`].
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -99,7 +99,7 @@ impl OneCron {
         self.client.change(Repeat::Harmless, ask).await
     }
 
-    /// Creates one of its jobs at once, as [`Client::run_cron`] does.
+    /// Creates a job from the cron now, like [`Client::run_cron`].
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -117,7 +117,7 @@ impl OneCron {
         self.client.change(Repeat::Harmful, ask).await
     }
 
-    /// What became of its latest ticks, newest first.
+    /// Returns the cron's recent ticks and their outcomes, newest first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -139,10 +139,9 @@ impl OneCron {
 }
 
 impl Client {
-    /// Refuses where a replica that knows of no names could be asked: it would pass over the name, and take
-    /// the cron without one for the one that is meant.
+    /// Fails if any replica is too old for named crons. It would ignore the name and act on the unnamed cron.
     pub(super) async fn names_are_known(&self) -> Result<(), Error> {
-        let what = "crons with a name or with calendars, and those that are put paused,";
+        let what = "crons that have a name or calendars, or are created paused,";
         self.needs_level(level::NAMES, what).await
     }
 }

@@ -1,4 +1,4 @@
-//! What operators set: which of it is repeated when an answer is lost.
+//! Tests of which configuration calls are retried after a lost response.
 
 use stint_proto::v0;
 use tonic::{Code as Grpc, Status};
@@ -7,7 +7,7 @@ use super::client;
 use super::fake::{self, Answer, Fake, no};
 use crate::{Code, Error};
 
-/// Loses the answer to the first call of each method.
+/// Starts a fake that loses the response to the first call of each method.
 fn forgetful() -> Fake {
     Fake::start(|call| match call.number {
         0 => Answer::No(Status::unavailable("the connection was reset")),

@@ -1,4 +1,4 @@
-//! A replica that answers as a test tells it to, over a real connection.
+//! A scripted fake replica that serves real connections.
 
 mod configuration;
 
@@ -27,33 +27,33 @@ type Reply<T> = Result<Response<T>, Status>;
 type Lines = Result<v0::GetJobLogsResponse, Status>;
 type Message = Result<v0::WatchResponse, Status>;
 
-/// What the fake does with a call.
+/// The fake's response to a call.
 pub(super) enum Answer {
     Job(Box<Response<v0::Job>>),
     Done,
     No(Status),
-    /// Sends these, and then nothing more, but does not end.
+    /// Sends these messages and keeps the stream open.
     LinesAndSilence(Vec<Lines>),
     Lines(Vec<Lines>),
     Messages(Vec<Message>),
     Silence,
 }
 
-/// One call as the fake sees it.
+/// A call received by the fake.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Call {
     pub(super) method: &'static str,
-    /// Counted from 0, for each method.
+    /// The number of earlier calls of this method.
     pub(super) number: usize,
     pub(super) logs: v0::GetJobLogsRequest,
     pub(super) watch: v0::WatchRequest,
 }
 
-/// The fake, while it lives.
+/// A running fake replica.
 pub(super) struct Fake {
     pub(super) address: SocketAddr,
     calls: Arc<Mutex<BTreeMap<&'static str, usize>>>,
-    /// Its own, so that its connections end with it.
+    /// A separate runtime, so that dropping the fake closes its connections.
     runtime: Option<Runtime>,
 }
 
@@ -83,7 +83,7 @@ impl Fake {
         Self { address, calls, runtime: Some(runtime) }
     }
 
-    /// How often this method was called.
+    /// Returns how often this method was called.
     pub(super) fn calls(&self, method: &str) -> usize {
         self.calls.lock().expect("no test panicked").get(method).copied().unwrap_or(0)
     }
@@ -97,8 +97,8 @@ impl Drop for Fake {
     }
 }
 
-/// A port that is taken but where nobody listens, and nobody else can while this lives: tests run
-/// beside each other, and a port that is free again is soon the port of another test's fake.
+/// A port that is bound but refuses connections. Keeping it bound stops a concurrent test's fake from taking
+/// it.
 pub(super) struct Nobody {
     pub(super) address: SocketAddr,
     _taken: TcpSocket,
@@ -112,12 +112,12 @@ impl Nobody {
     }
 }
 
-/// A replica that stops: whatever it is asked, it says that it has not begun with it, and closes.
+/// Starts a replica that is shutting down: it answers every request with a graceful GOAWAY.
 pub(super) fn stopping() -> SocketAddr {
     const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
-    // The last stream that it has looked at is none, and there is no error.
+    // Last processed stream 0, error code `NO_ERROR`.
     const GO_AWAY: [u8; 17] = [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    /// The kind of a frame that begins a request, at its place in the head.
+    /// The type of the frame that starts a request.
     const HEADERS: u8 = 1;
     const PREFACE_BYTES: usize = 24;
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -146,27 +146,27 @@ pub(super) fn stopping() -> SocketAddr {
     address
 }
 
-/// A "no" as replicas say it.
+/// Returns a refusal in the format that replicas use.
 pub(super) fn no(code: Code, reason: &str, message: &str) -> Answer {
     let details = ErrorDetails::with_error_info(reason, "stint", HashMap::new());
     Answer::No(Status::with_error_details(code, message, details))
 }
 
-/// How they say that they do not know.
+/// Returns the error that replicas use for an unknown outcome.
 pub(super) fn unknown() -> Answer {
     let metadata = HashMap::from([("outcome".to_owned(), "unknown".to_owned())]);
     let details = ErrorDetails::with_error_info("NO_LEADER", "stint", metadata);
     Answer::No(Status::with_error_details(Code::Unavailable, "the leader was lost", details))
 }
 
-/// A job of this status.
+/// Returns a job with this status.
 pub(super) fn job(status: &str) -> Answer {
     let job = v0::Job { id: "a".into(), status: status.into(), ..Default::default() };
     Answer::Job(Box::new(Response::new(job)))
 }
 
-#[expect(clippy::unnecessary_wraps, reason = "it stands among failures in a list of messages")]
-/// The lines of these numbers, in one message.
+#[expect(clippy::unnecessary_wraps, reason = "used in lists that also contain errors")]
+/// Returns one message with the lines in this range.
 pub(super) fn lines(numbers: std::ops::Range<u64>) -> Lines {
     let line = |line_num| v0::LogLine {
         data: format!("line {line_num}"),

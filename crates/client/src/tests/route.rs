@@ -1,4 +1,4 @@
-//! Which replica a call goes to.
+//! Tests of which replica a call is sent to.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -56,7 +56,7 @@ async fn a_leader_that_is_not_reached_is_tried_once() {
 
 #[tokio::test]
 async fn submissions_go_past_a_paused_replica_and_their_outcome_is_never_unknown() {
-    // The kernel accepts for it.
+    // The kernel accepts connections for a listener that never responds.
     let paused = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = paused.local_addr().unwrap();
     let next = Fake::start(|_| job("waiting"));

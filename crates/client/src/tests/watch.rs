@@ -1,4 +1,4 @@
-//! Watching goes on at the next replica where the last one has failed.
+//! Tests of watch failover.
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use stint_proto::v0;
@@ -8,7 +8,7 @@ use super::fake::{Answer, Call, Fake, Nobody, no};
 use super::{client, impatient, no_leader};
 use crate::{Code, Error, WatchRange};
 
-/// The log of a cluster: entry 4 made two things happen.
+/// Events as (index, number, next). Entry 4 has two events.
 const LOG: [(u64, u32, u64); 5] = [(2, 0, 3), (4, 0, 4), (4, 1, 5), (5, 0, 6), (8, 0, 9)];
 
 fn message((index, number, next): (u64, u32, u64)) -> v0::WatchResponse {
@@ -19,7 +19,7 @@ fn bookmark(index: u64) -> v0::WatchResponse {
     v0::WatchResponse { index, next: index + 1, kind: "bookmark".into(), ..Default::default() }
 }
 
-/// What there is from the wanted index on, at most `count`, and then the failure.
+/// Returns up to `count` events from the requested index, followed by `failure`.
 fn some(call: &Call, count: usize, failure: Status) -> Answer {
     let from = call.watch.from.unwrap_or(0);
     let found = LOG.into_iter().filter(|(index, ..)| *index >= from).take(count);
@@ -34,7 +34,7 @@ async fn seen(addresses: &[std::net::SocketAddr], count: usize) -> Vec<(u64, u32
 
 #[tokio::test]
 async fn each_event_comes_once_though_every_stream_breaks() {
-    // A stream that ends in the middle of an entry is the one that matters: 2 and 3.
+    // The important case is a stream that breaks between the two events of one entry.
     for count in 2..=4 {
         let fake =
             || Fake::start(move |call| some(&call, count, Status::unavailable("going down")));
@@ -85,7 +85,7 @@ async fn what_one_replica_does_not_keep_any_more_comes_from_another() {
 
     let dead = Nobody::take();
     let error = impatient(&[fresh.address, dead.address]).watch(range).next().await.unwrap_err();
-    assert_eq!(error.code(), Some(&Code::Compacted), "whoever answers says so");
+    assert_eq!(error.code(), Some(&Code::Compacted), "the reachable replica's error is returned");
 }
 
 #[tokio::test]

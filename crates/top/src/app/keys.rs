@@ -1,4 +1,4 @@
-//! What keys do.
+//! Key handling.
 
 use std::time::UNIX_EPOCH;
 
@@ -11,7 +11,7 @@ use crate::output::Output;
 use crate::picture::Topic;
 
 impl App {
-    /// A key has been pressed.
+    /// Handles a key press.
     pub(crate) fn press(&mut self, key: Key) {
         if key == Key::Interrupt {
             self.is_over = true;
@@ -20,7 +20,7 @@ impl App {
         match self.dialog.take() {
             Some(Dialog::Typing(text)) => self.typed(text, key),
             Some(Dialog::Confirm(deed)) => self.answered(deed, key),
-            // Any key closes it.
+            // Any key closes the help.
             Some(Dialog::Help) => {}
             None => {
                 if let Some(command) = Command::of(key).filter(|command| self.offers(*command)) {
@@ -70,7 +70,7 @@ impl App {
         }
     }
 
-    /// Only `y` is a yes; anything else, and a slip of the finger, changes nothing.
+    /// Only `y` confirms, so a mistyped key changes nothing.
     fn answered(&mut self, deed: Deed, key: Key) {
         if matches!(key, Key::Char('y' | 'Y')) {
             self.note = Some((format!("{} ...", deed.words()), self.now.steady));
@@ -141,7 +141,7 @@ impl App {
             return output.go(by, height);
         }
         if let Some((_, line)) = &mut self.job {
-            // Where there is nothing more, the next frame brings it back.
+            // The next frame clamps the position to the content.
             *line = line.saturating_add_signed(by.clamp(-10_000, 10_000));
             return;
         }
@@ -156,7 +156,7 @@ impl App {
         }
     }
 
-    /// A job is opened; of anything else its jobs are shown.
+    /// Opens the selected job, or lists the jobs of the selected worker, queue or cron.
     fn open(&mut self) {
         let Some(name) = self.chosen() else { return };
         let text = match self.tab {
@@ -192,7 +192,7 @@ impl App {
         let height = self.height;
         let Some(output) = &mut self.output else { return };
         if !output.words.is_empty() && !output.go_to_match(height) {
-            self.note = Some((format!("no line has \"{}\"", output.words), self.now.steady));
+            self.note = Some((format!("no match for \"{}\"", output.words), self.now.steady));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What would be seen, and what keys do, without a cluster and without a terminal.
+//! Tests of rendering and key handling, without a cluster or a terminal.
 
 mod workers;
 
@@ -89,7 +89,7 @@ fn seen(asked: &str, leader: &str) -> Seen {
         version: Some("0.1.0".into()),
         ..Default::default()
     };
-    let gone = "it has not been heard of lately".to_owned();
+    let gone = "no recent contact".to_owned();
     let health = [
         ("000000000001", "OK".to_owned()),
         ("000000000002", "OK".to_owned()),
@@ -112,7 +112,7 @@ fn seen(asked: &str, leader: &str) -> Seen {
     Seen { status, asked: asked.into(), own: [("000000000001".to_owned(), one)].into() }
 }
 
-/// The lines of a terminal of this size.
+/// Renders a frame of this size and returns its lines.
 fn shown(app: &mut App, columns: u16, rows: u16) -> Vec<String> {
     let mut terminal = Terminal::new(TestBackend::new(columns, rows)).expect("a terminal");
     let frame = terminal.draw(|frame| draw::draw(app, frame.buffer_mut())).expect("a frame");
@@ -134,11 +134,11 @@ fn press(app: &mut App, keys: &str) {
 fn jobs_say_why_they_wait_and_how_they_ended_in_80_columns() {
     let lines = shown(&mut app(true), 80, 24);
     assert!(
-        lines[0].contains("000000000002 leads 3") && lines[0].contains("asks 000000000001"),
+        lines[0].contains("leader 000000000002  voters 3") && lines[0].contains("via 000000000001"),
         "{lines:?}"
     );
     assert!(
-        lines[1].contains("running 4   due 8 (oldest 1m30s)   for later 2   1 queue paused"),
+        lines[1].contains("running 4   due 8 (oldest 1m30s)   scheduled 2   1 queue paused"),
         "{lines:?}"
     );
     assert!(
@@ -173,7 +173,7 @@ fn queues_say_why_their_jobs_wait() {
     );
     assert!(row(&lines, "sleep ").contains("no worker offers it"));
     press(&mut app, "pn");
-    assert!(app.orders().is_empty(), "no is no");
+    assert!(app.orders().is_empty(), "n declines");
     press(&mut app, "py");
     assert_eq!(app.orders(), [Deed::ResumeQueue("scan".into())]);
     press(&mut app, "jpy");
@@ -208,15 +208,15 @@ fn the_cluster_says_who_leads_who_is_behind_and_what_is_wrong() {
     press(&mut app, "5");
     let lines = shown(&mut app, 80, 24);
     assert!(
-        row(&lines, "leader ").starts_with("000000000002")
-            && row(&lines, "leader ").contains("OK        1")
+        row(&lines, "leader   OK").starts_with("000000000002")
+            && row(&lines, "leader   OK").contains("OK        1")
     );
     assert!(
         row(&lines, "5.0 GiB (5%)").starts_with("000000000001"),
-        "of itself a replica knows best"
+        "the disk comes from the replica's own status"
     );
     assert!(row(&lines, "see below").starts_with("000000000003"));
-    assert!(row(&lines, "000000000003: ").ends_with("it has not been heard of lately"));
+    assert!(row(&lines, "000000000003: ").ends_with("no recent contact"));
     assert!(row(&lines, "term 5").contains("feature level"));
 }
 
@@ -225,7 +225,7 @@ fn details_have_runs_and_children_and_can_be_scrolled() {
     let mut app = app(true);
     press(&mut app, "jj\n");
     assert_eq!(app.wanted().job.as_deref(), Some("aaaaaaa3-bbbb-7ccc-8ddd-eeee0199aaaa"));
-    assert!(row(&shown(&mut app, 80, 24), "asking").contains("aaaaaaa3"));
+    assert!(row(&shown(&mut app, 80, 24), "loading").contains("aaaaaaa3"));
     let mut parent = job("aaaaaaa3", "error");
     (parent.children_left, parent.children_failed) = (Some(1), Some(0));
     app.told(News::Job(Box::new(Detail {
@@ -235,7 +235,7 @@ fn details_have_runs_and_children_and_can_be_scrolled() {
     let lines = shown(&mut app, 80, 30);
     assert!(row(&lines, "RUN ").contains("WORKER"));
     assert!(row(&lines, "exited 7").contains("1m10s    1m02s"), "{lines:?}");
-    assert!(row(&lines, "CHILDREN").contains("1 not over, 0 failed"));
+    assert!(row(&lines, "CHILDREN").contains("1 unfinished, 0 failed"));
     assert!(row(&lines, "bbbbbbb1").contains("running"));
     app.press(Key::End);
     assert!(shown(&mut app, 80, 10).iter().any(|line| line.contains("bbbbbbb1")));
@@ -264,12 +264,12 @@ fn output_is_followed_searched_and_told_apart() {
         row(&lines, "50 E word 50").ends_with("word 50")
             && row(&lines, "51 S word 51").ends_with("51")
     );
-    assert!(!lines.iter().any(|line| line.contains("7777")), "of another job");
+    assert!(!lines.iter().any(|line| line.contains("7777")), "another job's output is ignored");
     press(&mut app, "/word 17\n");
     assert!(row(&shown(&mut app, 80, 24), "17   word 17").contains("17"));
     app.press(Key::End);
     app.told(News::OutputEnded(id));
-    assert!(row(&shown(&mut app, 80, 24), "52 lines; it has ended").contains("output of"));
+    assert!(row(&shown(&mut app, 80, 24), "52 lines; complete").contains("output of"));
     app.press(Key::Escape);
     assert_eq!(app.wanted().output, None);
 }
@@ -280,14 +280,14 @@ fn changes_are_asked_about_first_and_each_is_ordered_once() {
     press(&mut app, "c");
     assert!(row(&shown(&mut app, 80, 24), "cancel job").contains("aaaaaaa1"));
     press(&mut app, "xj");
-    assert_eq!((app.orders(), app.dialog.is_some()), (vec![], true), "only y is a yes");
+    assert_eq!((app.orders(), app.dialog.is_some()), (vec![], true), "only y confirms");
     press(&mut app, "y");
     let id = |n| format!("aaaaaaa{n}-bbbb-7ccc-8ddd-eeee0199aaaa");
     assert_eq!(app.orders(), [Deed::Cancel(id(1))]);
     assert_eq!(app.orders(), []);
-    app.told(News::Done(Err("user ann: this takes the role operator".into())));
-    assert!(shown(&mut app, 80, 24)[22].contains("not done: user ann"));
-    // What is over can be retried, and not canceled.
+    app.told(News::Done(Err("user ann: requires the role operator".into())));
+    assert!(shown(&mut app, 80, 24)[22].contains("failed: user ann"));
+    // A finished job can be retried but not canceled.
     press(&mut app, "jjcy");
     assert_eq!(app.orders(), []);
     press(&mut app, "ry");
@@ -298,7 +298,7 @@ fn changes_are_asked_about_first_and_each_is_ordered_once() {
 fn a_viewer_is_not_offered_what_would_be_refused() {
     let mut app = app(false);
     let lines = shown(&mut app, 80, 24);
-    assert!(lines[0].contains("may look only"));
+    assert!(lines[0].contains("(read-only)"));
     assert!(
         !lines[23].contains("cancel")
             && !lines[23].contains("delete")
@@ -315,7 +315,7 @@ fn a_viewer_is_not_offered_what_would_be_refused() {
     let help = shown(&mut app, 80, 40);
     assert!(
         !help.iter().any(|line| line.contains("cancel the job"))
-            && row(&help, "follow the output of").contains('l')
+            && row(&help, "follow the job's output").contains('l')
     );
 }
 
@@ -326,8 +326,8 @@ fn the_help_has_room_in_80_columns_and_24_rows() {
     let lines = shown(&mut app, 80, 24);
     for (key, help) in [
         ("q", "quit"),
-        ("/", "words, status=S; of jobs action=A, of workers where=gpu"),
-        ("end", "to the end, where more is loaded, and output followed"),
+        ("/", "words or status=S; jobs: action=A; workers: where=gpu"),
+        ("end", "go to the end, load more, or follow the output"),
     ] {
         let line = row(&lines, help);
         assert!(line.contains(&format!("| {key:<10} {help}")), "{line}");
@@ -342,10 +342,10 @@ fn filters_sorts_and_lists_are_chosen_by_keys() {
     press(&mut app, "/status=waiting exi");
     assert!(row(&shown(&mut app, 80, 24), "1 jobs").contains("/ status=waiting exi_"));
     app.press(Key::Backspace);
-    assert_eq!(app.wanted().filter, Filter::default(), "not before it is typed");
+    assert_eq!(app.wanted().filter, Filter::default(), "not applied before Enter");
     app.press(Key::Enter);
     assert_eq!(app.wanted().filter.request(1).status, "waiting");
-    assert_eq!(app.rows().len(), 1, "and in the rows the word");
+    assert_eq!(app.rows().len(), 1, "the word filters the rows");
     app.press(Key::Escape);
     assert!(app.wanted().filter.is_empty());
     press(&mut app, "sss");
@@ -384,29 +384,35 @@ fn a_lost_replica_a_new_leader_and_silence_are_said() {
     let mut app = app(true);
     app.told(News::Cluster(Box::new(seen("000000000003", "000000000002"))));
     assert!(
-        shown(&mut app, 80, 24)[22].contains("000000000001 does not answer, 000000000003 is asked")
+        shown(&mut app, 80, 24)[22]
+            .contains("000000000001 is not responding, switched to 000000000003")
     );
     app.told(News::Cluster(Box::new(seen("000000000003", ""))));
     let lines = shown(&mut app, 80, 24);
-    assert!(lines[0].contains("no leader") && lines[22].contains("leads no more"), "{lines:?}");
+    assert!(
+        lines[0].contains("no leader") && lines[22].contains("no longer the leader"),
+        "{lines:?}"
+    );
     app.told(News::Cluster(Box::new(seen("000000000003", "000000000001"))));
-    assert!(shown(&mut app, 80, 24)[22].contains("000000000001 leads now"));
+    assert!(shown(&mut app, 80, 24)[22].contains("000000000001 is now the leader"));
     let mut warned = seen("000000000003", "000000000001");
     warned.status.cluster_warnings =
         vec!["one more loss stops all writes".into(), "another".into()];
     app.told(News::Cluster(Box::new(warned)));
     app.note = None;
     let lines = shown(&mut app, 80, 24);
-    assert!(lines[22].contains("(and 1 more: 5) one more loss") && lines[1].contains("running 4"));
+    assert!(
+        lines[22].contains("(1 more on tab 5) one more loss") && lines[1].contains("running 4")
+    );
     app.told(News::Cluster(Box::new(seen("000000000003", "000000000001"))));
     app.told(News::Trouble(Topic::Jobs, "no replica answered".into()));
-    assert!(shown(&mut app, 80, 24)[1].contains("not current: no replica answered"));
+    assert!(shown(&mut app, 80, 24)[1].contains("update failed: no replica answered"));
     let later = Now { steady: app.now.steady + Duration::from_secs(9), ..app.now };
     app.tick(later);
     let lines = shown(&mut app, 80, 24);
-    assert!(lines[1].contains("NOTHING HEARD FOR 9s") && lines[22].is_empty(), "{lines:?}");
+    assert!(lines[1].contains("NO UPDATES FOR 9s") && lines[22].is_empty(), "{lines:?}");
     app.told(News::Jobs(Vec::new(), false));
-    assert!(shown(&mut app, 80, 24)[1].contains("running 4"), "it recovers by itself");
+    assert!(shown(&mut app, 80, 24)[1].contains("running 4"), "the view recovers");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The replicas, and what is to be said of the cluster.
+//! The cluster tab: replicas, log position and warnings.
 
 use stint_client::v0::{Disk, Member};
 
@@ -17,7 +17,7 @@ pub(super) const COLUMNS: &[Column] = &[
     column("clients", 0),
 ];
 
-/// What a replica that is well says.
+/// The health text of a healthy replica.
 const WELL: &str = "OK";
 
 pub(super) fn rows(picture: &Picture) -> Vec<Row> {
@@ -54,7 +54,7 @@ fn row(member: &Member, seen: &Seen) -> Row {
     }
 }
 
-/// What it says of itself, or else what the leader says of it.
+/// Returns the replica's own health report, or else the leader's view of it.
 fn health<'a>(member: &Member, seen: &'a Seen) -> &'a str {
     let said = seen.own.get(&member.id).unwrap_or(&seen.status);
     said.replica_health.get(&member.id).map_or("", String::as_str)
@@ -76,13 +76,13 @@ fn free(disk: &Disk) -> Cell {
     cell.toned(if percent < 10 { Tone::Warn } else { Tone::Plain })
 }
 
-/// What stands below the replicas: where the log is, what is wrong, and what happened lately.
+/// Returns the lines below the table: log position, recent activity and problems.
 pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
     let Some(seen) = &picture.cluster else { return Vec::new() };
     let status = &seen.status;
     let mut lines = vec![(
         format!(
-            "term {}, feature level {}; log up to {}, committed {}, applied {}",
+            "term {}, feature level {}; last index {}, committed {}, applied {}",
             status.term,
             status.feature_level,
             status.last_log_index,
@@ -103,7 +103,7 @@ pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
     lines
 }
 
-/// All that is to be said of the cluster, by whomever, each once.
+/// Returns the distinct warnings from all replicas.
 pub(super) fn warnings(seen: &Seen) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     let own = seen.own.values().flat_map(|own| &own.warnings);
@@ -116,7 +116,7 @@ pub(super) fn warnings(seen: &Seen) -> Vec<String> {
     all
 }
 
-/// The latest steps of the statistics, added up.
+/// Summarizes the most recent statistics samples.
 fn lately(picture: &Picture) -> String {
     const STEPS: usize = 10;
     let latest: Vec<_> = picture.samples.iter().rev().take(STEPS).collect();
@@ -138,5 +138,5 @@ fn lately(picture: &Picture) -> String {
         format!("ended: {}", ended.join(", "))
     };
     let submitted = text::counted(submitted, "job");
-    format!("the last {}: {submitted} submitted, {ended}", text::length(length))
+    format!("last {}: {submitted} submitted, {ended}", text::length(length))
 }

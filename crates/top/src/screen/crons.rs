@@ -1,4 +1,4 @@
-//! The list of crons.
+//! The crons tab.
 
 use std::time::SystemTime;
 
@@ -48,7 +48,7 @@ pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
         .collect()
 }
 
-/// Whether it is paused, and how its runs have ended.
+/// Shows whether the cron is paused, and the outcome of its recent runs.
 fn result(cron: &Cron, now: SystemTime) -> Cell {
     let health = cron.health.clone().unwrap_or_default();
     let (ended, tone) = if let Some(since) = &health.failing_since {

@@ -1,4 +1,4 @@
-//! One job: all that its record says, its runs, its children.
+//! The job details view: fields, attempts and children.
 
 use std::time::SystemTime;
 
@@ -9,7 +9,7 @@ use crate::cells::Tone;
 use crate::picture::Detail;
 use crate::text;
 
-/// The lines of it.
+/// Returns the lines of the view.
 pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     let job = &detail.job;
     let mut lines = Vec::new();
@@ -24,8 +24,8 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     say("job", text::plain(&job.id), Tone::Plain);
     say("action", text::plain(&job.action), Tone::Plain);
     say("status", text::plain(&job.status), tone_of(&job.status));
-    say("waits because", text::plain(&job.wait_reason), Tone::Warn);
-    say("ended because", text::plain(&job.end_reason), Tone::Plain);
+    say("wait reason", text::plain(&job.wait_reason), Tone::Warn);
+    say("end reason", text::plain(&job.end_reason), Tone::Plain);
     say("worker", text::plain(&job.worker_id), Tone::Plain);
     say("where", text::plain(&job.r#where), Tone::Plain);
     say("prefer", text::plain(&job.prefer), Tone::Plain);
@@ -63,7 +63,11 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     for (number, line) in job.result().lines().enumerate() {
         say(if number == 0 { name } else { "" }, text::plain(line), Tone::Plain);
     }
-    say("output", format!("{} (l follows it)", text::counted(job.line_count, "line")), Tone::Plain);
+    say(
+        "output",
+        format!("{} (press l to follow)", text::counted(job.line_count, "line")),
+        Tone::Plain,
+    );
     lines.push((String::new(), Tone::Plain));
     lines.extend(attempts(job, now));
     lines.extend(children(detail, now));
@@ -72,11 +76,11 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
 
 fn attempts(job: &Job, now: SystemTime) -> Vec<(String, Tone)> {
     if job.attempts.is_empty() {
-        return vec![("it has not run yet".to_owned(), Tone::Faint)];
+        return vec![("no attempts yet".to_owned(), Tone::Faint)];
     }
     let head = format!(
         "{:<5}{:<14}{:<9}{:<9}{:<16}{}",
-        "RUN", "WORKER", "BEGAN", "LASTED", "END", "REASON"
+        "RUN", "WORKER", "STARTED", "TOOK", "END", "REASON"
     );
     let mut lines = vec![(head, Tone::Faint)];
     lines.extend(job.attempts.iter().rev().map(|attempt| run(attempt, now)));
@@ -87,10 +91,10 @@ fn run(attempt: &Attempt, now: SystemTime) -> (String, Tone) {
     let (began, ended) = (attempt.started_at.as_ref(), attempt.ended_at.as_ref());
     let is_running = attempt.end.is_empty();
     let lasted = if is_running { text::age(began, now) } else { text::between(began, ended) };
-    let end = if is_running { "runs" } else { &attempt.end };
+    let end = if is_running { "running" } else { &attempt.end };
     let code = attempt.exit_code.map_or_else(String::new, |code| format!(" {code}"));
     let tone = match end {
-        "runs" => Tone::Good,
+        "running" => Tone::Good,
         "exited" if attempt.exit_code == Some(0) => Tone::Plain,
         _ => Tone::Bad,
     };
@@ -112,7 +116,7 @@ fn children(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     let failed = job.children_failed.unwrap_or_default();
     let mut lines = vec![
         (String::new(), Tone::Plain),
-        (format!("CHILDREN       {left} not over, {failed} failed"), Tone::Faint),
+        (format!("CHILDREN       {left} unfinished, {failed} failed"), Tone::Faint),
     ];
     lines.extend(detail.children.iter().map(|child| {
         let age = text::age(child.scheduled_at.as_ref(), now);

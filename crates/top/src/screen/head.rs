@@ -1,4 +1,4 @@
-//! The two lines above everything: who leads, how the cluster is, and what it has to do.
+//! The two header lines: cluster status and job counts.
 
 use crate::app::App;
 use crate::cells::Tone;
@@ -6,13 +6,13 @@ use crate::text;
 
 use super::cluster::warnings;
 
-/// Who leads and who is asked.
+/// Returns the first line, which names the leader and the connected replica.
 pub(crate) fn cluster(app: &App) -> (String, Tone) {
     let Some(seen) = &app.picture.cluster else { return ("stint".to_owned(), Tone::Plain) };
     let status = &seen.status;
     if status.leader.is_empty() {
         let text = format!(
-            "stint   no leader: nothing is accepted until there is one   asks {}",
+            "stint  no leader: changes are unavailable until one is elected  via {}",
             text::plain(&seen.asked)
         );
         return (text, Tone::Bad);
@@ -20,27 +20,27 @@ pub(crate) fn cluster(app: &App) -> (String, Tone) {
     let lag = status.members.iter().filter_map(|member| member.lag).max().unwrap_or_default();
     let voters = status.members.iter().filter(|member| member.is_voter).count();
     let user =
-        if app.user.is_empty() { String::new() } else { format!("   {}", text::plain(&app.user)) };
-    let role = if app.may_change { "" } else { " (may look only)" };
+        if app.user.is_empty() { String::new() } else { format!("  {}", text::plain(&app.user)) };
+    let role = if app.may_change { "" } else { " (read-only)" };
     let text = format!(
-        "stint   {} leads {voters}   asks {}   lag {lag}{user}{role}",
+        "stint  leader {}  voters {voters}  via {}  lag {lag}{user}{role}",
         text::plain(&status.leader),
         text::plain(&seen.asked),
     );
     (text, Tone::Plain)
 }
 
-/// Why the picture is not current, if it is not, or else what there is to do.
+/// Returns the second line: the job counts, or the reason why the data is stale.
 pub(crate) fn state(app: &App) -> (String, Tone) {
     if let Some(silence) = app.silence() {
         let why =
             app.picture.trouble.values().next().map_or_else(String::new, |why| format!(": {why}"));
         let text =
-            format!("NOTHING HEARD FOR {}; what is shown is old{why}", text::length(silence));
+            format!("NO UPDATES FOR {}; the data shown is stale{why}", text::length(silence));
         return (text::plain(&text), Tone::Bad);
     }
     if let Some(why) = app.picture.trouble.values().next() {
-        return (text::plain(&format!("not current: {why}")), Tone::Bad);
+        return (text::plain(&format!("update failed: {why}")), Tone::Bad);
     }
     let queues = &app.picture.queues;
     let sum = |of: fn(&stint_client::v0::Queue) -> u64| queues.iter().map(of).sum::<u64>();
@@ -57,7 +57,7 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
     };
     let kept = kept(app);
     let text = format!(
-        "running {}   due {}{oldest}   for later {}{paused}{kept}",
+        "running {}   due {}{oldest}   scheduled {}{paused}{kept}",
         sum(|queue| queue.running),
         sum(|queue| queue.due),
         sum(|queue| queue.scheduled),
@@ -65,19 +65,19 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
     (text, Tone::Plain)
 }
 
-/// How many jobs are over of all that are kept, by status.
+/// Formats the counts of finished jobs in the history, by status.
 fn kept(app: &App) -> String {
     const LIVE: [&str; 4] = ["waiting", "running", "cancel_request", "worker_resurrection"];
     let is_over = |status: &str| !LIVE.contains(&status);
     let counts = app.picture.counts.iter().filter(|(status, n)| **n > 0 && is_over(status));
     let counts: Vec<_> = counts.map(|(status, n)| format!("{n} {}", text::plain(status))).collect();
-    if counts.is_empty() { String::new() } else { format!("   kept: {}", counts.join(", ")) }
+    if counts.is_empty() { String::new() } else { format!("   history: {}", counts.join(", ")) }
 }
 
-/// What is to be said of the cluster, the worst first, as far as there is room.
+/// Returns the first cluster warning, and the number of further ones.
 pub(crate) fn warning(app: &App) -> Option<String> {
     let warned = app.picture.cluster.as_ref().map(warnings).unwrap_or_default();
     let first = warned.first()?;
     let more = warned.len() - 1;
-    Some(if more > 0 { format!("(and {more} more: 5) {first}") } else { first.clone() })
+    Some(if more > 0 { format!("({more} more on tab 5) {first}") } else { first.clone() })
 }

@@ -1,9 +1,9 @@
-//! The keys.
+//! The help dialog and the key hints.
 
 use crate::app::App;
 use crate::command::{Command, ENTRIES};
 
-/// A line for each key that may ever do something for this user.
+/// Returns one line for each key that this user's role can use.
 pub(crate) fn lines(app: &App) -> Vec<String> {
     let is_allowed = |command: Command| {
         app.may_change
@@ -17,7 +17,7 @@ pub(crate) fn lines(app: &App) -> Vec<String> {
     told.map(line).collect()
 }
 
-/// The last line: what keys would do now, and as far as there is room.
+/// Returns the bottom line, which lists the keys that currently apply.
 pub(crate) fn offered(app: &App) -> String {
     let offered =
         ENTRIES.iter().filter(|entry| !entry.short.is_empty() && app.offers(entry.command));

@@ -1,4 +1,4 @@
-//! The list of jobs.
+//! The jobs tab.
 
 use std::time::SystemTime;
 
@@ -16,7 +16,7 @@ pub(super) const COLUMNS: &[Column] = &[
     wide("try", 3, 100),
     wide("lines", 7, 110),
     wide("prio", 4, 120),
-    column("waits because, or how it ended", 0),
+    column("wait or end reason", 0),
 ];
 
 pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
@@ -41,13 +41,13 @@ pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
         .collect()
 }
 
-/// Why it waits, or how its last run ended.
+/// Returns why the job is waiting, or how its last attempt ended.
 fn why(job: &stint_client::v0::Job) -> String {
     if !job.wait_reason.is_empty() {
         return job.wait_reason.clone();
     }
     if let Some(left) = job.children_left.filter(|left| *left > 0) {
-        return format!("{left} of its children are not over");
+        return format!("{left} of its children are unfinished");
     }
     if !job.end_reason.is_empty() {
         return job.end_reason.clone();

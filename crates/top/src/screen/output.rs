@@ -1,24 +1,24 @@
-//! The output of one job.
+//! The job output view.
 
 use crate::cells::Tone;
 use crate::output::{Output, Printable, Source};
 use crate::text;
 
-/// What is above it.
+/// Returns the header line.
 pub(crate) fn head(output: &Output, height: usize) -> String {
     let first = output.first(height);
     let count = output.lines.len();
     let place = match (output.place, output.has_ended) {
-        (Some(_), _) => format!("line {} of {count}; end follows", first + 1),
-        (None, true) => format!("{}; it has ended", text::counted(count, "line")),
-        (None, false) => format!("{}; followed", text::counted(count, "line")),
+        (Some(_), _) => format!("line {} of {count}; press end to follow", first + 1),
+        (None, true) => format!("{}; complete", text::counted(count, "line")),
+        (None, false) => format!("{}; following", text::counted(count, "line")),
     };
     let words =
         if output.words.is_empty() { String::new() } else { format!("   / {}", output.words) };
     format!("output of {}   {place}{words}", output.job)
 }
 
-/// The lines that there is room for.
+/// Returns the visible lines.
 pub(crate) fn lines(output: &Output, height: usize) -> Vec<(String, Tone)> {
     let words = output.words.to_lowercase();
     let line = |line: &Printable| {

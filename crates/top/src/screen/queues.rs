@@ -1,4 +1,4 @@
-//! The list of queues.
+//! The queues tab.
 
 use std::time::SystemTime;
 
@@ -14,7 +14,7 @@ pub(super) const COLUMNS: &[Column] = &[
     column("oldest", 9),
     column("running", 7),
     column("later", 6),
-    column("why jobs wait", 0),
+    column("wait reason", 0),
 ];
 
 pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {

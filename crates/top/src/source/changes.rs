@@ -1,4 +1,4 @@
-//! That something has changed: told by the watch of the cluster.
+//! Counts the cluster's events, to decide when a refresh is needed.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::app::{Tab, Wanted};
 use crate::limits;
 use crate::picture::{News, Topic};
 
-/// How often things of each kind have changed.
+/// Event counters by subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Changes {
     jobs: u64,
@@ -32,7 +32,7 @@ impl Changes {
         }
     }
 
-    /// Counts something of each kind: what was missed is not known.
+    /// Increments every counter, because events may have been missed.
     const fn count_all(&mut self) {
         self.jobs += 1;
         self.workers += 1;
@@ -40,16 +40,17 @@ impl Changes {
         self.queues += 1;
     }
 
-    /// Whether there is something to look at that was not there `before`.
+    /// Returns whether any event since `before` affects the visible data.
     pub(crate) const fn matter_to(&self, wanted: &Wanted, before: &Self) -> bool {
-        // All workers are too many to ask for at each job. They are asked for with their leases.
+        // The full worker list is too large to fetch after every job event, so it only refreshes
+        // periodically.
         if matches!(wanted.tab, Tab::Workers) && wanted.limit == 0 {
             return false;
         }
         let jobs = self.jobs != before.jobs;
         let workers = self.workers != before.workers;
         let queues = self.queues != before.queues;
-        // The line above everything counts jobs, and says which queues are paused.
+        // The header always shows job counts and paused queues.
         jobs || queues
             || match wanted.tab {
                 Tab::Jobs | Tab::Workers | Tab::Queues => workers,
@@ -59,7 +60,7 @@ impl Changes {
     }
 }
 
-/// Counts what happens for as long as somebody wants to know.
+/// Counts events until the receiver is dropped.
 pub(crate) async fn watch(
     client: Client,
     changes: Arc<watch::Sender<Changes>>,

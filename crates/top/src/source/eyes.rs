@@ -1,4 +1,4 @@
-//! Looks at what is wanted: one call of the API for each.
+//! Fetches the data for the current view from the API.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -11,31 +11,30 @@ use crate::app::{Tab, Wanted};
 use crate::picture::{Detail, News, Seen};
 use crate::{Options, limits};
 
-/// Queues whose jobs are asked why they wait: those that a screen has room for.
+/// Maximum queues for which a wait reason is fetched: about one screen.
 const REASONS_MAX: usize = 16;
 
-/// Pages of a list that are asked for, where they are short.
+/// Maximum pages to fetch for one job list when the pages are short.
 const PAGES_MAX: usize = 8;
 
-/// Replicas that have a client: a cluster has no more members.
+/// Maximum cached per-replica clients, which is more than a cluster has members.
 const REPLICAS_MAX: usize = 16;
 
-/// A client of the cluster, and one of each replica.
+/// A client for the cluster, and one for each replica.
 #[derive(Clone)]
 pub(crate) struct Eyes {
     options: Options,
     addresses: Vec<String>,
     client: Client,
-    /// By their addresses.
+    /// Per-replica clients by address.
     replicas: BTreeMap<String, Client>,
 }
 
 impl Eyes {
-    /// Asks which replicas there are: where one is lost, the others are asked, also those that nobody
-    /// has named.
+    /// Discovers all replicas, so that requests can fail over to ones that the user did not name.
     ///
     /// # Errors
-    /// That none answers, or what is wrong with the addresses.
+    /// If no replica responds or the addresses are invalid.
     pub(crate) async fn open(options: &Options) -> Result<Self, Error> {
         let mut addresses = options.addresses.clone();
         let client = (options.connect)(&addresses, options.patience)?;
@@ -57,10 +56,10 @@ impl Eyes {
         self.client.clone()
     }
 
-    /// Looks at all that is shown.
+    /// Fetches everything that is visible.
     ///
     /// # Errors
-    /// The first thing that fails.
+    /// The first request that fails.
     pub(crate) async fn look(&mut self, wanted: &Wanted) -> Result<Vec<News>, Error> {
         let client = &self.client;
         let mut news = Vec::new();
@@ -79,7 +78,7 @@ impl Eyes {
             Tab::Crons => news.push(News::Crons(client.list_all_crons().await?)),
             Tab::Queues | Tab::Cluster => {}
         }
-        // The line above everything is made of them.
+        // The header needs the queues on every tab.
         let queues = client.list_queues().await?;
         let reasons = match wanted.tab {
             Tab::Queues => Some(reasons(client, &queues).await?),
@@ -89,10 +88,10 @@ impl Eyes {
         Ok(news)
     }
 
-    /// How the replicas are: as whoever answers and the leader say it, and each of itself if wanted.
+    /// Fetches the cluster status from one replica and the leader, and optionally from every other replica.
     ///
     /// # Errors
-    /// That none answers.
+    /// If no replica responds.
     pub(crate) async fn status(&mut self, is_each_asked: bool) -> Result<News, Error> {
         let status = self.client.cluster_status().await?;
         let asked = status.replica.clone();
@@ -112,12 +111,12 @@ impl Eyes {
     }
 
     /// # Errors
-    /// That no replica answers.
+    /// If no replica responds.
     pub(crate) async fn statistics(&self) -> Result<News, Error> {
         Ok(News::Statistics(self.client.statistics(None).await?))
     }
 
-    /// A client of one replica, if its address is one.
+    /// Returns a client for one replica, or `None` if its address is invalid.
     fn replica(&mut self, address: &str) -> Option<Client> {
         if let Some(known) = self.replicas.get(address) {
             return Some(known.clone());
@@ -131,8 +130,8 @@ impl Eyes {
     }
 }
 
-/// The jobs that are wanted, and whether there may be more. A page can be short where few jobs fit: then
-/// some more are asked for, but never all of a history.
+/// Fetches the job list, and whether there may be more. Pages are short when few jobs match, so this fetches
+/// several, but never scans the whole history.
 async fn jobs(client: &Client, wanted: &Wanted) -> Result<(Vec<Job>, bool), Error> {
     let mut request = wanted.filter.request(wanted.limit);
     let mut jobs = Vec::new();
@@ -154,7 +153,7 @@ async fn jobs(client: &Client, wanted: &Wanted) -> Result<(Vec<Job>, bool), Erro
 async fn detail(client: &Client, id: &str) -> Result<Detail, Error> {
     let job = match client.get_job(id).await {
         Ok(job) => job,
-        // A deleted job is in no list, and that is worth showing.
+        // Show a deleted job as deleted instead of failing.
         Err(Error::Refused { code: Code::NoSuchJob, .. }) => {
             let status = "deleted".to_owned();
             let job = Job {
@@ -176,7 +175,7 @@ async fn detail(client: &Client, id: &str) -> Result<Detail, Error> {
     Ok(Detail { job, children })
 }
 
-/// Why jobs of these queues wait, by action: of each what one that is due says.
+/// Returns each queue's wait reason, sampled from one of its due jobs.
 async fn reasons(client: &Client, queues: &[Queue]) -> Result<BTreeMap<String, String>, Error> {
     let mut reasons = BTreeMap::new();
     let waiting = queues.iter().filter(|queue| queue.due > 0 && !queue.paused);

@@ -1,4 +1,4 @@
-//! The output of one job, for as long as it is wanted.
+//! Follows the output of the selected job.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,12 +13,12 @@ use crate::app::Wanted;
 use crate::limits;
 use crate::picture::{News, Topic};
 
-/// Lines that come within so short a time are shown together.
+/// Lines that arrive within this time are sent as one batch.
 const TOGETHER: Duration = Duration::from_millis(50);
-/// As many of them as that.
+/// Maximum lines in one batch.
 const TOGETHER_MAX: usize = 2_000;
 
-/// Follows whatever output is wanted.
+/// Follows whichever job's output is open.
 pub(super) async fn follow(
     client: Client,
     mut wanted: watch::Receiver<Wanted>,
@@ -40,13 +40,13 @@ pub(super) async fn follow(
     }
 }
 
-/// The lines of one job, and then nothing.
+/// Streams one job's output, then waits forever.
 async fn all_lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) -> Infallible {
     lines(client, job, sender).await;
     std::future::pending().await
 }
 
-/// The lines of one job, from some screens before its end on, until there are no more.
+/// Streams one job's output to its end, starting a few screens before the current last line.
 async fn lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) {
     let mut offset = None;
     loop {
@@ -77,7 +77,7 @@ async fn lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) {
     }
 }
 
-/// The next line, and those that come right after it.
+/// Waits for the next line, and batches it with those that follow immediately.
 async fn some(logs: &mut Logs) -> Result<Option<Vec<LogLine>>, Error> {
     let Some(first) = logs.next().await? else { return Ok(None) };
     let mut lines = vec![first];
@@ -85,7 +85,7 @@ async fn some(logs: &mut Logs) -> Result<Option<Vec<LogLine>>, Error> {
     while lines.len() < TOGETHER_MAX {
         match timeout_at(until, logs.next()).await {
             Ok(Ok(Some(line))) => lines.push(line),
-            // The end and an error come again.
+            // The next call sees the end or the error again.
             Ok(Ok(None) | Err(_)) | Err(_) => break,
         }
     }

@@ -1,4 +1,4 @@
-//! The calls of operators, which the fake carries out without a word.
+//! The fake's cron, action config and settings services, which return empty responses.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use tonic::Request;
 
 use super::{Reply, Service};
 
-/// The same fake, for calls that are not about jobs.
+/// Forwards these services to the fake's script.
 pub(super) struct Configuration(pub(super) Arc<Service>);
 
 #[tonic::async_trait]

@@ -1,4 +1,4 @@
-//! The list of workers.
+//! Tests of the workers tab.
 
 use stint_client::v0::{CapacityMap, ListWorkersResponse, Worker};
 
@@ -33,7 +33,7 @@ fn workers_say_what_is_in_use_and_how_long_their_lease_lasts() {
     );
     assert!(row(&lines, "draining").starts_with("000000000002"));
     assert!(row(&lines, "dead").contains("-       scan 1/2"));
-    // `p` resumes the one that drains, and drains the other.
+    // `p` resumes a draining worker.
     press(&mut app, "jp");
     assert!(row(&shown(&mut app, 80, 24), "resume worker").contains("000000000002"));
     press(&mut app, "y");
@@ -65,5 +65,5 @@ fn of_a_thousand_workers_a_page_is_asked_for_and_the_cluster_filters_by_label() 
     let asked = wanted.filter.workers(wanted.limit);
     assert_eq!((&*asked.status, &*asked.r#where, asked.limit), ("dead", "gpu && zone != us", 200));
     press(&mut app, "s");
-    assert_eq!(app.wanted().limit, 0, "all are sorted");
+    assert_eq!(app.wanted().limit, 0, "sorting needs all workers");
 }
