@@ -45,10 +45,10 @@ fn a_backup_that_is_damaged_or_newer_is_refused_before_anything_is_written() {
     newer.extend_from_slice(&whole[16..]);
     for (bytes, words) in [
         (flipped, "does not match its checksum"),
-        (whole[..whole.len() - 1].to_vec(), "cut off"),
-        (whole[..middle].to_vec(), "cut off"),
+        (whole[..whole.len() - 1].to_vec(), "truncated"),
+        (whole[..middle].to_vec(), "truncated"),
         (newer, "format 99, newer than 1"),
-        (b"no backup at all".to_vec(), "does not begin as a backup"),
+        (b"no backup at all".to_vec(), "is not a stint backup"),
     ] {
         fs::write(&other, bytes).expect("a file");
         let said = refused(&config, &other);

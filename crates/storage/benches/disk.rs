@@ -1,7 +1,6 @@
-//! What a replica's disk costs: entries that are appended and synced, pages over its history, snapshots
-//! and output.
+//! Benchmarks log appends, history pages, snapshots and output writes.
 //!
-//! `cargo bench -p stint-storage --bench disk` measures the disk of `CARGO_TARGET_DIR`, or of target.
+//! `cargo bench -p stint-storage --bench disk` measures the disk that holds `CARGO_TARGET_DIR` or `target`.
 
 use std::hint::black_box;
 use std::path::PathBuf;
@@ -12,13 +11,13 @@ use stint_storage::{Filter, Identity, Log, Record, Store};
 
 const IDENTITY: Identity = Identity { replica: 1, cluster: [1; 16] };
 
-/// Of a submission, about.
+/// The approximate size of a job submission.
 const ENTRY_BYTES: usize = 150;
 
 const RECORDS: u64 = 100_000;
 
 fn open() -> (tempfile::TempDir, Store) {
-    // Not the system's place for temporary files: that is often memory.
+    // Avoid the system temporary directory, which is often a tmpfs.
     let place = std::env::var_os("CARGO_TARGET_DIR").map_or_else(
         || PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../target"),
         PathBuf::from,
@@ -31,8 +30,8 @@ fn open() -> (tempfile::TempDir, Store) {
 fn append(log: &Log, first: u64, count: u64) {
     let (sender, receiver) = mpsc::channel();
     let entries = (first..first + count).map(|index| (index, vec![7; ENTRY_BYTES])).collect();
-    log.append(entries, move |outcome| sender.send(outcome).expect("somebody waits"));
-    receiver.recv().expect("an answer").expect("it is on disk");
+    log.append(entries, move |outcome| sender.send(outcome).expect("the receiver is alive"));
+    receiver.recv().expect("an answer").expect("the sync succeeds");
 }
 
 fn log(criterion: &mut Criterion) {
@@ -69,7 +68,7 @@ fn history(criterion: &mut Criterion) {
     let (_dir, store) = open();
     for start in (0..RECORDS).step_by(500) {
         let records: Vec<_> = (start..start + 500).map(record).collect();
-        store.state.put_records(&records).expect("it is kept");
+        store.state.put_records(&records).expect("the write succeeds");
     }
     for (name, filter) in [
         ("a page of 100 of all", Filter::default()),
@@ -87,20 +86,20 @@ fn history(criterion: &mut Criterion) {
         b.iter(|| {
             let records: Vec<_> = (next..next + 64).map(record).collect();
             next += 64;
-            store.state.put_records(&records).expect("it is kept");
+            store.state.put_records(&records).expect("the write succeeds");
         });
     });
     let chunks = (0..100).map(|_| vec![1; 100_000]);
-    store.state.write_checkpoint(1, b"header", chunks).expect("it is kept");
+    store.state.write_checkpoint(1, b"header", chunks).expect("the write succeeds");
     let mut group = criterion.benchmark_group("snapshot");
     group.sample_size(10).bench_function("sent, received and finished", |b| {
         b.iter(|| {
-            let mut writer = store.state.receive().expect("room for one");
+            let mut writer = store.state.receive().expect("free space");
             let mut reader = store.state.snapshot().expect("a snapshot").expect("a checkpoint");
             while let Some(frame) = reader.next_frame().expect("a frame") {
-                writer.write_frame(&frame).expect("it is taken");
+                writer.write_frame(&frame).expect("a valid frame");
             }
-            drop(writer.finish().expect("it is whole"));
+            drop(writer.finish().expect("a complete snapshot"));
         });
     });
 }
@@ -114,10 +113,10 @@ fn output(criterion: &mut Criterion) {
                 store
                     .output
                     .append(20_000, &[1; 16], line, 10, &[b'x'; 1_000])
-                    .expect("it is kept");
+                    .expect("the write succeeds");
                 line += 10;
             }
-            store.output.sync().expect("it is on disk");
+            store.output.sync().expect("the sync succeeds");
         });
     });
 }

@@ -1,13 +1,13 @@
-//! A backup on its way into a file: blocks, each numbered and checked, behind a head that says which
-//! format they are. What is in them is their owner's.
+//! The backup file format: a versioned header, then numbered and checksummed blocks. The block contents are
+//! opaque to this crate.
 //!
 //! ```text
-//! head   "STINTBAK" ‖ format ‖ crc32 of both
+//! header "STINTBAK" ‖ format ‖ crc32 of both
 //! block  length ‖ number ‖ kind ‖ crc32 of number, kind and content ‖ content
-//! end    a block of the kind 0: how many blocks and bytes came before it, and their crc32
+//! end    a block of kind 0 with the count, total size and crc32 of everything before it
 //! ```
 //!
-//! Numbers are little-endian. A file that was cut off has no end, at whichever byte that was.
+//! Integers are little-endian. Truncation at any byte is detected, because the end block is then missing.
 
 use std::io::{self, Read};
 
@@ -19,13 +19,13 @@ const FORMAT: u32 = 1;
 const MAGIC: &[u8; 8] = b"STINTBAK";
 const HEAD_BYTES: usize = 16;
 
-/// Bytes of a block before its content.
+/// The size of a block header.
 const BLOCK_HEAD_BYTES: usize = 13;
 
-/// The kind of the last block. Owners begin with 1.
+/// The kind of the end block. Callers number their kinds from 1.
 const END: u8 = 0;
 
-/// Makes the bytes of a backup, which the caller sends on in this order.
+/// Encodes a backup as byte strings that the caller must write in order.
 #[derive(Debug)]
 pub struct BackupEncoder {
     number: u32,
@@ -34,7 +34,7 @@ pub struct BackupEncoder {
 }
 
 impl BackupEncoder {
-    /// The encoder, and the first bytes of the file.
+    /// Returns an encoder and the file header.
     pub fn new() -> (Self, Vec<u8>) {
         let mut head = MAGIC.to_vec();
         head.extend_from_slice(&FORMAT.to_le_bytes());
@@ -44,14 +44,15 @@ impl BackupEncoder {
         (encoder, head)
     }
 
-    /// The next block, of a kind above 0.
+    /// Encodes the next block. `kind` must not be 0.
     ///
     /// # Errors
-    /// [`Error::TooLarge`]: a block is held in memory by whoever reads it.
+    /// [`Error::TooLarge`] if the block exceeds the limit, which exists because readers hold a block in
+    /// memory.
     pub fn block(&mut self, kind: u8, content: &[u8]) -> Result<Vec<u8>, Error> {
         if content.len() > BLOCK_BYTES_MAX {
             let (bytes, bytes_max) = (content.len(), BLOCK_BYTES_MAX);
-            return Err(Error::TooLarge { what: "a block of a backup", bytes, bytes_max });
+            return Err(Error::TooLarge { what: "a backup block", bytes, bytes_max });
         }
         let block = block(self.number, kind, content);
         self.number += 1;
@@ -59,7 +60,7 @@ impl BackupEncoder {
         Ok(block)
     }
 
-    /// The last block.
+    /// Encodes the end block.
     pub fn end(self) -> Vec<u8> {
         block(self.number, END, &end(self.number, self.bytes, self.hasher))
     }
@@ -96,7 +97,7 @@ fn end(blocks: u32, bytes: u64, hasher: crc32fast::Hasher) -> Vec<u8> {
     content
 }
 
-/// Reads a backup, block by block, and believes none of it before it is checked.
+/// Reads a backup block by block, and verifies each block before returning it.
 #[derive(Debug)]
 pub struct BackupReader<R> {
     from: R,
@@ -106,19 +107,19 @@ pub struct BackupReader<R> {
 }
 
 impl<R: Read> BackupReader<R> {
-    /// Reads the head.
+    /// Reads and verifies the file header.
     ///
     /// # Errors
-    /// [`Error::BadBackup`] if it is no backup, [`Error::NewerBackup`] if a later version made it.
+    /// [`Error::BadBackup`] if this is not a backup; [`Error::NewerBackup`] if a newer version created it.
     pub fn new(mut from: R) -> Result<Self, Error> {
         let mut head = [0; HEAD_BYTES];
         let found = fill(&mut from, &mut head)?;
         let (text, sum) = head.split_at(HEAD_BYTES - 4);
         if found < MAGIC.len() || !head.starts_with(MAGIC) {
-            return Err(bad("it does not begin as a backup of stint does"));
+            return Err(bad("the file is not a stint backup"));
         }
         if found < HEAD_BYTES || crc32fast::hash(text).to_le_bytes() != sum {
-            return Err(bad("its head, the first 16 bytes, does not match its checksum"));
+            return Err(bad("the 16-byte file header does not match its checksum"));
         }
         let mut fields = Fields(text.get(MAGIC.len()..).unwrap_or_default());
         let format = fields.u32().unwrap_or(0);
@@ -130,31 +131,31 @@ impl<R: Read> BackupReader<R> {
         Ok(Self { from, number: 0, bytes: u64::try_from(HEAD_BYTES).unwrap_or(0), hasher })
     }
 
-    /// The next block, its kind and its content; `None` once the end was there and is right.
+    /// Returns the kind and content of the next block, or `None` after a valid end block.
     ///
     /// # Errors
-    /// [`Error::BadBackup`], which says which block is not whole, and at which byte it begins.
+    /// [`Error::BadBackup`] with the number and offset of the corrupt block.
     pub fn next_block(&mut self) -> Result<Option<(u8, Vec<u8>)>, Error> {
         let mut head = [0; BLOCK_HEAD_BYTES];
         if fill(&mut self.from, &mut head)? < BLOCK_HEAD_BYTES {
-            return Err(self.bad("the file is cut off before it"));
+            return Err(self.bad("the file is truncated before this block"));
         }
         let mut fields = Fields(&head);
         let parsed = (|| Some((fields.u32()?, fields.u32()?, fields.u8()?, fields.u32()?)))();
-        let (len, number, kind, sum) = parsed.expect("the head was filled");
+        let (len, number, kind, sum) = parsed.expect("the whole header was read");
         let len = usize::try_from(len).unwrap_or(usize::MAX);
         if len > BLOCK_BYTES_MAX {
             return Err(self.bad("its length is damaged"));
         }
         let mut content = vec![0; len];
         if fill(&mut self.from, &mut content)? < len {
-            return Err(self.bad("the file is cut off inside of it"));
+            return Err(self.bad("the file is truncated inside this block"));
         }
         if crc(number, kind, &content) != sum {
             return Err(self.bad("it does not match its checksum"));
         }
         if number != self.number {
-            return Err(self.bad(&format!("block {number} stands in its place")));
+            return Err(self.bad(&format!("found block {number} instead")));
         }
         if kind == END {
             return self.finish(&content).map(|()| None);
@@ -167,17 +168,17 @@ impl<R: Read> BackupReader<R> {
         Ok(Some((kind, content)))
     }
 
-    /// How many bytes came before the next block.
+    /// Returns the file offset of the next block.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
     fn finish(&mut self, content: &[u8]) -> Result<(), Error> {
         if content != end(self.number, self.bytes, self.hasher.clone()) {
-            return Err(self.bad("the whole does not match the checksum at the end"));
+            return Err(self.bad("the file does not match its final checksum"));
         }
         if fill(&mut self.from, &mut [0])? > 0 {
-            return Err(self.bad("there are bytes behind the end"));
+            return Err(self.bad("unexpected data after the end"));
         }
         Ok(())
     }
@@ -191,7 +192,7 @@ fn bad(detail: &str) -> Error {
     Error::BadBackup { detail: detail.into() }
 }
 
-/// Reads until the buffer is full or the file ends, and says how far that was.
+/// Reads until the buffer is full or the file ends. Returns the number of bytes read.
 fn fill(from: &mut impl Read, buffer: &mut [u8]) -> Result<usize, Error> {
     let mut filled = 0;
     while let Some(rest) = buffer.get_mut(filled..).filter(|rest| !rest.is_empty()) {
@@ -199,7 +200,7 @@ fn fill(from: &mut impl Read, buffer: &mut [u8]) -> Result<usize, Error> {
             Ok(0) => break,
             Ok(count) => filled += count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(bad(&format!("it cannot be read: {error}"))),
+            Err(error) => return Err(bad(&format!("cannot read the file: {error}"))),
         }
     }
     Ok(filled)

@@ -1,7 +1,6 @@
-//! Checksums around stored bytes, and reading fields back from them.
+//! Checksums for stored values, and a cursor for decoding their fields.
 
-/// `crc32 ‖ body`. The checksum covers `context` too, so that a value found under the wrong key
-/// does not pass.
+/// Returns `crc32 ‖ body`. The checksum also covers `context`, so a value stored under the wrong key fails.
 pub(crate) fn seal(context: &[u8], body: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(4 + body.len());
     sealed.extend_from_slice(&crc(context, body).to_le_bytes());
@@ -9,7 +8,7 @@ pub(crate) fn seal(context: &[u8], body: &[u8]) -> Vec<u8> {
     sealed
 }
 
-/// The body of what [`seal`] made, or `None` when it is damaged.
+/// Returns the body of a value from [`seal`], or `None` if the checksum does not match.
 pub(crate) fn unseal<'a>(context: &[u8], sealed: &'a [u8]) -> Option<&'a [u8]> {
     let (stored, body) = sealed.split_first_chunk::<4>()?;
     (u32::from_le_bytes(*stored) == crc(context, body)).then_some(body)
@@ -22,7 +21,7 @@ fn crc(context: &[u8], body: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Fields in the order in which they were written. Each answers `None` at the end of the bytes.
+/// A cursor that decodes fields in order. Each method returns `None` if too few bytes remain.
 pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -44,7 +43,7 @@ impl<'a> Fields<'a> {
         self.array().map(u64::from_le_bytes)
     }
 
-    /// A length and as many bytes.
+    /// Reads a length-prefixed byte string.
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         let len = usize::try_from(self.u32()?).ok()?;
         let (head, rest) = self.0.split_at_checked(len)?;
@@ -57,7 +56,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// What [`Fields::bytes`] reads.
+/// Appends a length-prefixed byte string, as [`Fields::bytes`] reads it.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     let len = u32::try_from(bytes.len()).expect("every stored field has a bound far below 4 GiB");
     out.extend_from_slice(&len.to_le_bytes());

@@ -1,4 +1,4 @@
-//! A redb file with our rules around it: who may see which failure, and what comes after it.
+//! Wraps a redb database, classifies its failures, and decides whether it can still be used after one.
 
 use std::{
     any::Any,
@@ -24,7 +24,7 @@ use crate::{
     limits::FORMATS_AHEAD_MAX,
 };
 
-/// Why a transaction ended: the engine's word, or ours.
+/// The reason why a transaction failed: a redb error, a checksum mismatch or one of our own errors.
 #[derive(Debug)]
 pub(crate) enum Fault {
     Engine(Box<redb::Error>),
@@ -33,7 +33,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    /// Damage that a checksum of ours has found. The rest of the file stays in use.
+    /// Reports a mismatch of one of our checksums. The rest of the file stays usable.
     pub(crate) fn damaged(detail: impl Into<String>) -> Self {
         Self::Damaged(detail.into())
     }
@@ -69,20 +69,20 @@ of_engine!(
     redb::DatabaseError
 );
 
-/// How much a commit promises.
+/// The durability of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Commit {
-    /// On disk when it returns, with all that was committed before.
+    /// Durable on return, together with all earlier commits.
     Durable,
-    /// As [`Commit::Durable`], and the next open after a crash need not walk the whole file.
+    /// Like [`Commit::Durable`], and the next open after a crash need not scan the whole file.
     Checkpoint,
-    /// Seen by readers at once, on disk with the next durable commit; must not be lost before.
+    /// Visible immediately, and durable with the next durable commit. Losing it while running is fatal.
     Visible,
-    /// Seen by readers at once; harmless to lose.
+    /// Visible immediately, and harmless to lose.
     Lazy,
 }
 
-/// One open redb file and what has happened to it.
+/// An open redb database and the I/O health of its file.
 struct Engine {
     db: redb::Database,
     health: Health,
@@ -90,25 +90,25 @@ struct Engine {
 
 enum Slot {
     Open(Arc<Engine>),
-    /// Closed by a full disk, opened again when there is room.
+    /// Closed because the disk was full. Reopened once there is space.
     Full,
-    /// What every later call is answered.
+    /// Failed permanently. Every later call returns this error.
     Failed(Error),
 }
 
-/// A redb file. Opened again by itself after a full disk, never after any other failure.
+/// A redb database that reopens itself after a full disk, but not after any other failure.
 pub(crate) struct Database {
     path: PathBuf,
     cache_bytes: usize,
     tap: Option<Arc<dyn Tap>>,
     slot: RwLock<Slot>,
-    /// Whether readers see something that a reopened file would not hold.
+    /// Whether readers can see commits that reopening the file would lose.
     has_unsynced: AtomicBool,
 }
 
-/// A read transaction that keeps its file open, whatever becomes of the name.
+/// A read transaction that keeps its file open, even if the file is replaced or removed.
 pub(crate) struct Pinned {
-    // Dropped in this order: the transaction needs its engine.
+    // Field order matters: the transaction must be dropped before its engine.
     txn: ReadTransaction,
     engine: Arc<Engine>,
     database: Arc<Database>,
@@ -124,7 +124,7 @@ impl Pinned {
 }
 
 impl Database {
-    /// Creates a file that must not be there yet. The caller syncs the directory.
+    /// Creates a database file, which must not exist. The caller syncs the directory.
     pub(crate) fn create(
         path: &Path,
         cache_bytes: usize,
@@ -140,7 +140,7 @@ impl Database {
         Ok(Self::around(path, cache_bytes, tap, engine))
     }
 
-    /// Opens a file that must be there.
+    /// Opens an existing database file.
     pub(crate) fn open(
         path: &Path,
         cache_bytes: usize,
@@ -164,13 +164,13 @@ impl Database {
         &self.path
     }
 
-    /// The same open file under the name that it was given meanwhile.
+    /// Updates the stored path after the open file was renamed.
     pub(crate) fn renamed(mut self, path: &Path) -> Self {
         path.clone_into(&mut self.path);
         self
     }
 
-    /// Runs `work` on a consistent view.
+    /// Runs `work` in a read transaction.
     pub(crate) fn read<T>(
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, Fault>,
@@ -183,7 +183,7 @@ impl Database {
         result.map_err(|fault| self.judge(&engine, fault))
     }
 
-    /// Pins a consistent view for as long as the caller needs it.
+    /// Starts a long-lived read transaction.
     pub(crate) fn pin(self: &Arc<Self>) -> Result<Pinned, Error> {
         let engine = self.engine()?;
         match caught(|| Ok(engine.db.begin_read()?)) {
@@ -192,7 +192,7 @@ impl Database {
         }
     }
 
-    /// Runs `work` and commits it, all or nothing.
+    /// Runs `work` in a write transaction, and commits it atomically.
     pub(crate) fn write<T>(
         &self,
         commit: Commit,
@@ -224,7 +224,7 @@ impl Database {
         result.map_err(|fault| self.judge(&engine, fault))
     }
 
-    /// Makes every later call answer [`Error::Failed`], and answers it.
+    /// Marks the database as permanently failed, and returns the [`Error::Failed`] that later calls get.
     pub(crate) fn fail(&self, detail: &str) -> Error {
         let mut slot = self.slot.write().unwrap_or_else(PoisonError::into_inner);
         *slot = Slot::Failed(self.failed(detail));
@@ -249,7 +249,7 @@ impl Database {
         Ok(engine)
     }
 
-    /// Decides what a failed transaction means for the file, and says it to the caller.
+    /// Updates the database state after a failed transaction, and returns the error for the caller.
     fn judge(&self, engine: &Arc<Engine>, fault: Fault) -> Error {
         let error = match fault {
             Fault::Ours(error) => return error,
@@ -260,7 +260,7 @@ impl Database {
         match &*slot {
             Slot::Failed(error) => return error.clone(),
             Slot::Full => return Error::DiskFull { path: self.path.clone() },
-            // Somebody else has judged the engine already, and the file is open again.
+            // Another thread has already handled this engine's full disk, and reopened the file.
             Slot::Open(current) if !Arc::ptr_eq(current, engine) => {
                 return Error::DiskFull { path: self.path.clone() };
             }
@@ -268,17 +268,17 @@ impl Database {
         }
         let is_full = engine.health.trouble() == Trouble::Full;
         if is_full && !self.has_unsynced.load(Ordering::Acquire) {
-            // The engine refuses all further I/O by itself; its last reader closes it.
+            // redb now rejects all I/O on this engine. The last reader to drop it closes the file.
             *slot = Slot::Full;
             return Error::DiskFull { path: self.path.clone() };
         }
         let detail = if is_full {
-            format!("{error} (the disk is full, and what was not durable yet is lost with it)")
+            format!("{error} (the disk is full, and unsynced commits were lost)")
         } else {
             error.to_string()
         };
         tracing::error!(path = %self.path.display(), detail, "database failed");
-        // Where the disk has done all that it was asked for, it has not kept what was written.
+        // If no I/O operation failed, the file's contents must be corrupt.
         let answer = if engine.health.trouble() == Trouble::None {
             Error::Damaged { path: self.path.clone(), detail }
         } else {
@@ -306,7 +306,7 @@ fn reconnect(
     })?;
     let len = file.metadata().map_err(|error| io_error("open", path, error))?.len();
     if len == 0 {
-        // The engine would make a new database of it.
+        // redb would initialize an empty file as a new database.
         return Err(Error::Damaged { path: path.to_owned(), detail: "the file is empty".into() });
     }
     connect(path, file, cache_bytes, tap)
@@ -344,8 +344,8 @@ fn connect(
     }
 }
 
-/// The format of a file and the newest that the engine reads, if it says that the file has a later one.
-/// It has no error of its own for that. What is far from any format is damage.
+/// Parses the file's format and the newest supported one from a redb version error, which has no variant of
+/// its own. An implausibly high version counts as corruption.
 fn newer_format(detail: &str) -> Option<(u32, u32)> {
     let (_, versions) = detail.split_once("Expected file format version <= ")?;
     let (known, found) = versions.split_once(", found ")?;
@@ -353,7 +353,7 @@ fn newer_format(detail: &str) -> Option<(u32, u32)> {
     (known < found && found <= known + FORMATS_AHEAD_MAX).then_some((found, known))
 }
 
-/// The engine panics on some damage that it takes for impossible: that is damage, not a bug.
+/// Runs `work`, and converts a panic to a corruption error. redb panics on some kinds of corruption.
 fn caught<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let detail = format!("the engine panicked: {}", panic_text(panic.as_ref()));

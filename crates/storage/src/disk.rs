@@ -1,4 +1,4 @@
-//! The file under a database: plain positioned reads and writes that remember what went wrong.
+//! The file backend of the databases: positioned reads and writes that record their failures.
 
 use std::{
     fmt::Debug,
@@ -14,18 +14,18 @@ use std::{
 
 use crate::{database::StorageBackend, error::is_full, reserve};
 
-/// What has happened to a file, worst last.
+/// The I/O health of a file, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
-    /// Nothing.
+    /// No operation has failed.
     None,
-    /// A write found no room. Nothing that was promised is lost.
+    /// A write ran out of space. No acknowledged data was lost.
     Full,
-    /// A read or write failed, or a sync did: what is on the disk is unknown.
+    /// A read, write or sync failed, so the contents on disk are unknown.
     Broken,
 }
 
-/// The worst that has happened to a file so far, shared with the one who has to judge it.
+/// The worst failure of a file so far, shared with the database that owns it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Health(Arc<AtomicU8>);
 
@@ -40,7 +40,7 @@ impl Health {
 
     fn note<T>(&self, result: io::Result<T>, is_sync: bool) -> io::Result<T> {
         if let Err(error) = &result {
-            // A sync that finds no room has dropped pages that a write had accepted.
+            // A sync that runs out of space has dropped pages that an earlier write accepted.
             let level = if is_full(error) && !is_sync { 1 } else { 2 };
             self.0.fetch_max(level, Ordering::AcqRel);
         }
@@ -48,36 +48,35 @@ impl Health {
     }
 }
 
-/// Sees each change of a file before it is made, and may refuse it. Tests record and break files
-/// with it; a replica has none.
+/// A hook that observes file operations before they run, and can fail them. Tests use it to record writes and
+/// inject faults; production replicas have none.
 pub trait Tap: Debug + Send + Sync {
-    /// So many bytes are about to be written at `offset`.
+    /// Called before `data` is written at `offset`.
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
-    /// The file is about to get this length.
+    /// Called before the file's length is set.
     fn set_len(&self, len: u64) -> io::Result<()>;
-    /// What was written is about to be made durable.
+    /// Called before the file is synced.
     fn sync(&self) -> io::Result<()>;
-    /// Bytes are about to be read.
+    /// Called before a read.
     fn read(&self) -> io::Result<()> {
         Ok(())
     }
-    /// The one that is to see another file, which has just been opened or created; itself if `None`.
+    /// Returns the hook for a file that was just opened or created, or `None` to use this one.
     fn of(&self, _path: &Path) -> Option<Arc<dyn Tap>> {
         None
     }
 }
 
-/// Says how much room a disk has. A replica asks the machine; where disks are simulated, the
-/// simulation says.
+/// Overrides the free space of a simulated disk. Production replicas ask the operating system.
 pub trait Room: Debug + Send + Sync {
-    /// The bytes that are free.
+    /// Returns the number of free bytes.
     fn free_bytes(&self) -> u64;
 }
 
-/// The file of a database.
+/// A database file with failure tracking and test hooks.
 #[derive(Debug)]
 pub(crate) struct DiskFile {
-    /// The data directory, whose reserve is for it.
+    /// The data directory, whose reserve file is released when a write runs out of space.
     dir: PathBuf,
     file: File,
     health: Health,
@@ -93,7 +92,7 @@ impl DiskFile {
         Self { dir: dir.to_owned(), file, health, tap }
     }
 
-    /// Does what takes room, on what is held in reserve if there is none.
+    /// Runs a write. While the disk is full, releases part of the reserve file and retries.
     fn insist(&self, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
         loop {
             match work() {
@@ -108,7 +107,7 @@ impl DiskFile {
     }
 }
 
-/// No locks: the data directory's own lock keeps every other process out.
+/// There is no file locking here, because the data directory's lock excludes other processes.
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
         self.health.note(self.file.metadata().map(|metadata| metadata.len()), false)

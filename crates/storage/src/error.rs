@@ -1,18 +1,18 @@
-//! What can go wrong with a disk, one variant per thing that a caller may do differently.
+//! Storage errors, with one variant for each case that a caller may handle differently.
 
 use std::{io, path::PathBuf, sync::Arc};
 
-/// The world failing under this crate. Cloneable, since one failed commit answers many appends.
+/// A storage failure. It is `Clone` because one failed commit fails many appends.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Another process, or another [`Store`](crate::Store) of this one, has the directory open.
+    /// Another process, or another [`Store`](crate::Store) in this one, has the directory open.
     #[error("{}: the data directory is in use by another process; stop it first", dir.display())]
     Locked {
         /// The data directory.
         dir: PathBuf,
     },
-    /// The directory was made for another replica.
+    /// The directory belongs to another replica.
     #[error(
         "{}: the data directory belongs to replica {found:012x}, not to {expected:012x}; \
          give each replica its own",
@@ -23,10 +23,10 @@ pub enum Error {
         dir: PathBuf,
         /// The replica it belongs to.
         found: u64,
-        /// The replica that was to open it.
+        /// The replica that tried to open it.
         expected: u64,
     },
-    /// The directory was made for this replica as a member of another cluster.
+    /// The directory has this replica's ID, but belongs to another cluster.
     #[error(
         "{}: the data directory belongs to cluster {}, not to {}",
         dir.display(), hex(found), hex(expected)
@@ -36,32 +36,32 @@ pub enum Error {
         dir: PathBuf,
         /// The cluster it belongs to.
         found: [u8; 16],
-        /// The cluster that was to open it.
+        /// The cluster that tried to open it.
         expected: [u8; 16],
     },
-    /// A later version of the program wrote the directory.
+    /// A newer version wrote the directory.
     #[error(
         "{}: format {found} is newer than {known}, the newest this version reads; \
          run the version that wrote it",
         path.display()
     )]
     NewerFormat {
-        /// The identity file, or another one that has a format.
+        /// The identity file, or another versioned file.
         path: PathBuf,
-        /// The format of the directory, or of that file.
+        /// The format of the directory or file.
         found: u32,
-        /// The newest format known here.
+        /// The newest supported format.
         known: u32,
     },
-    /// The identity file cannot be understood.
+    /// The identity file cannot be parsed.
     #[error("{}: not a valid identity file: {detail}", path.display())]
     BadIdentity {
         /// The identity file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The parse error.
         detail: String,
     },
-    /// A file that must be there is not: the directory is damaged. It is never made anew silently.
+    /// A required file is missing, so the directory is damaged. The file is never recreated silently.
     #[error("{}: missing; the data directory is damaged", path.display())]
     Missing {
         /// The file.
@@ -73,57 +73,57 @@ pub enum Error {
         /// The index of the entry.
         index: u64,
     },
-    /// A log entry that must be there is not.
+    /// A required log entry is missing.
     #[error("log entry {index} is missing")]
     Hole {
         /// The index of the entry.
         index: u64,
     },
-    /// Something other than a log entry does not match its checksum or its form.
+    /// Data other than a log entry is malformed or does not match its checksum.
     #[error("{}: damaged: {detail}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What was found.
+        /// A description of the corruption.
         detail: String,
     },
-    /// The log entries up to here were purged.
+    /// The requested log entries were purged.
     #[error("log entries up to {upto} have been purged")]
     Purged {
         /// The last purged index.
         upto: u64,
     },
-    /// An append that would leave a hole or write over an entry. Nothing was changed.
-    #[error("log entry {found} does not follow: the next is {expected}")]
+    /// An append would leave a gap or overwrite an entry. Nothing was changed.
+    #[error("log entry {found} is not contiguous: expected entry {expected}")]
     NotContiguous {
-        /// The index that has to come next.
+        /// The required next index.
         expected: u64,
         /// The index that was given.
         found: u64,
     },
-    /// More bytes than the bound of this kind of value. Nothing was changed.
-    #[error("{what} has {bytes} bytes, at most {bytes_max} are stored")]
+    /// A value exceeds its size limit. Nothing was changed.
+    #[error("{what} has {bytes} bytes, more than the limit of {bytes_max}")]
     TooLarge {
-        /// What was too large.
+        /// The kind of value.
         what: &'static str,
         /// Its size.
         bytes: usize,
-        /// The bound.
+        /// The limit.
         bytes_max: usize,
     },
-    /// A received snapshot is damaged, out of order or cut short. Nothing was changed.
+    /// A received snapshot is corrupt, out of order or truncated. Nothing was changed.
     #[error("received snapshot refused: {detail}")]
     BadSnapshot {
-        /// What is wrong with it.
+        /// The reason.
         detail: String,
     },
-    /// A backup is damaged, cut short, or none at all.
+    /// A backup is corrupt or truncated, or the file is not a backup.
     #[error("the backup is refused: {detail}")]
     BadBackup {
-        /// What is wrong with it, and where.
+        /// The reason and its location in the file.
         detail: String,
     },
-    /// A later version of the program made the backup.
+    /// A newer version created the backup.
     #[error(
         "the backup has format {found}, newer than {known}, the newest this version reads; \
          restore it with the version that made it"
@@ -131,43 +131,43 @@ pub enum Error {
     NewerBackup {
         /// The format of the backup.
         found: u32,
-        /// The newest format known here.
+        /// The newest supported format.
         known: u32,
     },
-    /// A directory that was to be filled is somebody's, or has something in it.
+    /// A directory that must be empty belongs to a replica or contains other files.
     #[error(
-        "{}: it is not empty: {found} is in it; nothing was changed. Move what is there away, or \
-         name another data directory",
+        "{}: the directory is not empty: it contains {found}; nothing was changed. Move its contents \
+         away, or choose another data directory",
         dir.display()
     )]
     NotEmpty {
         /// The directory.
         dir: PathBuf,
-        /// The first name in it.
+        /// The first entry in it.
         found: String,
     },
-    /// The disk is full. Nothing was changed; the call may be repeated when there is room.
+    /// The disk is full. Nothing was changed, and the call can be retried once there is space.
     #[error("{}: no space left on the disk", path.display())]
     DiskFull {
         /// The file or directory that could not grow.
         path: PathBuf,
     },
-    /// The disk failed and cannot be trusted any more. Final: every later call answers the same.
-    #[error("{}: failed: {detail}; restart the replica when the disk is sound", path.display())]
+    /// The disk failed and cannot be trusted. This is permanent: every later call returns the same error.
+    #[error("{}: failed: {detail}; fix the disk, then restart the replica", path.display())]
     Failed {
         /// The file.
         path: PathBuf,
-        /// What failed.
+        /// A description of the failure.
         detail: String,
     },
-    /// The operating system refused something outside of the databases.
+    /// A file system operation outside the databases failed.
     #[error("{}: cannot {what}", path.display())]
     Io {
-        /// What was to be done, as a verb phrase.
+        /// The operation, as a verb phrase.
         what: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// Why it was refused.
+        /// The operating system's error.
         #[source]
         source: Arc<io::Error>,
     },
@@ -176,23 +176,23 @@ pub enum Error {
 impl From<stint_failpoint::Injected> for Error {
     fn from(injected: stint_failpoint::Injected) -> Self {
         let source = Arc::new(io::Error::from(injected));
-        Self::Io { what: "go on", path: injected.place.into(), source }
+        Self::Io { what: "continue", path: injected.place.into(), source }
     }
 }
 
 impl Error {
-    /// Whether the part that answered this is of no use until the process starts again.
+    /// Returns whether the component that returned this error is unusable until the process restarts.
     pub fn is_final(&self) -> bool {
         matches!(self, Self::Failed { .. })
     }
 
-    /// Whether it is about the file of checkpoint and history, which others have too.
+    /// Returns whether the state file is corrupt or missing. Peers have the same data.
     pub fn is_of_state(&self) -> bool {
         let (Self::Damaged { path, .. } | Self::Missing { path }) = self else { return false };
         path.file_name().is_some_and(|name| name == crate::store::STATE)
     }
 
-    /// Whether something on the disk is not what was written there, or gone.
+    /// Returns whether data on disk is corrupt or missing.
     pub fn is_damage(&self) -> bool {
         matches!(
             self,
@@ -201,7 +201,7 @@ impl Error {
     }
 }
 
-/// Whether the operating system says that there is no room (a quota counts as none).
+/// Returns whether an error means that the disk is full or a quota is exceeded.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -1,4 +1,4 @@
-//! Whose data directory this is: the file that tells a new directory from a damaged one.
+//! The identity file, which names a data directory's owner and tells a new directory from a damaged one.
 
 use std::{
     fs, io,
@@ -13,21 +13,21 @@ use crate::{
 /// The format of the directory that this version writes, and the newest that it reads.
 pub(crate) const FORMAT: u32 = 2;
 
-/// The format whose log is a file of redb.
+/// The older format, which stores the log in a redb file.
 pub(crate) const FORMAT_OF_REDB: u32 = 1;
 
 const NAME: &str = "format.toml";
 
-/// A cluster that begins anew, from a backup or with the replicas that are left, is another one than
-/// before, though it keeps its name: replicas of different lineages must not talk to each other.
+/// Identifies an incarnation of a cluster. A restore or repair starts a new lineage, even if the cluster ID
+/// is unchanged, and replicas of different lineages must not communicate.
 pub type Lineage = [u8; 16];
 
-/// Whose data a directory holds.
+/// The owner of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The replica's id, 48 bits, printed as 12 hex digits.
+    /// The 48-bit replica ID, printed as 12 hex digits.
     pub replica: u64,
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster: [u8; 16],
 }
 
@@ -36,17 +36,17 @@ impl Identity {
         dir.join(NAME)
     }
 
-    /// The identity written in `dir`, or `None` if nobody has finished creating it.
+    /// Reads the identity of `dir`, or returns `None` if its creation never completed.
     pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Error> {
         Ok(Self::with_format(dir)?.map(|(identity, _)| identity))
     }
 
-    /// The format of `dir`, or `None` if nobody has finished creating it.
+    /// Reads the format of `dir`, or returns `None` if its creation never completed.
     pub(crate) fn format(dir: &Path) -> Result<Option<u32>, Error> {
         Ok(Self::with_format(dir)?.map(|(_, format)| format))
     }
 
-    /// Writes another format, durably, and leaves the rest.
+    /// Durably changes the format, and keeps the other fields.
     pub(crate) fn change_format(dir: &Path, format: u32) -> Result<(), Error> {
         let identity = Self::read(dir)?.ok_or(Error::Missing { path: Self::path(dir) })?;
         identity.write_as(format, dir, Self::lineage(dir)?, Self::level(dir)?)
@@ -99,7 +99,7 @@ impl Identity {
         write_file(&dir.join(NAME), text.as_bytes())
     }
 
-    /// From which founding on the replicas of this cluster belong together, if it has begun anew.
+    /// Reads the lineage, which exists only after a restore or repair.
     pub(crate) fn lineage(dir: &Path) -> Result<Option<Lineage>, Error> {
         let path = Self::path(dir);
         let text = fs::read_to_string(&path).map_err(|error| io_error("read", &path, error))?;
@@ -110,7 +110,7 @@ impl Identity {
         hex_field::<16>(&text, "lineage").map(Some).ok_or(Error::BadIdentity { path, detail })
     }
 
-    /// The level that is written in `dir`; 0 if there is none.
+    /// Reads the feature level of `dir`, or returns 0 if none is recorded.
     pub(crate) fn level(dir: &Path) -> Result<u32, Error> {
         let path = Self::path(dir);
         let text = match fs::read(&path) {
@@ -124,7 +124,7 @@ impl Identity {
         })
     }
 
-    /// Refuses a directory of somebody else.
+    /// Rejects a directory that belongs to another replica or cluster.
     pub(crate) fn check(self, dir: &Path, expected: Self) -> Result<(), Error> {
         let dir = dir.to_owned();
         if self.replica != expected.replica {

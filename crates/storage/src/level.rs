@@ -1,7 +1,7 @@
-//! The highest level that something in a data directory needs, written beside its identity.
+//! The highest feature level that any data in a directory needs, stored in the identity file.
 //!
-//! What a level is, is its owner's business. It is here, and not only in the state and the log, so that
-//! a program that is too old can be told so before it opens either.
+//! Levels are opaque to this crate. The level is stored here as well as in the state and the log, so that an
+//! older version can refuse the directory before it opens either.
 
 use std::{
     path::{Path, PathBuf},
@@ -15,7 +15,7 @@ use stint_failpoint::failpoint;
 
 use crate::{Error, Identity, directory::held};
 
-/// The level of one data directory. Clones share it.
+/// The recorded feature level of a data directory. Clones share it.
 #[derive(Debug, Clone)]
 pub struct LevelMark {
     dir: PathBuf,
@@ -30,15 +30,15 @@ impl LevelMark {
         Ok(Self { dir: dir.to_owned(), known, writing: Arc::default() })
     }
 
-    /// Writes that the directory needs this level; durable when it returns. Lower ones change nothing.
-    /// Waits for the disk, but only when the level rises.
+    /// Durably records that the directory needs `level`. Does nothing, and does not touch the disk, unless
+    /// the level rises.
     pub fn raise(&self, level: u32) -> Result<(), Error> {
         let _writing = held(&self.writing);
         if level <= self.get() {
             return Ok(());
         }
         failpoint!("storage::level::raise")?;
-        // A directory that is being made gets it with its identity.
+        // A directory that is still being created gets the level when its identity is written.
         if let Some(identity) = Identity::read(&self.dir)? {
             identity.write(&self.dir, Identity::lineage(&self.dir)?, level)?;
         }
@@ -46,7 +46,7 @@ impl LevelMark {
         Ok(())
     }
 
-    /// The level that is written, which is 0 if none was.
+    /// Returns the recorded level, or 0 if there is none.
     pub fn get(&self) -> u32 {
         self.known.load(Ordering::Acquire)
     }
@@ -58,7 +58,7 @@ mod tests {
     use crate::Store;
 
     #[test]
-    fn a_level_that_was_written_stays_with_the_identity_and_never_falls() {
+    fn the_level_is_persistent_and_never_falls() {
         let dir = tempfile::tempdir().unwrap();
         let identity = Identity { replica: 7, cluster: [3; 16] };
         {

@@ -1,7 +1,7 @@
-//! Job output: batches of lines by job and line number, one database per period.
+//! Job output: batches of lines keyed by job and line number, in one database per period (a day).
 //!
-//! What lies here may be lost by a crash and is then reported, never silently missed: every replica
-//! has the same lines, so they can be fetched again.
+//! A crash may lose output, but the loss is always detected and reported. Every replica has the same lines,
+//! so they can be fetched again.
 
 mod ledger;
 mod mark;
@@ -39,17 +39,17 @@ use self::{
 
 pub use self::{ledger::Loss, piece::Batch, sweep::Swept};
 
-/// Where the databases are.
+/// The directory of the databases.
 const DATA: &str = "output";
 
-/// Where it is written which of them there must be.
+/// The directory of the manifests, which record which databases must exist.
 const MARKS: &str = "periods";
 
-/// How often an operation meets a damaged period, or one that was just replaced, before it gives
-/// up: the next time, the period is new.
+/// How often an operation is tried when it finds its period corrupt or just replaced. Each retry uses a new
+/// database.
 const TRIES: usize = 4;
 
-/// The output of all jobs. Clones share it; all calls may run concurrently.
+/// The output of all jobs. Clones share it, and all methods may run concurrently.
 #[derive(Clone)]
 pub struct Output {
     inner: Arc<Inner>,
@@ -58,41 +58,41 @@ pub struct Output {
 struct Inner {
     ledger: Ledger,
     open: Mutex<Open>,
-    /// What its files had when they were last looked at.
+    /// The total file size at the last measurement.
     bytes: AtomicU64,
     _lock: Arc<DirLock>,
 }
 
-/// The periods that are open.
+/// The open periods.
 #[derive(Default)]
 struct Open {
-    /// The last used comes last.
+    /// Ordered from least to most recently used.
     periods: Vec<Arc<Period>>,
-    /// Why nothing works any more.
+    /// The permanent failure, if any.
     failure: Option<Error>,
 }
 
 impl Output {
-    /// Creates what [`Output::open`] needs to find.
+    /// Creates the directories that [`Output::open`] requires.
     pub(crate) fn create(dir: &Path) -> Result<(), Error> {
         create_dir(&dir.join(DATA))?;
         create_dir(&dir.join(MARKS))
     }
 
-    /// Whether nothing was ever created, or nothing but the directories.
+    /// Returns whether no period was ever created.
     pub(crate) fn is_blank(dir: &Path) -> Result<bool, Error> {
         let marks = dir.join(MARKS);
         Ok(!marks.is_dir() || names(&marks)?.is_empty())
     }
 
-    /// Opens the newest periods at once, so that what a power cut has damaged is known early; the
-    /// others when they are first used.
+    /// Opens the output. The newest periods are opened now, so that power cut damage is found early, and the
+    /// others on first use.
     pub(crate) fn open(dir: &Path, lock: Arc<DirLock>) -> Result<Self, Error> {
         let (data, marks) = (dir.join(DATA), dir.join(MARKS));
         if !marks.is_dir() {
             return Err(Error::Missing { path: marks });
         }
-        // Without it, each period that has a mark is found to be lost.
+        // If this directory was missing, every period with a manifest is reported as lost.
         create_dir(&data)?;
         let ledger = Ledger::open(&data, &marks)?;
         let newest = ledger.periods()?.into_iter().rev().take(PERIODS_OPEN_MAX);
@@ -107,22 +107,22 @@ impl Output {
         Ok(output)
     }
 
-    /// Bytes of all files, as of the last [`Output::measure`].
+    /// Returns the total file size as of the last [`Output::measure`].
     pub fn bytes(&self) -> u64 {
         self.inner.bytes.load(Ordering::Relaxed)
     }
 
-    /// Looks how large the files are. Costs some files of each period that is kept, and so nothing
-    /// that is for each scrape.
+    /// Measures the total file size. This visits several files for each period, so it is too slow for every
+    /// metrics scrape.
     pub fn measure(&self) -> Result<(), Error> {
         let bytes = bytes_below(self.inner.ledger.data())?;
         self.inner.bytes.store(bytes, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Keeps a batch of lines of a job. `period` is the day (since the epoch) under which the job
-    /// is kept, `first_line` the number of the first of `line_count` lines. A batch that is there
-    /// already is left as it is. Durable with the next [`Output::sync`].
+    /// Stores a batch of `line_count` lines of a job, starting at `first_line`. `period` is the day since the
+    /// Unix epoch under which the job's output is kept. Storing the same batch again does nothing. The batch
+    /// is durable after the next [`Output::sync`].
     pub fn append(
         &self,
         period: u32,
@@ -133,7 +133,7 @@ impl Output {
     ) -> Result<(), Error> {
         if batch.len() > BATCH_BYTES_MAX {
             let (bytes, bytes_max) = (batch.len(), BATCH_BYTES_MAX);
-            return Err(Error::TooLarge { what: "a batch of output", bytes, bytes_max });
+            return Err(Error::TooLarge { what: "an output batch", bytes, bytes_max });
         }
         check_reserve(self.inner.ledger.data())?;
         self.inner.ledger.data().parent().inspect(|dir| reserve::make_room(dir));
@@ -144,8 +144,8 @@ impl Output {
         Ok(())
     }
 
-    /// The batches of a job from the one that contains `from_line` on, contiguous, as many as fit
-    /// `bytes_max` but at least one. Empty if that line is not here.
+    /// Reads a job's consecutive batches, starting with the one that contains `from_line`. Returns those that
+    /// fit `bytes_max` but at least one, or nothing if that line is missing.
     pub fn read(
         &self,
         period: u32,
@@ -158,8 +158,7 @@ impl Output {
         Ok(batches.unwrap_or_default())
     }
 
-    /// The first line from `from_line` on with which a batch begins here. It tells where to go on behind
-    /// lines that are not here.
+    /// Returns the first line at or after `from_line` that starts a stored batch. Use this to skip a gap.
     pub fn next_line(
         &self,
         period: u32,
@@ -170,33 +169,32 @@ impl Output {
         Ok(found.flatten())
     }
 
-    /// Removes the lines of a job. Works on the reserve of a full disk.
+    /// Removes the output of a job. This may use the reserve of a full disk.
     pub fn delete(&self, period: u32, job: &[u8; 16]) -> Result<(), Error> {
         self.on(period, Absent::Skip, |period| period.delete(&[*job]))?;
         Ok(())
     }
 
-    /// Removes a period with all its lines and losses, and gives its space back.
+    /// Removes a period with its output and loss record, and frees its space.
     pub fn drop_period(&self, period: u32) -> Result<(), Error> {
         {
             let mut open = self.opened()?;
             open.periods.retain(|one| one.number() != period);
             self.inner.ledger.retire(period)?;
         }
-        // Nobody waits for it.
+        // Delete the files outside the lock.
         self.inner.ledger.remove(period)
     }
 
-    /// The periods that are kept, the oldest first.
+    /// Returns the stored periods, oldest first.
     pub fn periods(&self) -> Result<Vec<u32>, Error> {
         self.inner.ledger.periods()
     }
 
-    /// Makes all that was appended and deleted before durable.
+    /// Makes all earlier appends and deletions durable.
     ///
     /// # Errors
-    /// [`Error::DiskFull`] if a period could not be written; what it had not synced is then
-    /// reported as a loss.
+    /// [`Error::DiskFull`] if a period could not be written. Its unsynced output is then reported as a loss.
     pub fn sync(&self) -> Result<(), Error> {
         let periods = self.opened()?.periods.clone();
         for period in periods {
@@ -207,19 +205,18 @@ impl Output {
         Ok(())
     }
 
-    /// The periods that have lost lines since they were last reported whole, the oldest first.
-    /// What was appended after the loss is there.
+    /// Returns the periods that have lost output and are not yet recovered, oldest first. Output appended
+    /// after a loss is intact.
     pub fn losses(&self) -> Vec<Loss> {
         self.inner.ledger.losses()
     }
 
-    /// Forgets a loss, when its lines have been fetched again, and removes what was set aside.
+    /// Clears a loss after its output was fetched again, and removes the quarantined files.
     pub fn recovered(&self, period: u32) -> Result<(), Error> {
         self.inner.ledger.forget(period)
     }
 
-    /// Does something with a period. If it turns out to be damaged it is set aside and the work is
-    /// done once more, on a new one.
+    /// Runs `work` on a period. If the period is corrupt, quarantines it and retries on a new database.
     fn on<T>(
         &self,
         number: u32,
@@ -236,11 +233,11 @@ impl Output {
         }
         Err(Error::Damaged {
             path: self.inner.ledger.period_dir(number),
-            detail: "a new database was damaged at once, again and again".into(),
+            detail: "newly created databases are repeatedly corrupt".into(),
         })
     }
 
-    /// The open period, opened or created if need be.
+    /// Returns a period, opening or creating it if necessary.
     fn period(&self, number: u32, absent: Absent) -> Result<Option<Arc<Period>>, Error> {
         let mut open = self.opened()?;
         if let Some(at) = open.periods.iter().position(|period| period.number() == number) {
@@ -251,7 +248,7 @@ impl Output {
         let Some(period) = self.inner.ledger.open_period(number, absent == Absent::Create)? else {
             return Ok(None);
         };
-        // One that is in use could be written to behind its last sync.
+        // Only close an idle period. One that is in use could be written to after its last sync.
         let idle = |period: &Arc<Period>| Arc::strong_count(period) == 1;
         if open.periods.len() >= PERIODS_OPEN_MAX
             && let Some(at) = open.periods.iter().position(idle)
@@ -266,14 +263,13 @@ impl Output {
         Ok(Some(period))
     }
 
-    /// Takes a harmed period out of use. An error if its work cannot be done now; otherwise the
-    /// work can be done again on a new period.
+    /// Takes a failed period out of use. Returns `Ok` if the operation can be retried on a new database.
     fn suffer(&self, period: &Arc<Period>, harm: Harm) -> Result<(), Error> {
         let mut open = self.opened()?;
         let before = open.periods.len();
         open.periods.retain(|one| !Arc::ptr_eq(one, period));
         if open.periods.len() == before {
-            // Another thread has met the same harm, and settled it.
+            // Another thread has already handled this failure.
             return Ok(());
         }
         self.settle(&mut open, period, harm)
@@ -286,11 +282,11 @@ impl Output {
             Harm::Damaged(reason) => ledger.set_aside(period.number(), &reason),
             Harm::Full => {
                 if period.has_unsynced() {
-                    ledger.note(period.number(), "the disk was full before it was written")?;
+                    ledger.note(period.number(), "the disk filled up before it was synced")?;
                 }
                 Err(Error::DiskFull { path })
             }
-            // The successor is in its place already.
+            // The replacement is already in use.
             Harm::Replaced => Ok(()),
             Harm::Broken(detail) => {
                 tracing::error!(path = %path.display(), detail, "output failed");
@@ -310,7 +306,7 @@ impl Output {
     }
 }
 
-/// Bytes of the files in a directory and below it. What vanishes meanwhile has none.
+/// Returns the total size of the files under `dir`. Files removed during the scan count as empty.
 fn bytes_below(dir: &Path) -> Result<u64, Error> {
     let gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
     let look = |path: &Path| -> io::Result<u64> {
@@ -333,10 +329,10 @@ fn bytes_below(dir: &Path) -> Result<u64, Error> {
         }
         Ok(bytes)
     };
-    look(dir).map_err(|error| io_error("look at", dir, error))
+    look(dir).map_err(|error| io_error("measure the size", dir, error))
 }
 
-/// What to do about a period that is not there.
+/// How to handle a period that does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Absent {
     Create,

@@ -1,6 +1,5 @@
-//! Room that a data directory holds for itself: a file that is given back, piece by piece, when another
-//! program has filled the disk to its last byte. Votes, renewed leases and what was accepted are written all
-//! the same then, and reads go on.
+//! The reserve file, which preallocates disk space and releases it in steps when another program fills the
+//! disk. Votes, lease renewals and accepted work can then still be written, and reads keep working.
 
 use std::{
     fs::{self, File},
@@ -21,12 +20,12 @@ use crate::{
 
 const NAME: &str = "reserve";
 
-/// Bytes that are held in this data directory. What a file system only promises is not there.
+/// Returns the size of the reserve file, counting only blocks that are actually allocated.
 pub(crate) fn bytes(dir: &Path) -> u64 {
     fs::metadata(dir.join(NAME)).map_or(0, |found| found.len().min(found.blocks() * 512))
 }
 
-/// Holds all that is to be held, if the disk has room for new work besides. Whether anything has changed.
+/// Refills the reserve file if that leaves enough space for new work. Returns whether it changed.
 pub(crate) fn hold(dir: &Path) -> Result<bool, Error> {
     let missing = HELD_BYTES.saturating_sub(bytes(dir));
     if missing == 0 || free_bytes(dir)? < 2 * ROOM_BYTES + missing {
@@ -37,13 +36,13 @@ pub(crate) fn hold(dir: &Path) -> Result<bool, Error> {
     let file = file.map_err(|error| io_error("create", &path, error))?;
     match fallocate(&file, FallocateFlags::empty(), 0, HELD_BYTES) {
         Ok(()) => Ok(true),
-        // Some file systems give no room before something is written, and it may be another's then.
+        // Some file systems cannot preallocate, and give no guarantee before data is written.
         Err(Errno::OPNOTSUPP) => Ok(false),
-        Err(error) => Err(io_error("hold room in", &path, error.into())),
+        Err(error) => Err(io_error("preallocate the reserve", &path, error.into())),
     }
 }
 
-/// Gives a piece back to the disk, for whoever writes next. `false` if nothing is left.
+/// Releases one step of the reserve to the file system. Returns `false` if none is left.
 pub(crate) fn give_back(dir: &Path) -> bool {
     let left = bytes(dir);
     let file = File::options().write(true).open(dir.join(NAME));
@@ -51,7 +50,7 @@ pub(crate) fn give_back(dir: &Path) -> bool {
     left > 0 && file.and_then(cut).is_ok()
 }
 
-/// Sees to it that a piece is free for what is written without asking.
+/// Releases reserve until one step is free, before a write that cannot retry on a full disk.
 pub(crate) fn make_room(dir: &Path) {
     while free_bytes(dir).is_ok_and(|free| free < HELD_STEP_BYTES) && give_back(dir) {}
 }
@@ -61,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_held_is_given_back_piece_by_piece_and_held_again() {
+    fn the_reserve_is_released_in_steps_and_refilled() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(bytes(dir.path()), 0);
         assert!(!give_back(dir.path()));

@@ -1,8 +1,8 @@
-//! A snapshot on the wire: checkpoint and history as a stream of bounded, checked frames.
+//! The snapshot wire format: the checkpoint and history as a stream of size-limited, checksummed frames.
 //!
-//! A frame is `crc32 ‖ number ‖ payload`; the payloads, one after the other, are a sequence of
-//! items `kind ‖ length ‖ bytes`: one head, the checkpoint's chunks, the records in the order of
-//! their ids, the audit log in the order of its entries, one end. The end counts the items and carries the checksum of all bytes before it.
+//! A frame is `crc32 ‖ number ‖ payload`. The concatenated payloads form a sequence of `kind ‖ length ‖
+//! bytes` items: a header, the checkpoint chunks, the records by ID, the audit log by index, and an end item.
+//! The end item holds the item counts and the checksum of all preceding bytes.
 
 mod reader;
 mod writer;
@@ -18,13 +18,13 @@ pub use self::{
     writer::{Received, SnapshotWriter},
 };
 
-/// The version of the stream.
+/// The version of the stream format.
 const VERSION: u32 = 1;
 
-/// Bytes of a frame before its payload.
+/// The size of a frame header.
 const FRAME_HEAD_BYTES: usize = 8;
 
-/// Bytes of an item before its content.
+/// The size of an item header.
 const ITEM_HEAD_BYTES: usize = 5;
 
 const HEAD: u8 = 1;
@@ -33,7 +33,7 @@ const RECORD: u8 = 3;
 const END: u8 = 4;
 const AUDITED: u8 = 5;
 
-/// What the end of a stream says about all that came before.
+/// The counts and checksum that the end item holds.
 #[derive(Debug, Clone, Default)]
 struct Tally {
     chunks: u32,
@@ -43,7 +43,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// Takes an item's bytes into account, its head included.
+    /// Adds an item, including its header.
     fn add(&mut self, kind: u8, item: &[u8]) {
         self.chunks += u32::from(kind == CHUNK);
         self.records += u64::from(kind == RECORD);

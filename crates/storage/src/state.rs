@@ -1,4 +1,4 @@
-//! The replica's state on disk: the checkpoint of the hot state and the history of finished jobs.
+//! The state file: the checkpoint of the in-memory state, and the history of finished jobs.
 
 mod audit;
 mod census;
@@ -52,13 +52,13 @@ pub(crate) use self::{
     record::check,
 };
 
-/// Names of snapshots that are being received start with this.
+/// The name prefix of temporary state files.
 const INCOMING: &str = "incoming-";
 
-/// Checkpoint and history. Clones share it.
+/// The store for the checkpoint and history. Clones share it.
 ///
-/// What is put is visible to readers at once, and durable with the next [`write_checkpoint`],
-/// [`make_durable`] or clean close. All writes may be repeated: the result is the same.
+/// Writes are visible immediately, and durable after the next [`write_checkpoint`], [`make_durable`] or clean
+/// close. All writes are idempotent.
 ///
 /// [`write_checkpoint`]: StateStore::write_checkpoint
 /// [`make_durable`]: StateStore::make_durable
@@ -72,30 +72,30 @@ struct Inner {
     tap: Option<Arc<dyn Tap>>,
     database: RwLock<Arc<Database>>,
     writer: Mutex<Writer>,
-    /// Held while a checkpoint is replaced; taken before `writer`.
+    /// Held while the checkpoint is replaced. Lock this before `writer`.
     checkpoint: Mutex<()>,
     incoming: AtomicU64,
-    /// What records are counted by; empty while nobody counts.
+    /// The classifier for counting records; unset until counting is enabled.
     kind: OnceLock<Kind>,
     _lock: Arc<DirLock>,
 }
 
-/// What the one who writes has to know.
+/// The state protected by the write lock.
 #[derive(Default)]
 struct Writer {
-    /// Bytes put since the last durable commit.
+    /// The bytes written since the last durable commit.
     unsynced_bytes: usize,
-    /// The records that have changed while the file is written anew, since somebody has looked.
+    /// During a rewrite, the records that changed since the copy last checked.
     touched: Option<BTreeSet<[u8; 16]>>,
 }
 
 impl StateStore {
-    /// Creates an empty state file at a path where none is, closed again and synced.
+    /// Durably creates an empty state file at a path that does not exist yet.
     pub(crate) fn create(path: &Path) -> Result<(), Error> {
         create(path, None).map(drop)
     }
 
-    /// Whether a state file was created and never used.
+    /// Returns whether a state file was created but never written to.
     pub(crate) fn is_blank(path: &Path) -> Result<bool, Error> {
         let database = Database::open(path, STATE_CACHE_BYTES, None)?;
         Ok(checkpoint::header(&database)?.is_none() && history::is_blank(&database)?)
@@ -125,19 +125,19 @@ impl StateStore {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Stores records over their former versions, in one transaction. A record that has become a
-    /// tombstone, or whose keys have changed, leaves its former indexes.
+    /// Inserts or replaces records in one transaction. Stale index entries are removed, for example when a
+    /// record becomes a tombstone.
     pub fn put_records(&self, records: &[Record]) -> Result<(), Error> {
         self.put_batch(records, &[])
     }
 
-    /// The same, and what is known of who has changed what, in one transaction.
+    /// Stores history records and audit records in one transaction.
     pub fn put_batch(&self, records: &[Record], audited: &[Audited]) -> Result<(), Error> {
         for record in records {
             check(record)?;
         }
         for audited in audited {
-            fits("a record of the audit log", &audited.body, AUDIT_BYTES_MAX)?;
+            fits("an audit record", &audited.body, AUDIT_BYTES_MAX)?;
         }
         let bytes: usize =
             records.iter().map(|record| record.body.len() + record.action.len()).sum();
@@ -155,15 +155,14 @@ impl StateStore {
         Ok(failpoint!("storage::state::put")?)
     }
 
-    /// What is known of the latest changes before the entry `before`, or of all, the newest first.
+    /// Returns up to `limit` audit records before index `before`, newest first.
     pub fn audit(&self, before: Option<u64>, limit: usize) -> Result<Vec<Audited>, Error> {
         self.database().read(|txn| audit::latest(txn, before, limit))
     }
 
-    /// Removes records, whether they are there or not, in one transaction. Works on the reserve
-    /// of a full disk.
+    /// Removes records in one transaction, and ignores missing ones. This may use the reserve of a full disk.
     pub fn remove_records(&self, ids: &[[u8; 16]]) -> Result<(), Error> {
-        // What it takes is the copied pages and not the records.
+        // The cost of a removal is the pages that it copies, not the size of the record.
         let bytes = ids.len() * REMOVAL_BYTES;
         self.change(bytes, ids.iter().copied(), |txn| {
             let mut tables = Tables::open(txn, self.kind())?;
@@ -172,7 +171,7 @@ impl StateStore {
         })
     }
 
-    /// The body of a record, listed or not.
+    /// Returns the body of a record or tombstone.
     ///
     /// # Errors
     /// [`Error::Damaged`] if its checksum does not match.
@@ -180,12 +179,12 @@ impl StateStore {
         self.database().read(|txn| history::body(txn, id))
     }
 
-    /// Whether there is a record of each of these, in one transaction.
+    /// Returns for each ID whether a record exists, in one transaction.
     pub fn has(&self, ids: &[[u8; 16]]) -> Result<Vec<bool>, Error> {
         self.database().read(|txn| history::has(txn, ids))
     }
 
-    /// The ids of records, listed or not, within these: the first of them, at most `limit`.
+    /// Returns the first `limit` IDs of records and tombstones in a range.
     pub fn ids(
         &self,
         within: RangeInclusive<[u8; 16]>,
@@ -194,8 +193,8 @@ impl StateStore {
         self.database().read(|txn| history::ids(txn, within, limit))
     }
 
-    /// The keys of listed records that match, the newest first, from just behind `after` on.
-    /// Costs what it answers, however long the history is.
+    /// Returns the keys of matching records after `after`, newest first and without tombstones. The cost
+    /// depends on the size of the result, not of history.
     pub fn list(
         &self,
         filter: &Filter,
@@ -205,7 +204,7 @@ impl StateStore {
         self.database().read(|txn| history::list(txn, filter, after, limit, false))
     }
 
-    /// The same from the other end, the oldest first.
+    /// Like [`Self::list`], but oldest first.
     pub fn list_oldest_first(
         &self,
         filter: &Filter,
@@ -215,57 +214,56 @@ impl StateStore {
         self.database().read(|txn| history::list(txn, filter, after, limit, true))
     }
 
-    /// The listed records that ended first, at most `limit`.
+    /// Returns up to `limit` records with the earliest end times, without tombstones.
     pub fn oldest(&self, limit: usize) -> Result<Oldest, Error> {
         self.database().read(|txn| history::oldest(txn, false, limit))
     }
 
-    /// The tombstones whose jobs ended first, at most `limit`.
+    /// Returns up to `limit` tombstones with the earliest end times.
     pub fn oldest_tombstones(&self, limit: usize) -> Result<Oldest, Error> {
         self.database().read(|txn| history::oldest(txn, true, limit))
     }
 
-    /// Which of these jobs have a record that is no tombstone.
+    /// Returns for each job whether it has a record that is not a tombstone.
     pub fn are_listed(&self, ids: &[[u8; 16]]) -> Result<Vec<bool>, Error> {
         self.database().read(|txn| history::are_listed(txn, ids))
     }
 
-    /// The periods of output of which jobs are gone.
+    /// Returns the output periods that contain removed jobs.
     pub fn gone(&self) -> Result<Vec<Gone>, Error> {
         self.database().read(room::gone)
     }
 
-    /// Counts these periods as ones of which jobs may be gone that nobody has counted.
+    /// Marks periods for sweeping, because they may contain removed jobs that were never counted.
     pub fn suspect(&self, periods: &[u32]) -> Result<(), Error> {
         self.change(0, [], |txn| room::suspect(txn, periods))
     }
 
-    /// Takes note that the lines of what was `seen` to be gone are deleted, one by one or by writing
-    /// the period anew.
+    /// Records that the removed jobs counted in `seen` were swept, either in place or by rewriting the
+    /// period.
     pub fn swept(&self, seen: Gone, is_anew: bool) -> Result<(), Error> {
         self.change(0, [], |txn| room::swept(txn, seen, is_anew))
     }
 
-    /// The number of listed records.
+    /// Returns the number of records, without tombstones.
     pub fn count(&self) -> Result<u64, Error> {
         self.database().read(history::count)
     }
 
-    /// Counts the listed records by kind from now on, always by the same one: what is put and removed
-    /// changes the counts in its own transaction. Walks over all records if nobody has counted those
-    /// that are there.
+    /// Enables counting records by `kind`, which must be the same on every call. Each write then updates the
+    /// counts in its own transaction. Scans all records if there are no valid counts yet.
     pub fn count_by(&self, kind: Kind) -> Result<(), Error> {
         let _writer = self.writer();
         let database = self.database();
         if database.read(history::counted)?.is_none() {
             database.write(Commit::Durable, |txn| Tables::open(txn, Some(kind))?.count(kind))?;
         }
-        // It is the same one where it is there already.
+        // An already stored classifier is the same function.
         self.inner.kind.get_or_init(|| kind);
         Ok(())
     }
 
-    /// What was counted up to now, however long that takes to look at; `None` if nobody counts.
+    /// Returns a consistent view of the current counts, or `None` if counting is not enabled.
     pub fn counted(&self) -> Result<Option<Counted>, Error> {
         let Some(kind) = self.kind() else { return Ok(None) };
         Ok(Some(Counted { view: self.database().pin()?, kind }))
@@ -275,8 +273,8 @@ impl StateStore {
         self.inner.kind.get().copied()
     }
 
-    /// Replaces the checkpoint: durable when this returns, with all records put before. After a
-    /// crash the former or the new checkpoint is there, whole. Records may be put meanwhile.
+    /// Durably replaces the checkpoint, which also makes all earlier records durable. A crash leaves either
+    /// the old or the new checkpoint intact. Records may be written concurrently.
     pub fn write_checkpoint(
         &self,
         index: u64,
@@ -305,20 +303,20 @@ impl StateStore {
             writer.unsynced_bytes = 0;
         }
         failpoint!("storage::checkpoint::committed")?;
-        // The new checkpoint stands, whatever becomes of the room that the former one takes.
+        // The new checkpoint is committed, so a failure to remove the old one only wastes space.
         if let Err(error) = checkpoint::clear_others(&database) {
-            tracing::warn!(%error, "the former checkpoint is still in the way");
+            tracing::warn!(%error, "cannot remove the previous checkpoint");
         }
         Ok(())
     }
 
-    /// What the checkpoint says about itself, or `None` if there is none yet.
+    /// Returns the checkpoint header, or `None` if there is no checkpoint yet.
     pub fn checkpoint(&self) -> Result<Option<CheckpointHeader>, Error> {
         checkpoint::header(&self.database())
     }
 
-    /// Hands each chunk of the checkpoint to `each`, in order, and answers the header of the same
-    /// checkpoint. An error of `each` ends it.
+    /// Passes each checkpoint chunk to `each` in order, and returns the same checkpoint's header. Stops if
+    /// `each` fails.
     pub fn read_checkpoint<E: From<Error>>(
         &self,
         mut each: impl FnMut(Vec<u8>) -> Result<(), E>,
@@ -331,7 +329,7 @@ impl StateStore {
         Ok(Some(current.header))
     }
 
-    /// Makes all that was put before durable.
+    /// Makes all earlier writes durable.
     pub fn make_durable(&self) -> Result<(), Error> {
         let mut writer = self.writer();
         self.database().write(Commit::Durable, |_| Ok(()))?;
@@ -339,14 +337,13 @@ impl StateStore {
         Ok(())
     }
 
-    /// A consistent view of the checkpoint and all records, to be sent to another replica; `None`
-    /// if there is no checkpoint yet. It keeps its view, and its disk space, until it is dropped.
+    /// Opens a consistent snapshot of the checkpoint and all records for sending to a peer, or returns `None`
+    /// if there is no checkpoint. The snapshot pins disk space until it is dropped.
     pub fn snapshot(&self) -> Result<Option<SnapshotReader>, Error> {
         SnapshotReader::new(&self.database())
     }
 
-    /// The same view of all records as they are now, with a checkpoint that the caller has made of
-    /// the same moment.
+    /// Opens a snapshot of the current records, with a checkpoint that the caller took at the same moment.
     pub fn snapshot_with(
         &self,
         header: CheckpointHeader,
@@ -355,8 +352,8 @@ impl StateStore {
         SnapshotReader::given(&self.database(), header, Box::new(chunks))
     }
 
-    /// Starts to receive a snapshot, beside the state and without touching it. What is dropped
-    /// before [`StateStore::install`] is removed, at the latest by the next open.
+    /// Starts receiving a snapshot into a temporary file. Unless [`StateStore::install`] is called, the file
+    /// is removed on drop or at the next open.
     pub fn receive(&self) -> Result<SnapshotWriter, Error> {
         check_reserve(&self.inner.path)?;
         let number = self.inner.incoming.fetch_add(1, Ordering::Relaxed);
@@ -364,14 +361,14 @@ impl StateStore {
         Ok(SnapshotWriter::new(create(&path, self.inner.tap.clone())?, self.kind()))
     }
 
-    /// Replaces checkpoint and history by what was received, atomically and durably. Readers that
-    /// have started finish on the former state.
+    /// Atomically and durably replaces the checkpoint and history with a received snapshot. Open readers keep
+    /// seeing the old state.
     pub fn install(&self, received: Received) -> Result<(), Error> {
         let _alone = held(&self.inner.checkpoint);
         self.replace(&mut self.writer(), received.into_incoming())
     }
 
-    /// Puts a file that is whole and synced in the place of the state's.
+    /// Replaces the state file with a complete, synced temporary file.
     fn replace(&self, writer: &mut Writer, incoming: Incoming) -> Result<(), Error> {
         let path = &self.inner.path;
         failpoint!("storage::state::rename")?;
@@ -386,7 +383,7 @@ impl StateStore {
         drop(current);
         drop(previous);
         writer.unsynced_bytes = 0;
-        // Whether the name survives a crash is unknown if this fails, so nothing may build on it.
+        // If this fails, the rename may not survive a crash, so the store must not accept more writes.
         failpoint!("storage::state::renamed")
             .map_err(Error::from)
             .and_then(|()| sync_dir(path.parent().unwrap_or(Path::new("."))))

@@ -1,4 +1,4 @@
-//! The data directory: opened by one process at a time, new or whole, never half.
+//! The data directory. One process opens it at a time, and it is either new or complete, never partial.
 
 mod anew;
 mod format;
@@ -25,8 +25,7 @@ use crate::{
 
 pub use anew::StateAnew;
 
-/// A replica's data directory. The directory stays locked until the store and all clones of its
-/// parts are dropped.
+/// A replica's data directory. It stays locked until the store and all clones of its components are dropped.
 pub struct Store {
     /// Entries and votes.
     pub log: Log,
@@ -37,24 +36,24 @@ pub struct Store {
     level: LevelMark,
     dir: PathBuf,
     room: Option<Arc<dyn Room>>,
-    /// When the disk was found to have plenty of room, by the clock on the wall: a jump of it has the disk
-    /// asked once more.
+    /// When the disk last had plenty of free space. This is wall clock time; a jump only causes an extra
+    /// check.
     plenty: Mutex<Option<SystemTime>>,
     is_new: bool,
 }
 
 impl Store {
-    /// Opens the directory of this replica, or creates it if nobody has finished creating it.
+    /// Opens this replica's data directory, or creates it if its creation never completed.
     ///
     /// # Errors
-    /// [`Error::Locked`], [`Error::OtherReplica`], [`Error::OtherCluster`],
-    /// [`Error::NewerFormat`]; [`Error::NotEmpty`] if it has files of somebody else; [`Error::Missing`] and [`Error::Damaged`] if it was created and is
-    /// not whole any more: it is never made anew silently.
+    /// [`Error::Locked`], [`Error::OtherReplica`], [`Error::OtherCluster`] or [`Error::NewerFormat`];
+    /// [`Error::NotEmpty`] if it contains unrelated files; [`Error::Missing`] or [`Error::Damaged`] if an
+    /// existing directory is incomplete. It is never recreated silently.
     pub fn open(dir: &Path, identity: Identity) -> Result<Self, Error> {
         Self::open_on(dir, identity, &Disk::default())
     }
 
-    /// The same on a disk that is not the machine's own, as far as `disk` says so.
+    /// Like [`Store::open`], with the simulation hooks in `disk`.
     pub fn open_on(dir: &Path, identity: Identity, disk: &Disk) -> Result<Self, Error> {
         create_dir(dir)?;
         if Identity::read(dir)?.is_none() {
@@ -71,19 +70,18 @@ impl Store {
         Self::open_parts(dir, lock, found.is_none(), disk)
     }
 
-    /// Creates a directory that is this replica's once `fill` has put into it what it begins with,
-    /// which gives the lineage of it. If it fails, or the process ends before, what is there is
-    /// nobody's, and refused by all who find it.
+    /// Creates a data directory and populates it with `fill`, which returns its lineage. The identity is
+    /// written last, so after a failure or crash the partial directory cannot be opened.
     ///
     /// # Errors
-    /// [`Error::NotEmpty`] if there is anything in it.
+    /// [`Error::NotEmpty`] if the directory is not empty.
     pub fn create_filled<E: From<Error>>(
         dir: &Path,
         identity: Identity,
         fill: impl FnOnce(&Self) -> Result<Lineage, E>,
     ) -> Result<(), E> {
         create_dir(dir)?;
-        // A disk of its own has a directory of the file system.
+        // A dedicated file system has a `lost+found` directory.
         if let Some(found) = names(dir)?.into_iter().find(|name| name != "lost+found") {
             return Err(Error::NotEmpty { dir: dir.to_owned(), found }.into());
         }
@@ -120,63 +118,61 @@ impl Store {
         })
     }
 
-    /// From which founding on the replicas of this cluster belong together; `None` if it is the first.
+    /// Returns the lineage, or `None` if the cluster was never restored or repaired.
     pub fn lineage(&self) -> Result<Option<Lineage>, Error> {
         Identity::lineage(&self.dir)
     }
 
-    /// Makes the cluster begin anew here. The replicas of the former lineage are strangers from the
-    /// next open on.
+    /// Starts a new lineage. After the next open, replicas of the previous lineage are rejected.
     pub fn begin_lineage(&self, lineage: Lineage) -> Result<(), Error> {
         let path = Identity::path(&self.dir);
         let identity = Identity::read(&self.dir)?.ok_or(Error::Missing { path })?;
         identity.write(&self.dir, Some(lineage), self.level.get())
     }
 
-    /// The highest level that something here needs.
+    /// Returns the highest feature level that the stored data needs.
     pub fn level(&self) -> &LevelMark {
         &self.level
     }
 
-    /// The highest level that something in the directory needs; 0 if that was never written. Takes no
-    /// lock, and opens nothing else.
+    /// Reads the feature level that a directory needs, or 0 if none is recorded. Takes no lock and opens no
+    /// database.
     pub fn level_of(dir: &Path) -> Result<u32, Error> {
         Identity::level(dir)
     }
 
-    /// Whose directory this is; `None` if nobody has finished creating it. Takes no lock.
+    /// Reads the identity of a directory, or returns `None` if its creation never completed. Takes no lock.
     pub fn identity_of(dir: &Path) -> Result<Option<Identity>, Error> {
         Identity::read(dir)
     }
 
-    /// Whether [`Store::open`] has created the directory.
+    /// Returns whether [`Store::open`] created the directory.
     pub fn is_new(&self) -> bool {
         self.is_new
     }
 
-    /// Whether there is room for new work. When not, refuse it: what is taken already can still
-    /// be written, for a while.
+    /// Returns whether there is enough free space for new work. If not, reject it; accepted work can still be
+    /// written for a while.
     pub fn has_room(&self) -> Result<bool, Error> {
         self.has(ROOM_BYTES, |_| 0)
     }
 
-    /// Whether there is room to carry on with what was taken, and to free space. When not, nothing is
-    /// to be written but votes, and what cuts the log.
+    /// Returns whether there is enough space to continue accepted work and to free space. If not, only votes
+    /// and log purges may be written.
     pub fn has_reserve(&self) -> Result<bool, Error> {
         self.has(CARRY_ON_BYTES, reserve::bytes)
     }
 
-    /// Holds room on the disk for when somebody else fills it, unless there is little room, or it is held
-    /// already.
+    /// Refills the reserve file, unless it is full or free space is low.
     pub fn hold_reserve(&self) -> Result<(), Error> {
         if self.room.is_none() && reserve::hold(&self.dir)? {
-            tracing::info!(dir = %self.dir.display(), "room is held for when the disk is full");
+            tracing::info!(dir = %self.dir.display(), "reserved disk space for when the disk is full");
         }
         Ok(())
     }
 
-    /// Whether so much is free, with what is held. A disk that had plenty a moment ago is not asked again: this is asked
-    /// for each proposal.
+    /// Returns whether `bytes` are free, including the space that `besides` reports. This runs for every
+    /// proposal, so a recent result with plenty of space is reused.
     fn has(&self, bytes: u64, besides: impl Fn(&Path) -> u64) -> Result<bool, Error> {
         let is_fresh = |found: SystemTime| found.elapsed().is_ok_and(|age| age < PLENTY_LASTS);
         if held(&self.plenty).is_some_and(is_fresh) {
@@ -187,17 +183,19 @@ impl Store {
         Ok(free + besides(&self.dir) >= bytes)
     }
 
-    /// What is free on the disk.
+    /// Returns the free disk space.
     pub fn free_bytes(&self) -> Result<u64, Error> {
         self.room.as_ref().map_or_else(|| free_bytes(&self.dir), |room| Ok(room.free_bytes()))
     }
 
-    /// How much room there is, and what takes it.
+    /// Returns the free space and the size of each component.
     pub fn usage(&self) -> Result<Usage, Error> {
         let size = |name: &str| {
             let path = self.dir.join(name);
             let metadata = fs::metadata(&path);
-            metadata.map(|found| found.len()).map_err(|error| io_error("look at", &path, error))
+            metadata
+                .map(|found| found.len())
+                .map_err(|error| io_error("read the size", &path, error))
         };
         let (_, total_bytes) = room(&self.dir)?;
         Ok(Usage {
@@ -209,35 +207,35 @@ impl Store {
         })
     }
 
-    /// The data directory.
+    /// Returns the path of the data directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 }
 
-/// What stands between a store and the machine's disk: nothing, but where a disk is simulated.
+/// Hooks for simulating a disk. The default uses the real disk directly.
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
-    /// Sees all that becomes of the files of the log and of the state.
+    /// Observes all operations on the log and state files.
     pub tap: Option<Arc<dyn Tap>>,
-    /// Says when the log is written.
+    /// Schedules the log's writes.
     pub pace: Option<Arc<dyn Pace>>,
-    /// Says whether there is room for new work, and to carry on.
+    /// Overrides the free space.
     pub room: Option<Arc<dyn Room>>,
 }
 
-/// The room on the disk of a data directory.
+/// The disk usage of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
-    /// What is left for those who are not root.
+    /// The space available to unprivileged users.
     pub free_bytes: u64,
-    /// What there is in all.
+    /// The size of the file system.
     pub total_bytes: u64,
-    /// The files of the log.
+    /// The size of the log segments.
     pub log_bytes: u64,
-    /// The file of the state and the history.
+    /// The size of the state file, including history.
     pub state_bytes: u64,
-    /// The files of the output, as they were when they were last measured.
+    /// The size of the output files at their last measurement.
     pub output_bytes: u64,
 }
 
@@ -245,14 +243,14 @@ const LOG: &str = "log";
 const LOG_OF_REDB: &str = "log.redb";
 pub(crate) const STATE: &str = "state.redb";
 
-/// What may be in a directory that is nobody's yet. A disk of its own has a directory of the file system.
+/// The names allowed in a directory that has no identity yet. A dedicated file system has `lost+found`.
 const FREE: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lost+found"];
 
-/// Refuses a directory with the files of somebody else: a home, a backup, the data of another program. Where
-/// there are files of ours, [`create`] says what they are.
+/// Rejects a directory with unrelated files, such as a home directory, a backup or another program's data. If
+/// it has files of ours, [`create`] checks them.
 fn is_free(dir: &Path) -> Result<(), Error> {
     let names = names(dir)?;
-    // Others have something named `log`, too.
+    // `log` is too common a name to show that the directory is ours.
     if names.iter().any(|name| [LOG_OF_REDB, STATE, "periods"].contains(&name.as_str())) {
         return Ok(());
     }
@@ -262,9 +260,9 @@ fn is_free(dir: &Path) -> Result<(), Error> {
     }
 }
 
-/// Creates what a directory holds, but for the identity, which comes last and says that all is there. Files that
-/// are there already are what a former creation left, or belong to a directory that has lost its
-/// identity: only if they are blank is it the former.
+/// Creates everything in a data directory except the identity, which is written last to mark completion.
+/// Existing files come from an interrupted creation if they are blank. Otherwise the directory has lost its
+/// identity file, which is an error.
 fn create(dir: &Path) -> Result<(), Error> {
     let (log, state) = (dir.join(LOG), dir.join(STATE));
     let former = dir.join(LOG_OF_REDB);
@@ -285,7 +283,7 @@ fn create(dir: &Path) -> Result<(), Error> {
     Output::create(dir)
 }
 
-/// Creates a file under another name, so that under its own it is always whole.
+/// Creates a file under a temporary name and renames it, so that it is never seen incomplete.
 fn create_file(path: &Path, create: impl Fn(&Path) -> Result<(), Error>) -> Result<(), Error> {
     if path.is_file() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! What the tests of this crate share: a disk that records, breaks and loses power, and dice.
+//! Test helpers: a seeded random generator, and a file hook that records writes and simulates failures.
 
 use std::{
     fmt::Debug,
@@ -17,7 +17,7 @@ use crate::{
     disk::Tap,
 };
 
-/// Seeded dice (xorshift64*).
+/// A seeded random generator (xorshift64*).
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(u64);
 
@@ -46,7 +46,7 @@ impl Dice {
     }
 }
 
-/// A directory of its own, with its lock.
+/// A locked temporary directory.
 pub(crate) struct Scratch {
     pub(crate) dir: TempDir,
     pub(crate) lock: Arc<DirLock>,
@@ -64,7 +64,7 @@ impl Scratch {
     }
 }
 
-/// One thing that happened to a file, or that the test noted in between.
+/// A recorded file operation, or a marker that the test added.
 #[derive(Debug, Clone)]
 enum Event<N> {
     Write { offset: u64, data: Vec<u8> },
@@ -73,7 +73,7 @@ enum Event<N> {
     Note(N),
 }
 
-/// A file that records all that is done to it, and fails on demand.
+/// A file hook that records every operation, and fails on demand.
 #[derive(Debug)]
 pub(crate) struct Recorder<N> {
     base: Vec<u8>,
@@ -83,7 +83,7 @@ pub(crate) struct Recorder<N> {
 }
 
 impl<N: Debug + Clone + Send + 'static> Recorder<N> {
-    /// Records from the present content of `path` on.
+    /// Starts recording from the current contents of `path`.
     pub(crate) fn new(path: &Path) -> Arc<Self> {
         Arc::new(Self {
             base: fs::read(path).unwrap(),
@@ -93,7 +93,7 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
         })
     }
 
-    /// This, as a part of a database.
+    /// Returns this recorder as a hook for a database.
     pub(crate) fn tap(self: &Arc<Self>) -> Arc<dyn Tap> {
         Arc::<Self>::clone(self)
     }
@@ -102,12 +102,12 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
         held(&self.events).push(Event::Note(note));
     }
 
-    /// From now on there is no room for any write, or there is again.
+    /// Sets whether all writes fail as if the disk were full.
     pub(crate) fn set_full(&self, is_full: bool) {
         self.is_full.store(is_full, Ordering::SeqCst);
     }
 
-    /// From now on syncs fail, or succeed again.
+    /// Sets whether syncs fail.
     pub(crate) fn set_sync_fails(&self, fails: bool) {
         self.sync_fails.store(fails, Ordering::SeqCst);
     }
@@ -116,14 +116,13 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
         held(&self.events).len()
     }
 
-    /// The number of syncs so far.
+    /// Returns the number of syncs so far.
     pub(crate) fn syncs(&self) -> usize {
         held(&self.events).iter().filter(|event| matches!(event, Event::Sync)).count()
     }
 
-    /// What the disk may hold when the power is cut after `len` events, and what was noted before.
-    /// All that came before the last sync is there; of what came after it, each 512-byte sector is
-    /// there or not.
+    /// Returns a possible file image after a power cut following `len` events, and the markers up to then.
+    /// Everything before the last sync is kept, and each later 512-byte sector is kept or lost at random.
     pub(crate) fn cut(&self, len: usize, dice: &mut Dice) -> (Vec<u8>, Vec<N>) {
         let mut image = self.base.clone();
         let mut notes = Vec::new();

@@ -1,4 +1,4 @@
-//! The data directory as a whole: whose it is, who has it open, and what is missing from it.
+//! Tests of the data directory: identity, locking, missing files and format conversion.
 
 use std::{
     fs,
@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 const IDENTITY: Identity = Identity { replica: 0x00ab_cdef_0123, cluster: [0x5a; 16] };
 
-/// Set for a second process only.
+/// The environment variable that is set only in the second process.
 const SECOND: &str = "STINT_STORAGE_SECOND_PROCESS";
 
 fn refused(dir: &Path, identity: Identity) -> Error {
@@ -24,7 +24,7 @@ fn refused(dir: &Path, identity: Identity) -> Error {
 fn used() -> TempDir {
     let dir = TempDir::new().expect("a temporary directory");
     let store = Store::open(dir.path(), IDENTITY).expect("a new directory opens");
-    store.log.put("vote", b"1", Durable::Now).expect("a new log takes a vote");
+    store.log.put("vote", b"1", Durable::Now).expect("a new log stores a vote");
     dir
 }
 
@@ -62,7 +62,7 @@ fn a_new_directory_is_created_once_and_then_opened() {
 }
 
 #[test]
-fn a_directory_opens_once_until_every_part_is_dropped() {
+fn the_lock_is_held_until_every_component_is_dropped() {
     let dir = used();
     let store = Store::open(dir.path(), IDENTITY).unwrap();
     assert!(matches!(refused(dir.path(), IDENTITY), Error::Locked { .. }));
@@ -74,7 +74,7 @@ fn a_directory_opens_once_until_every_part_is_dropped() {
 }
 
 #[test]
-fn a_second_process_is_told_who_is_in_the_way() {
+fn a_second_process_gets_a_clear_lock_error() {
     if let Ok(dir) = std::env::var(SECOND) {
         let error = refused(Path::new(&dir), IDENTITY);
         panic!("{error}");
@@ -82,7 +82,7 @@ fn a_second_process_is_told_who_is_in_the_way() {
     let dir = used();
     let store = Store::open(dir.path(), IDENTITY).unwrap();
     let second = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "a_second_process_is_told_who_is_in_the_way", "--nocapture"])
+        .args(["--exact", "a_second_process_gets_a_clear_lock_error", "--nocapture"])
         .env(SECOND, dir.path())
         .stdout(Stdio::null())
         .output()
@@ -126,7 +126,7 @@ fn a_newer_or_unreadable_identity_is_refused() {
 }
 
 #[test]
-fn a_missing_or_emptied_file_is_damage_and_nothing_is_made_anew() {
+fn missing_or_empty_files_are_never_recreated() {
     for name in ["log", "state.redb", "periods"] {
         let dir = used();
         let path = dir.path().join(name);
@@ -153,8 +153,8 @@ fn a_missing_or_emptied_file_is_damage_and_nothing_is_made_anew() {
 }
 
 #[test]
-fn a_file_of_a_later_version_of_the_engine_is_refused_as_such() {
-    // The version is the first byte of both transactions in the head.
+fn a_newer_redb_format_is_reported_as_such() {
+    // The version is the first byte of each of the two commit slots in redb's header.
     let with_version = |name: &str, version: u8| {
         let dir = used();
         Store::downgrade(dir.path(), IDENTITY).unwrap();
@@ -177,7 +177,7 @@ fn a_file_of_a_later_version_of_the_engine_is_refused_as_such() {
 }
 
 #[test]
-fn a_used_directory_that_has_lost_its_identity_is_not_taken_for_a_new_one() {
+fn a_lost_identity_file_is_reported() {
     let dir = used();
     fs::remove_file(dir.path().join("format.toml")).unwrap();
     let error = refused(dir.path(), IDENTITY);
@@ -186,7 +186,7 @@ fn a_used_directory_that_has_lost_its_identity_is_not_taken_for_a_new_one() {
 }
 
 #[test]
-fn a_directory_with_files_of_somebody_else_is_refused_and_left_as_it_is() {
+fn a_directory_with_unrelated_files_is_left_alone() {
     let dir = TempDir::new().unwrap();
     fs::create_dir(dir.path().join("lost+found")).unwrap();
     fs::write(dir.path().join("notes.txt"), b"mine").unwrap();
@@ -198,7 +198,7 @@ fn a_directory_with_files_of_somebody_else_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn a_creation_that_was_interrupted_anywhere_is_finished() {
+fn an_interrupted_creation_is_completed() {
     let whole = TempDir::new().unwrap();
     drop(Store::open(whole.path(), IDENTITY).unwrap());
     let steps = ["state.redb.new", "state.redb", "log.new", "log", "periods"];
@@ -226,28 +226,32 @@ fn entries() -> Vec<(u64, Vec<u8>)> {
     (0..900).map(|index| (index, format!("entry {index};").repeat(70).into_bytes())).collect()
 }
 
-/// The same directory in format 1 and in format 2.
+/// Returns the same directory in format 1 and in format 2.
 fn both_formats() -> [TempDir; 2] {
     let (former, present) = (TempDir::new().expect("a temporary directory"), used());
-    let store = Store::open(present.path(), IDENTITY).expect("it opens");
-    store.log.append(entries(), |result| result.expect("it is written"));
-    store.log.purge_to(99, b"marker").expect("it is purged");
-    store.level().raise(3).and_then(|()| store.begin_lineage([9; 16])).expect("it is noted");
+    let store = Store::open(present.path(), IDENTITY).expect("the store opens");
+    store.log.append(entries(), |result| result.expect("the append succeeds"));
+    store.log.purge_to(99, b"marker").expect("the purge succeeds");
+    store
+        .level()
+        .raise(3)
+        .and_then(|()| store.begin_lineage([9; 16]))
+        .expect("the identity is updated");
     assert!(matches!(Store::downgrade(present.path(), IDENTITY), Err(Error::Locked { .. })));
     drop(store);
     copy(present.path(), former.path());
     for was_needed in [true, false] {
-        assert_eq!(Store::downgrade(former.path(), IDENTITY).expect("it goes back"), was_needed);
+        assert_eq!(Store::downgrade(former.path(), IDENTITY).expect("a downgrade"), was_needed);
     }
     [former, present]
 }
 
 #[test]
-fn a_change_of_format_that_was_interrupted_anywhere_leaves_the_whole_log() {
+fn an_interrupted_conversion_keeps_the_whole_log() {
     let [former, present] = both_formats();
     let (stale, stale_former) = (used(), used());
     Store::downgrade(stale_former.path(), IDENTITY).unwrap();
-    // What is in force, and what lies beside it: whole, out of date, or half written.
+    // Each case pairs the authoritative log with a leftover that is complete, stale or partly written.
     let cases = [
         (&former, "format.toml.new", None),
         (&former, "log/0000000001.seg.new", None),
@@ -277,7 +281,7 @@ fn a_change_of_format_that_was_interrupted_anywhere_leaves_the_whole_log() {
 }
 
 #[test]
-fn a_former_log_that_is_damaged_or_gone_is_not_taken_over() {
+fn a_corrupt_or_missing_old_log_is_not_converted() {
     let [former, present] = both_formats();
     let path = former.path().join("log.redb");
     let mut bytes = fs::read(&path).unwrap();
@@ -287,7 +291,7 @@ fn a_former_log_that_is_damaged_or_gone_is_not_taken_over() {
     assert!(refused(former.path(), IDENTITY).is_damage());
     assert!(path.exists() && !former.path().join("log").exists());
 
-    // Somebody has edited the format, to go back.
+    // Simulate an operator who edits the format number to downgrade.
     copy(&former.path().join("format.toml"), &present.path().join("format.toml"));
     assert!(matches!(refused(present.path(), IDENTITY), Error::Missing { .. }));
     assert!(present.path().join("log/0000000002.seg").exists());

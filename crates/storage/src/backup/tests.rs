@@ -1,4 +1,4 @@
-//! A backup is what was written, or it is refused.
+//! Tests that a backup round-trips, and that any corruption is rejected.
 
 use super::{BackupEncoder, BackupReader, FORMAT, MAGIC};
 use crate::{Error, limits::BLOCK_BYTES_MAX, testing::Dice};
@@ -29,14 +29,14 @@ fn some() -> Blocks {
 }
 
 #[test]
-fn what_was_written_is_read() {
+fn blocks_round_trip() {
     for blocks in [Vec::new(), some(), vec![(255, Vec::new())]] {
         assert_eq!(read(&file(&blocks)).unwrap(), blocks);
     }
 }
 
 #[test]
-fn a_file_that_is_cut_off_anywhere_is_refused() {
+fn truncation_at_any_byte_is_rejected() {
     let whole = file(&some());
     for len in 0..whole.len() {
         let refused = read(&whole[..len]);
@@ -44,11 +44,11 @@ fn a_file_that_is_cut_off_anywhere_is_refused() {
     }
     let mut longer = whole;
     longer.push(0);
-    assert!(read(&longer).unwrap_err().to_string().contains("behind the end"));
+    assert!(read(&longer).unwrap_err().to_string().contains("after the end"));
 }
 
 #[test]
-fn a_bit_that_has_flipped_is_found_and_named() {
+fn a_flipped_bit_is_detected_and_located() {
     let whole = file(&some());
     for place in 0..whole.len() {
         let mut bytes = whole.clone();
@@ -57,7 +57,7 @@ fn a_bit_that_has_flipped_is_found_and_named() {
         let is_refused = matches!(refused, Err(Error::BadBackup { .. }));
         assert!(is_refused, "{place}: {refused:?}");
     }
-    // The third of the blocks begins behind the head and two others.
+    // The third block starts after the file header and two blocks.
     let third = 16 + 2 * 13 + 40 + 80;
     let mut bytes = whole;
     bytes[third + 20] ^= 4;
@@ -66,7 +66,7 @@ fn a_bit_that_has_flipped_is_found_and_named() {
 }
 
 #[test]
-fn blocks_that_changed_places_or_are_missing_are_found() {
+fn reordered_or_missing_blocks_are_rejected() {
     let (mut encoder, head) = BackupEncoder::new();
     let one = encoder.block(1, b"one").unwrap();
     let two = encoder.block(1, b"two").unwrap();
@@ -83,7 +83,7 @@ fn blocks_that_changed_places_or_are_missing_are_found() {
 }
 
 #[test]
-fn a_newer_format_is_told_from_damage() {
+fn a_newer_format_is_not_reported_as_corruption() {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&(FORMAT + 1).to_le_bytes());
     bytes.extend_from_slice(&crc32fast::hash(&bytes).to_le_bytes());
@@ -92,7 +92,7 @@ fn a_newer_format_is_told_from_damage() {
 }
 
 #[test]
-fn a_block_has_a_bound() {
+fn an_oversized_block_is_rejected() {
     let (mut encoder, _) = BackupEncoder::new();
     let refused = encoder.block(1, &vec![0; BLOCK_BYTES_MAX + 1]);
     assert!(matches!(refused, Err(Error::TooLarge { .. })), "{refused:?}");

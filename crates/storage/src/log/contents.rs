@@ -1,4 +1,4 @@
-//! What the records of the segments come to. The same code follows them as they are written, and at a start.
+//! The in-memory index built from segment records. The same code applies them on commit and during replay.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -9,34 +9,35 @@ use crate::limits::STRETCH_BYTES_MAX;
 
 use super::{record::Record, sector::PAYLOAD_BYTES, window::Bounds};
 
-/// All that is on the disk, but for the entries themselves.
+/// Everything stored in the log except the entry payloads.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
     pub(super) bounds: Bounds,
     pub(super) values: BTreeMap<String, Vec<u8>>,
-    /// The bytes of each segment, by its number.
+    /// The size of each segment, by segment number.
     pub(super) segments: BTreeMap<u64, u64>,
-    /// Whether the last of them says that there is a next one.
+    /// Whether the last segment is sealed, which means that a next one exists.
     pub(super) is_sealed: bool,
     stretches: VecDeque<Stretch>,
-    /// No entry of the last stretch was truncated, so that none would be in it twice if it grew.
+    /// Whether the last extent may be extended. After a truncation it may not, or it would hold an index
+    /// twice.
     may_grow: bool,
 }
 
-/// Entries that lie together, and are read at once.
+/// A run of adjacent entries in one segment, which is read as a unit.
 #[derive(Debug, Clone)]
 pub(super) struct Stretch {
     first: u64,
     pub(super) last: u64,
     pub(super) segment: u64,
-    /// Where they are in the payload of that segment.
+    /// The byte range within the segment's payload.
     pub(super) place: Range<usize>,
 }
 
 impl Contents {
-    /// Follows the records that begin at this sector; an error says why they cannot be.
+    /// Applies the records that start at sector `at`. Fails with a reason if they are inconsistent.
     pub(super) fn follow(&mut self, segment: u64, at: usize, records: &[u8]) -> Result<(), String> {
-        let records = Record::all(records, at * PAYLOAD_BYTES).ok_or("a record cannot be read")?;
+        let records = Record::all(records, at * PAYLOAD_BYTES).ok_or("cannot decode a record")?;
         for (record, place) in records {
             match record {
                 Record::Begin { bytes, span } => self.begin(segment, bytes, span)?,
@@ -56,7 +57,8 @@ impl Contents {
         Ok(())
     }
 
-    /// What a new segment of so many bytes begins with, so that the older ones are needed for their entries only.
+    /// Encodes the first records of a new segment. They repeat all metadata, so older segments are needed
+    /// only for their entries.
     pub(super) fn head(&self, bytes: u64) -> Vec<u8> {
         let mut records = Vec::new();
         Record::Begin { bytes, span: self.bounds.span }.put(&mut records);
@@ -74,7 +76,7 @@ impl Contents {
         self.stretches.get(at).filter(|stretch| stretch.first <= index).cloned()
     }
 
-    /// The oldest segment, if nothing in it is needed any more.
+    /// Returns the oldest segment if it is no longer needed.
     pub(super) fn spent(&self) -> Option<u64> {
         let (oldest, newest) = (self.segments.keys().next()?, self.segments.keys().next_back()?);
         let needed = self.stretches.front().map_or(*newest, |stretch| stretch.segment);
@@ -83,7 +85,7 @@ impl Contents {
 
     fn begin(&mut self, segment: u64, bytes: u64, span: Option<(u64, u64)>) -> Result<(), String> {
         if !self.segments.is_empty() && span != self.bounds.span {
-            return Err("it does not begin where the segment before it ends".into());
+            return Err("the segment does not continue the previous one".into());
         }
         self.bounds.span = span;
         self.segments.insert(segment, bytes);
@@ -93,7 +95,7 @@ impl Contents {
 
     fn push(&mut self, index: u64, segment: u64, place: Range<usize>) -> Result<(), String> {
         if let Some(next) = self.bounds.next().filter(|next| *next != index) {
-            return Err(format!("entry {index} is where {next} should be"));
+            return Err(format!("found entry {index}, expected {next}"));
         }
         self.bounds.push(index);
         match self.stretches.back_mut().filter(|last| self.may_grow && last.segment == segment) {

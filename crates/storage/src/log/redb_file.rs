@@ -1,4 +1,4 @@
-//! The log as a directory of format 1 has it, in one file of redb: copied into segments, and back.
+//! The log of format 1, a single redb file, and its conversion to and from segments.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -15,16 +15,16 @@ use super::{
     window::Bounds,
 };
 
-/// Index to sealed entry; the index is part of what the seal covers. Purged ones may still be there.
+/// Maps an index to its entry, with a checksum that covers the index. May still contain purged entries.
 const ENTRIES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("entries");
 
-/// Name to sealed value.
+/// Maps a name to its checksummed value.
 const VALUES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("values");
 
 /// The named value that holds the purged index and its marker.
 const PURGED: &str = "log purged";
 
-/// Such a file, open.
+/// An open format 1 log.
 pub(crate) struct RedbFile {
     database: Database,
     bounds: Bounds,
@@ -55,12 +55,12 @@ impl RedbFile {
         Ok(Self { database, bounds, values })
     }
 
-    /// Whether it was created and never used.
+    /// Returns whether the log was created but never written to.
     pub(crate) fn is_blank(&self) -> bool {
         self.bounds == Bounds::default() && self.values.is_empty()
     }
 
-    /// Makes segments of it at a path where none are, and reads them back.
+    /// Converts the log to segments at a new path, and verifies the copy.
     pub(crate) fn copy_to(&self, path: &Path) -> Result<(), Error> {
         Segments::create(path)?;
         let segments = Segments::open(path, None)?;
@@ -83,7 +83,7 @@ impl RedbFile {
         self.compare(&Segments::open(path, None)?)
     }
 
-    /// Makes such a file of the segments in `from`, at a path where none is, and reads it back.
+    /// Converts the segments in `from` to a redb file at a new path, and verifies the copy.
     pub(crate) fn copy_from(from: &Path, path: &Path) -> Result<(), Error> {
         let segments = Segments::open(from, None)?;
         let Bounds { span, purged } = segments.contents().bounds.clone();
@@ -112,7 +112,7 @@ impl RedbFile {
     }
 
     fn compare(&self, segments: &Segments) -> Result<(), Error> {
-        let differs = || segments.fail("a copy of the log differs from it".into());
+        let differs = || segments.fail("the converted log differs from the original".into());
         let is_alike = {
             let contents = segments.contents();
             contents.bounds == self.bounds && contents.values == self.values
@@ -129,7 +129,7 @@ impl RedbFile {
         })
     }
 
-    /// Shows all entries in order, or ends at one that is missing or damaged.
+    /// Visits all entries in order, and fails at the first missing or corrupt one.
     fn each(&self, mut see: impl FnMut(u64, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let Some((first, last)) = self.bounds.span else { return Ok(()) };
         self.database.read(|txn| {

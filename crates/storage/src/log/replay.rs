@@ -1,7 +1,8 @@
-//! A start: every sector of the log is read, and what a crash has left is told from damage.
+//! Recovers the log at startup. Reads every sector, and distinguishes a torn write from corruption.
 //!
-//! A commit is synced before the next is written, so a crash leaves at most one unfinished, at the very end, with
-//! a sector that was never written. All else is damage, and nothing is changed then.
+//! Each commit is synced before the next is written. A crash therefore leaves at most one incomplete commit,
+//! at the very end, and one of its sectors is unwritten. Anything else is corruption, and the files are left
+//! unchanged.
 
 use crate::{
     Error,
@@ -15,14 +16,17 @@ use super::{
     segments::Tail,
 };
 
-/// What the segments hold, and where the next commit goes.
+/// Replays all segments. Returns their contents and the position of the next commit.
 pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
     let numbers = folder.numbers()?;
-    // A power cut may bring back any of the segments that were removed last.
+    // A power cut can bring back recently removed segments, so use only the last consecutive run.
     let Some(&[oldest, .., newest] | &[oldest @ newest]) =
         numbers.chunk_by(|one, next| one + 1 == *next).next_back()
     else {
-        return Err(Error::Damaged { path: folder.path.clone(), detail: "it is empty".into() });
+        return Err(Error::Damaged {
+            path: folder.path.clone(),
+            detail: "the log has no segments".into(),
+        });
     };
     let mut contents = Contents::default();
     let mut number = oldest;
@@ -41,10 +45,10 @@ pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
         return Err(Error::Missing { path: folder.path_of(oldest.saturating_sub(1)) });
     }
     if number < newest {
-        // A segment is made before the one ahead of it is sealed, and used only after that.
+        // A segment is created before its predecessor is sealed, and is used only after that.
         let (next, commits) = follow(folder.segment(newest)?, &mut Contents::default())?;
         if number + 1 < newest || commits > 1 || next.soiled > 0 {
-            return Err(tail.segment.damaged("its end is lost"));
+            return Err(tail.segment.damaged("the end of the segment is missing"));
         }
     }
     remove_file(&beside(&folder.path_of(number + 1), "new"))?;
@@ -56,18 +60,18 @@ pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
         tracing::warn!(
             path = %tail.segment.path.display(),
             byte = sector::offset(tail.next),
-            "the log ends in a write that was never finished; it is dropped"
+            "discarding a torn write at the end of the log"
         );
         tail.clean()?;
     }
     Ok((contents, tail))
 }
 
-/// Follows the whole commits of a segment; where they end, and how many they are.
+/// Applies the complete commits of a segment. Returns where they end and how many there are.
 fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Error> {
     let bytes = segment.bytes()?;
-    let count =
-        usize::try_from(bytes).map_err(|_| segment.damaged("it is too long"))? / sector::BYTES;
+    let count = usize::try_from(bytes).map_err(|_| segment.damaged("the segment is too large"))?
+        / sector::BYTES;
     let all = segment.read(0..count)?;
     let sectors = || all.chunks(sector::BYTES);
     let mut records = Vec::new();
@@ -76,10 +80,10 @@ fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Er
         match Sector::of(segment.number, at, found) {
             Sector::Written { commit, .. } if commit.start != next => {
                 let byte = sector::offset(next);
-                return Err(segment.damaged(format!("what was written at byte {byte} is lost")));
+                return Err(segment.damaged(format!("the commit at byte {byte} is missing")));
             }
             Sector::Unwritten => has_gap = true,
-            // Nothing from the gap on was ever acknowledged.
+            // Nothing at or after the gap was ever acknowledged.
             Sector::Written { .. } | Sector::Damaged if has_gap => {}
             Sector::Written { commit, payload } => {
                 records.extend_from_slice(payload);
@@ -97,8 +101,10 @@ fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Er
     contents.follow(segment.number, 0, &records).map_err(|why| segment.damaged(why))?;
     match contents.segments.get(&segment.number) {
         Some(made) if *made == bytes => {}
-        Some(made) => return Err(segment.damaged(format!("it has {bytes} bytes, and had {made}"))),
-        None => return Err(segment.damaged("its beginning is lost")),
+        Some(made) => {
+            return Err(segment.damaged(format!("the size is {bytes} bytes, expected {made}")));
+        }
+        None => return Err(segment.damaged("the segment header is missing")),
     }
     let soiled = sectors().skip(next).rposition(|found| found != [BLANK; sector::BYTES]);
     Ok((Tail { segment, count, next, soiled: soiled.map_or(0, |last| last + 1) }, commits))

@@ -1,44 +1,44 @@
-//! Sectors, each of which says by itself whether it was written, was not, or is damaged.
+//! The sector format. Each sector shows on its own whether it is written, unwritten or corrupt.
 //!
-//! A checksum over a whole commit cannot tell a write that a power cut has torn, which nobody was promised,
-//! from damage in the last one that was acknowledged. So a segment is filled with [`BLANK`] before it is used,
-//! and each sector has its own checksum. A write that was torn leaves blank sectors, or one with a blank edge.
-//! Flipped bits, zeros, garbage and a sector in the wrong place leave neither. As redb does, we count on a
-//! disk not to spoil, when its power goes, the bytes beside those that it is changing; if it does, that is damage.
+//! A checksum over a whole commit cannot distinguish a torn write, which was never acknowledged, from
+//! corruption of the last acknowledged commit. So a segment is prefilled with [`BLANK`], and each sector has
+//! its own checksum. A torn write leaves blank sectors, or a sector with a blank edge. Flipped bits, zeros,
+//! garbage and misplaced sectors leave neither. Like redb, this assumes that a power loss does not alter the
+//! bytes next to those being written; if it does, that is reported as corruption.
 //!
 //! ```text
-//! edge (4) | checksum (4) | first sector of the commit (4) | the one behind its last (4) | payload | edge (4)
+//! edge (4) | checksum (4) | first sector of commit (4) | sector after commit (4) | payload | edge (4)
 //! ```
 
 use std::ops::Range;
 
 use crate::checked::Fields;
 
-/// The least that a disk writes. No two commits share one.
+/// The sector size, the smallest unit that a disk writes. Commits never share a sector.
 pub(super) const BYTES: usize = 512;
-/// What it holds of records.
+/// The space for records in one sector.
 pub(super) const PAYLOAD_BYTES: usize = BYTES - 20;
 
-/// Not what a failing disk or a repaired file system gives, which is all zeros or all ones.
+/// The fill byte. A failing disk or a repaired file system returns all zeros or all ones, never this.
 pub(super) const BLANK: u8 = 0xb4;
-/// Differs from it in every bit.
+/// The edge byte of a written sector, which differs from `BLANK` in every bit.
 const WRITTEN: u8 = !BLANK;
 const EDGE: [u8; 4] = [WRITTEN; 4];
 
-/// What a sector is found to be.
+/// The state of a sector.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Sector<'a> {
     Written {
         commit: Range<usize>,
         payload: &'a [u8],
     },
-    /// No write has reached it, or not from edge to edge.
+    /// The sector is blank or only partly written.
     Unwritten,
     Damaged,
 }
 
 impl<'a> Sector<'a> {
-    /// Judges the bytes at this place of this segment.
+    /// Classifies the bytes of sector `at` in a segment.
     pub(super) fn of(segment: u64, at: usize, bytes: &'a [u8]) -> Self {
         Self::sound(segment, at, bytes).unwrap_or(Self::Damaged)
     }
@@ -62,7 +62,7 @@ impl<'a> Sector<'a> {
     }
 }
 
-/// The sectors of a commit that begins at sector `first`. Zeros fill the last one.
+/// Encodes a commit that starts at sector `first`. The last sector is padded with zeros.
 pub(super) fn of_commit(segment: u64, first: usize, records: &[u8]) -> Vec<u8> {
     let count = needed_for(records);
     let (mut sectors, mut body) = (Vec::with_capacity(count * BYTES), Vec::with_capacity(BYTES));
@@ -79,14 +79,14 @@ pub(super) fn of_commit(segment: u64, first: usize, records: &[u8]) -> Vec<u8> {
     sectors
 }
 
-/// How many sectors these records take.
+/// Returns the number of sectors that these records need.
 pub(super) fn needed_for(records: &[u8]) -> usize {
     records.len().div_ceil(PAYLOAD_BYTES)
 }
 
-/// Where a sector begins in its file.
+/// Returns the file offset of a sector.
 pub(super) fn offset(at: usize) -> u64 {
-    u64::try_from(at * BYTES).expect("no address has more than 64 bits")
+    u64::try_from(at * BYTES).expect("usize fits u64")
 }
 
 fn stored(at: usize) -> [u8; 4] {
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_is_damage_and_no_torn_write_is() {
+    fn flipped_bits_are_corruption_but_torn_writes_are_not() {
         for filling in [0, BLANK, WRITTEN] {
             let whole = of_commit(3, 7, &[filling; PAYLOAD_BYTES]);
             let payload = &[filling; PAYLOAD_BYTES];

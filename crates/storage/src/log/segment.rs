@@ -1,5 +1,5 @@
-//! One file of the log. It is written to its full length before it gets its name, so that a commit changes
-//! nothing that the file system has to note, and takes no room.
+//! One segment file of the log. It is written to its full length before it is renamed into place, so a commit
+//! needs no metadata update and no new disk space.
 
 use std::{
     fs::{self, File},
@@ -27,7 +27,7 @@ use crate::{
 
 use super::sector::{self, BLANK};
 
-/// The directory with the segments, which lies in the data directory.
+/// The directory that holds the segments, inside the data directory.
 pub(super) struct Folder {
     pub(super) path: PathBuf,
     file: File,
@@ -50,7 +50,7 @@ impl Folder {
         self.path.join(format!("{number:010}.seg"))
     }
 
-    /// The numbers of the segments, in order.
+    /// Returns the sorted segment numbers.
     pub(super) fn numbers(&self) -> Result<Vec<u64>, Error> {
         let number = |name: &String| name.strip_suffix(".seg")?.parse().ok();
         let mut numbers: Vec<u64> = names(&self.path)?.iter().filter_map(number).collect();
@@ -62,7 +62,7 @@ impl Folder {
         self.file_of(number, self.path_of(number), false)
     }
 
-    /// Makes a segment of so many sectors that begins with these records, durably.
+    /// Durably creates a segment of `count` sectors that starts with the records in `head`.
     pub(super) fn create(&self, number: u64, count: usize, head: &[u8]) -> Result<Segment, Error> {
         let path = self.path_of(number);
         let new = beside(&path, "new");
@@ -72,10 +72,10 @@ impl Folder {
         let filled = segment
             .write(0, head)
             .and_then(|()| segment.blank(sector::needed_for(head)..count))
-            // Nothing that was promised is lost if this one finds no room.
+            // No acknowledged data is at stake yet, so a full disk during this sync is not fatal.
             .and_then(|()| segment.file.sync_data().map_err(|error| refused(&new, &error)));
         if let Err(error) = filled {
-            // What is left goes at the next try, or the next start.
+            // If this fails too, the next attempt or the next start removes the file.
             drop(remove_file(&new));
             return Err(error);
         }
@@ -96,7 +96,7 @@ impl Folder {
         let open = || File::options().create_new(is_new).read(true).write(true).open(&path);
         let file = patiently(&path, open)?;
         let tap = self.tap.as_ref().map(|tap| tap.of(&path).unwrap_or_else(|| Arc::clone(tap)));
-        // What is read ahead comes into the page cache in large pieces: see `FILL_SECTORS`.
+        // Disable readahead, which would fill the page cache in large units (see `FILL_SECTORS`).
         let _only_advice = fadvise(&file, 0, None, Advice::Random);
         let file = DiskFile::new((self.data_dir(), file), Health::default(), tap);
         Ok(Segment { number, path, file })
@@ -113,13 +113,13 @@ impl Segment {
         match self.file.read(sector::offset(sectors.start), &mut found) {
             Ok(()) => Ok(found),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
-                Err(self.damaged("it is cut short"))
+                Err(self.damaged("the segment is truncated"))
             }
             Err(error) => Err(failed(&self.path, &error)),
         }
     }
 
-    /// Writes records as one commit, from this sector on.
+    /// Writes records as one commit, starting at sector `at`.
     pub(super) fn write(&self, at: usize, records: &[u8]) -> Result<(), Error> {
         self.put(at, &sector::of_commit(self.number, at, records))
     }
@@ -138,8 +138,8 @@ impl Segment {
         self.file.sync_data().map_err(|error| failed(&self.path, &error))
     }
 
-    /// Sees to it that what is read next is on the disk. The page cache may show what a process had written when it
-    /// was killed, and even what the disk has refused.
+    /// Syncs the file and drops its cached pages, so that the next read shows what is on disk. The page cache
+    /// may hold a killed process's unsynced writes, and even writes that the disk rejected.
     pub(super) fn settle(&self) -> Result<(), Error> {
         self.sync()?;
         let file = patiently(&self.path, || File::open(&self.path))?;
@@ -157,7 +157,7 @@ impl Segment {
     }
 }
 
-/// Opens a file. While the process has no descriptor left, the log is as on a disk that hangs.
+/// Opens a file, and retries while the process is out of file descriptors. Callers see that as a hung disk.
 fn patiently(path: &Path, open: impl Fn() -> io::Result<File>) -> Result<File, Error> {
     let is_crowded = |error: &io::Error| {
         matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))

@@ -1,8 +1,8 @@
-//! The log on its disk: numbered files, to the last of which commits are added by one write and one sync.
+//! The on-disk log: numbered segment files. Each commit is one write and one sync to the last segment.
 //!
-//! Nothing that was acknowledged is ever changed: a truncation and a purge are records, too. A segment goes when
-//! none of its entries is needed. None can vanish unnoticed: the one before it is sealed, and the one behind it says
-//! which entries there were.
+//! Acknowledged data is never modified; truncations and purges are appended as records too. A segment is
+//! removed when none of its entries is needed. A lost segment is always detected, because its predecessor is
+//! sealed and its successor records which entries existed.
 
 use std::{
     path::Path,
@@ -28,34 +28,34 @@ use super::{
 /// All segments of a log.
 pub(super) struct Segments {
     folder: Folder,
-    /// Never held while the disk is waited for.
+    /// Never locked during disk I/O.
     contents: Mutex<Contents>,
     tail: Mutex<Tail>,
-    /// What every call is answered once the disk has broken a promise.
+    /// The error that every call returns after a disk failure.
     failure: OnceLock<Error>,
 }
 
-/// The last segment.
+/// The last segment and its write position.
 pub(super) struct Tail {
     pub(super) segment: Segment,
-    /// Its sectors.
+    /// The number of sectors in the segment.
     pub(super) count: usize,
-    /// Where the next commit begins.
+    /// The sector at which the next commit starts.
     pub(super) next: usize,
-    /// Sectors from there on that may hold parts of a write that was not finished.
+    /// The number of sectors from `next` on that may hold parts of a torn write.
     pub(super) soiled: usize,
 }
 
-/// Whether a commit may take the last room on the disk.
+/// Whether a commit may use the disk space reserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reserve {
     Spared,
-    /// For votes, and for what frees room.
+    /// For votes, and for operations that free space.
     Used,
 }
 
 impl Segments {
-    /// Creates an empty log at a path where none is.
+    /// Creates an empty log at a path that does not exist yet.
     pub(super) fn create(path: &Path) -> Result<(), Error> {
         create_dir(path)?;
         let count = SEGMENT_BYTES_MIN / sector::BYTES;
@@ -77,7 +77,7 @@ impl Segments {
         held(&self.contents)
     }
 
-    /// Makes records durable, all or none. Every error but a full disk is final.
+    /// Commits records atomically and durably. Every error except a full disk is permanent.
     pub(super) fn commit(&self, records: &[u8], reserve: Reserve) -> Result<(), Error> {
         self.check()?;
         if records.is_empty() {
@@ -89,8 +89,8 @@ impl Segments {
         }
     }
 
-    /// The entries of `from..to`, as many as fit `bytes_max` but at least one. What is damaged or missing ends the
-    /// list; it is an error when nothing comes before it.
+    /// Reads the entries in `from..to` that fit `bytes_max`, but at least one. Stops before a corrupt or
+    /// missing entry, and fails if that is the first one.
     pub(super) fn read(
         &self,
         from: u64,
@@ -117,7 +117,7 @@ impl Segments {
         Ok(entries)
     }
 
-    /// Removes one segment that is not needed any more, if there is one; whether there is another.
+    /// Removes one obsolete segment, if there is one. Returns whether more remain.
     pub(super) fn sweep(&self) -> Result<bool, Error> {
         failpoint!("storage::log::sweep")?;
         let Some(number) = self.contents().spent() else { return Ok(false) };
@@ -127,19 +127,19 @@ impl Segments {
         Ok(contents.spent().is_some())
     }
 
-    /// Says so if the log has failed.
+    /// Returns the stored error if the log has failed.
     pub(super) fn check(&self) -> Result<(), Error> {
         self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Makes every later call answer [`Error::Failed`], and answers it.
+    /// Marks the log as permanently failed, and returns the error that later calls get.
     pub(super) fn fail(&self, detail: String) -> Error {
         self.failure.get_or_init(|| Error::Failed { path: self.path().to_owned(), detail }).clone()
     }
 
     fn add(&self, tail: &mut Tail, records: &[u8], reserve: Reserve) -> Result<(), Error> {
         tail.clean()?;
-        // One sector is left for the seal.
+        // Leave one sector for the seal record.
         let needed = sector::needed_for(records) + 1;
         if tail.next + needed > tail.count {
             self.roll(tail, needed, reserve)?;
@@ -148,7 +148,7 @@ impl Segments {
         self.contents().follow(tail.segment.number, at, records).map_err(|why| self.fail(why))
     }
 
-    /// Goes on in a new segment that has room for so many sectors.
+    /// Seals the last segment, and starts a new one with at least `needed` free sectors.
     fn roll(&self, tail: &mut Tail, needed: usize, reserve: Reserve) -> Result<(), Error> {
         let bytes = match check_reserve(self.path()) {
             Ok(()) => (2 * tail.count * sector::BYTES).min(SEGMENT_BYTES_MAX),
@@ -166,7 +166,7 @@ impl Segments {
         self.contents().follow(tail.segment.number, 0, &head).map_err(|why| self.fail(why))
     }
 
-    /// Entry `from`, and those before `to` that lie together with it.
+    /// Reads entry `from`, and the following entries before `to` in the same extent.
     fn read_stretch(&self, from: u64, to: u64) -> Result<Vec<(u64, Vec<u8>)>, Error> {
         let stretch = self.contents().stretch_of(from);
         let Stretch { last, segment, place, .. } = stretch.ok_or(Error::Hole { index: from })?;
@@ -199,7 +199,8 @@ impl Segments {
 }
 
 impl Tail {
-    /// Takes away what an unfinished write has left, durably: mixed with the next one it might look whole.
+    /// Durably erases the remains of a torn write, which could combine with the next commit and look
+    /// complete.
     pub(super) fn clean(&mut self) -> Result<(), Error> {
         if self.soiled > 0 {
             self.segment.blank(self.next..self.next + self.soiled)?;
@@ -209,7 +210,7 @@ impl Tail {
         Ok(())
     }
 
-    /// Adds a commit, durably; the sector at which it begins.
+    /// Durably appends a commit, and returns its first sector.
     fn write(&mut self, records: &[u8]) -> Result<usize, Error> {
         let (at, count) = (self.next, sector::needed_for(records));
         assert!(at + count <= self.count, "{count} sectors at {at} of {}", self.count);
@@ -221,8 +222,8 @@ impl Tail {
     }
 }
 
-/// A file that an open log cannot get at is a failure of its disk, which is told in one line.
+/// Converts an I/O error of an open log to a permanent failure, with the cause in the same message.
 fn with_cause(error: Error) -> Error {
     let Error::Io { what, path, source } = error else { return error };
-    Error::Failed { path, detail: format!("cannot {what} it: {source}") }
+    Error::Failed { path, detail: format!("cannot {what} the file: {source}") }
 }

@@ -1,4 +1,4 @@
-//! The log: bounds, reads, failures of the disk, and power cuts at any write.
+//! Tests of the log: bounds, reads, disk failures and power cuts.
 
 mod damage;
 mod faults;
@@ -28,7 +28,7 @@ fn open(place: &Scratch) -> Log {
     Log::open(&place.file("log"), Arc::clone(&place.lock), None).unwrap()
 }
 
-/// The files of a log, by their names.
+/// The contents of a log's files, by name.
 type Files = BTreeMap<String, Vec<u8>>;
 
 fn files(dir: &Path) -> Files {
@@ -61,7 +61,7 @@ fn indexes(log: &Log, from: u64, to: u64) -> Vec<u64> {
 }
 
 #[test]
-fn what_was_appended_is_there_after_reopening() {
+fn appended_entries_survive_reopening() {
     let (place, log) = fresh();
     assert_eq!((log.first_index(), log.last_index(), log.purged()), (None, None, None));
     append(&log, 0..1000).unwrap();
@@ -85,7 +85,7 @@ fn queued_entries_are_read_before_they_are_durable() {
 }
 
 #[test]
-fn completions_come_in_the_order_of_the_appends() {
+fn completions_run_in_append_order() {
     let (_place, log) = fresh();
     let (sender, receiver) = mpsc::channel();
     for index in 0..500 {
@@ -100,7 +100,7 @@ fn completions_come_in_the_order_of_the_appends() {
 }
 
 #[test]
-fn a_read_stops_at_its_bytes_but_never_before_one_entry() {
+fn a_read_respects_the_byte_limit_but_returns_one_entry() {
     let (place, log) = fresh();
     let entries = (1..=10).map(|index| (index, vec![7; 100])).collect();
     log.append(entries, |result| result.unwrap());
@@ -114,7 +114,7 @@ fn a_read_stops_at_its_bytes_but_never_before_one_entry() {
 }
 
 #[test]
-fn a_read_crosses_from_the_disk_into_memory() {
+fn a_read_spans_disk_and_memory() {
     let (place, log) = fresh();
     append(&log, 0..100).unwrap();
     drop(log);
@@ -126,7 +126,7 @@ fn a_read_crosses_from_the_disk_into_memory() {
 }
 
 #[test]
-fn an_append_that_does_not_follow_is_refused() {
+fn a_non_contiguous_append_is_rejected() {
     let (_place, log) = fresh();
     append(&log, 5..10).unwrap();
     for wrong in [9, 11, 0] {
@@ -145,7 +145,7 @@ fn an_append_that_does_not_follow_is_refused() {
 }
 
 #[test]
-fn an_entry_above_the_bound_is_refused() {
+fn an_oversized_entry_is_rejected() {
     let (_place, log) = fresh();
     let (sender, receiver) = mpsc::channel();
     let entry = vec![0; crate::ENTRY_BYTES_MAX + 1];
@@ -155,7 +155,7 @@ fn an_entry_above_the_bound_is_refused() {
 }
 
 #[test]
-fn truncated_entries_are_gone_and_can_be_written_anew() {
+fn truncated_indexes_can_be_written_again() {
     let (place, log) = fresh();
     append(&log, 0..100).unwrap();
     for _ in 0..2 {
@@ -172,7 +172,7 @@ fn truncated_entries_are_gone_and_can_be_written_anew() {
 }
 
 #[test]
-fn a_purge_leaves_its_marker_and_the_rest() {
+fn a_purge_keeps_its_marker_and_later_entries() {
     let (place, log) = fresh();
     append(&log, 0..10_000).unwrap();
     for _ in 0..2 {
@@ -192,7 +192,7 @@ fn a_purge_leaves_its_marker_and_the_rest() {
 }
 
 #[test]
-fn a_purge_beyond_the_end_empties_the_log_and_says_what_comes_next() {
+fn a_purge_past_the_end_sets_the_next_index() {
     let (place, log) = fresh();
     append(&log, 0..10).unwrap();
     log.purge_to(99, b"snapshot").unwrap();
@@ -206,14 +206,14 @@ fn a_purge_beyond_the_end_empties_the_log_and_says_what_comes_next() {
 }
 
 #[test]
-fn named_values_are_the_last_put_also_after_reopening() {
+fn named_values_keep_their_last_write() {
     let (place, log) = fresh();
     assert_eq!(log.get("vote").unwrap(), None);
     log.put("vote", b"1", Durable::Now).unwrap();
     log.put("vote", b"2", Durable::Now).unwrap();
     log.put("committed", b"7", Durable::Later).unwrap();
     assert_eq!(log.get("vote").unwrap().unwrap(), b"2");
-    assert_eq!(log.get("committed").unwrap().unwrap(), b"7", "seen before it is stored");
+    assert_eq!(log.get("committed").unwrap().unwrap(), b"7", "visible before it is durable");
     log.put("committed", b"8", Durable::Later).unwrap();
     drop(log);
     let log = open(&place);
@@ -222,7 +222,7 @@ fn named_values_are_the_last_put_also_after_reopening() {
 }
 
 #[test]
-fn a_log_outlives_the_clone_that_opened_it_and_ends_with_the_last() {
+fn the_log_stays_open_until_the_last_clone_drops() {
     let (place, log) = fresh();
     let clone = log.clone();
     drop(log);
@@ -242,7 +242,7 @@ fn a_completion_may_append_and_drop_the_last_handle() {
     });
     drop(log);
     receiver.recv().unwrap().unwrap();
-    // The file is closed by the writer thread; until then a second engine must not open it.
+    // The writer thread closes the log, and it must not be reopened before that.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     while Arc::strong_count(&place.lock) > 1 {
         assert!(std::time::Instant::now() < deadline, "the log was not closed");
@@ -252,7 +252,7 @@ fn a_completion_may_append_and_drop_the_last_handle() {
 }
 
 #[test]
-fn a_file_that_was_never_used_is_blank() {
+fn an_unused_log_is_blank() {
     let (place, log) = fresh();
     drop(log);
     assert!(Log::is_blank(&place.file("log")).unwrap());
@@ -263,7 +263,7 @@ fn a_file_that_was_never_used_is_blank() {
 }
 
 #[test]
-fn the_room_of_purged_entries_comes_back_under_a_reader_and_values_outlive_their_segment() {
+fn purging_frees_segments_during_concurrent_reads() {
     let (place, log) = fresh();
     let large = |index: u64| (index, vec![index.to_le_bytes()[0]; 100_000]);
     log.put("vote", b"7", Durable::Now).unwrap();
@@ -292,7 +292,7 @@ fn the_room_of_purged_entries_comes_back_under_a_reader_and_values_outlive_their
 }
 
 #[test]
-fn a_segment_is_written_as_its_golden_file_says() {
+fn segments_match_the_golden_file() {
     let (place, log) = fresh();
     append(&log, 1..5).unwrap();
     log.truncate_from(4).unwrap();

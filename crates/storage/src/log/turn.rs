@@ -1,4 +1,4 @@
-//! A log without a thread of its own: somebody else says when it is written.
+//! Lets the caller schedule log writes in place of the writer thread.
 
 use std::{
     fmt::{self, Debug, Formatter},
@@ -7,15 +7,15 @@ use std::{
 
 use super::writer::Shared;
 
-/// Says when what is queued is written, where that is not the writer thread's business: where a disk
-/// is simulated, what happens between an append and its sync must be the same each time.
+/// Decides when queued changes are written. A simulation uses this, because the events between an append and
+/// its sync must be deterministic.
 pub trait Pace: Debug + Send + Sync {
-    /// Something is queued. Nothing of it is written before [`Turn::write`], unless somebody waits
-    /// for it; nothing more is said until then.
+    /// Called when changes are queued. They are not written until [`Turn::write`], unless a caller blocks on
+    /// them. This is not called again before then.
     fn queued(&self, turn: Turn);
 }
 
-/// The right to write what is queued, once.
+/// A one-time permit to write queued changes.
 pub struct Turn(Weak<Shared>);
 
 impl Turn {
@@ -23,7 +23,7 @@ impl Turn {
         Self(Arc::downgrade(shared))
     }
 
-    /// Writes what fits one commit, and calls whoever waits for it.
+    /// Writes one group commit, and runs its completion callbacks.
     pub fn write(self) {
         if let Some(shared) = self.0.upgrade() {
             shared.take_turn();

@@ -1,23 +1,23 @@
-//! Which entries the log shows: its bounds, and the latest entries themselves.
+//! The readers' view of the log: its bounds, and the newest entries in memory.
 
 use std::{collections::VecDeque, sync::Arc};
 
 use crate::{Error, limits::RECENT_BYTES_MAX};
 
-/// An entry's bytes, shared between the queue, the window and its readers.
+/// An entry's index and bytes, shared by the queue, the window and readers.
 pub(super) type Entry = (u64, Arc<Vec<u8>>);
 
-/// Where the log starts and ends.
+/// The range of indexes in the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Bounds {
-    /// First and last entry.
+    /// The first and last index.
     pub(super) span: Option<(u64, u64)>,
     /// The last purged index and its marker.
     pub(super) purged: Option<(u64, Vec<u8>)>,
 }
 
 impl Bounds {
-    /// The index that comes next, if only one may.
+    /// Returns the required next index, or `None` if any index is allowed.
     pub(super) fn next(&self) -> Option<u64> {
         let purged = self.purged.as_ref().map(|(index, _)| *index);
         self.span.map(|(_, last)| last).or(purged).map(|last| last + 1)
@@ -34,7 +34,7 @@ impl Bounds {
         });
     }
 
-    /// Whether this changes anything.
+    /// Purges up to `index`, and returns whether anything changed.
     pub(super) fn purge_to(&mut self, index: u64, marker: &[u8]) -> bool {
         if self.purged.as_ref().is_some_and(|(purged, _)| *purged >= index) {
             return false;
@@ -47,15 +47,17 @@ impl Bounds {
     }
 }
 
-/// What readers see, and what of it is on the disk.
+/// The visible bounds of the log, including queued changes, and its durable bounds.
 #[derive(Debug)]
 pub(super) struct Window {
     seen: Bounds,
     stored: Bounds,
-    /// The latest entries, contiguous up to the last one seen; all that are not stored are here.
+    /// The newest entries, contiguous up to the last visible one. Includes every entry that is not yet
+    /// durable.
     recent: VecDeque<Entry>,
     recent_bytes: usize,
-    /// Changes when entries vanish, so that a reader can tell a hole from a purge under its feet.
+    /// Incremented when entries are removed, so that a reader can tell a concurrent purge from a missing
+    /// entry.
     version: u64,
 }
 
@@ -85,7 +87,7 @@ impl Window {
         &self.stored
     }
 
-    /// Shows entries that are queued.
+    /// Makes queued entries visible.
     pub(super) fn push(&mut self, entries: &[Entry]) -> Result<(), Error> {
         let mut next = self.seen.next();
         for (index, _) in entries {
@@ -115,7 +117,7 @@ impl Window {
         Ok(())
     }
 
-    /// Whether this changes anything.
+    /// Purges up to `index`, and returns whether anything changed.
     pub(super) fn purge_to(&mut self, index: u64, marker: &[u8]) -> bool {
         let changes = self.seen.purge_to(index, marker);
         if changes {
@@ -127,7 +129,7 @@ impl Window {
         changes
     }
 
-    /// Remembers what a commit has stored, and lets go of entries that can be read from the disk.
+    /// Records the durable bounds after a commit, and evicts old entries that can be read from disk.
     pub(super) fn store(&mut self, stored: Bounds) {
         let last = stored.span.map_or(0, |(_, last)| last);
         self.stored = stored;
@@ -138,14 +140,14 @@ impl Window {
         }
     }
 
-    /// Shows what is stored and nothing else: what was queued has failed.
+    /// Rolls the view back to the durable bounds after a failed commit.
     pub(super) fn reset(&mut self, stored: Bounds) {
         let version = self.version + 1;
         *self = Self { version, ..Self::new(stored) };
     }
 
-    /// The index from which on all entries seen are in memory, and those of `from..to` among
-    /// them, as many as fit `bytes_max` but at least one.
+    /// Returns the first index held in memory, and the in-memory entries in `from..to` that fit `bytes_max`,
+    /// but at least one.
     pub(super) fn recent(&self, from: u64, to: u64, bytes_max: usize) -> (u64, Vec<Entry>) {
         let Some((start, _)) = self.recent.front() else { return (to, Vec::new()) };
         let skip = usize::try_from(from.saturating_sub(*start)).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! The one thread that writes the log: takes what is queued, commits it as one group, answers.
+//! The log's writer thread, which commits queued changes in groups and runs their callbacks.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -31,7 +31,7 @@ use super::{
 /// Called once with the outcome of a task.
 pub(super) type Done = Box<dyn FnOnce(Result<(), Error>) + Send>;
 
-/// One change of the log.
+/// One change to the log.
 pub(super) enum Task {
     Append(Vec<Entry>),
     Truncate(u64),
@@ -49,26 +49,26 @@ impl Task {
     }
 }
 
-/// A change and the one who waits for it.
+/// A queued change and its completion callback.
 pub(super) struct Work {
     pub(super) task: Task,
     pub(super) done: Done,
 }
 
-/// What callers and the writer share.
+/// The state shared by the log handles and the writer thread.
 pub(super) struct Shared {
     pub(super) segments: Segments,
     queue: Mutex<Queue>,
-    /// The queue has grown, or is to be closed.
+    /// Signaled when work is queued or the log is closing.
     grown: Condvar,
-    /// The queue has shrunk.
+    /// Signaled when the queue has space again.
     shrunk: Condvar,
     writer: OnceLock<ThreadId>,
-    /// Who says when to write, if it is not the thread.
+    /// The external write scheduler, if there is no writer thread.
     pace: Option<Arc<dyn Pace>>,
-    /// Who sets the pace has been told, and has not had it written yet.
+    /// Whether the scheduler has an unused write permit.
     has_turn: AtomicBool,
-    /// How long commits took that something was queued for, until they were on the disk.
+    /// The latency of commits that contained queued changes, including the sync.
     commits: Times,
     _lock: Arc<DirLock>,
 }
@@ -77,18 +77,18 @@ struct Queue {
     window: Window,
     works: VecDeque<Work>,
     bytes: usize,
-    /// Values that ride with the next commit.
+    /// Deferred values that are written with the next commit.
     later: BTreeMap<&'static str, Vec<u8>>,
-    /// Segments may be left that are not needed any more.
+    /// Whether obsolete segments may be left to remove.
     needs_sweep: bool,
-    /// Why the last commit failed, if it did.
+    /// The error of the last commit, if it failed.
     refusal: Option<Error>,
     is_closing: bool,
-    /// The writer waits, and nobody has woken it yet: each waking is a system call.
+    /// Whether the writer is waiting and has not been woken yet. This avoids a system call for every append.
     is_asleep: bool,
 }
 
-/// What one commit takes.
+/// The changes in one group commit.
 struct Group {
     works: Vec<Work>,
     later: BTreeMap<&'static str, Vec<u8>>,
@@ -121,14 +121,14 @@ impl Shared {
         }
     }
 
-    /// Shows the change to readers and queues it.
+    /// Makes a change visible to readers, and queues it.
     pub(super) fn queue(self: &Arc<Self>, work: Work) {
         let bytes = work.task.bytes();
         if held(&self.queue).bytes > QUEUE_BYTES_MAX {
             self.write_if_paced();
         }
         let mut queue = held(&self.queue);
-        // A `done` that appends must not wait for its own thread.
+        // A `done` callback that appends runs on the writer thread, and must not wait for it.
         while queue.bytes > QUEUE_BYTES_MAX && self.writer.get() != Some(&thread::current().id()) {
             queue = self.shrunk.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
@@ -163,7 +163,7 @@ impl Shared {
 
     pub(super) fn put_later(&self, key: &'static str, value: &[u8]) -> Result<(), Error> {
         let mut queue = held(&self.queue);
-        // It may say something of what has failed.
+        // The value may refer to an entry of the failed commit.
         if let Some(refusal) = &queue.refusal {
             return Err(refusal.clone());
         }
@@ -211,7 +211,7 @@ impl Shared {
             let stored_to = to.min(in_memory_from);
             let mut entries = if from < stored_to {
                 let found = self.segments.read(from, stored_to, bytes_max);
-                // What was there when we looked may have been truncated or purged since.
+                // The entries may have been truncated or purged during the read.
                 if self.window().version() != version {
                     continue;
                 }
@@ -236,11 +236,11 @@ impl Shared {
     pub(super) fn writer_is_gone(&self) -> Error {
         Error::Failed {
             path: self.segments.path().to_owned(),
-            detail: "the log writer has ended".into(),
+            detail: "the log writer has stopped".into(),
         }
     }
 
-    /// Something is to be written: whoever does that hears of it.
+    /// Notifies the writer thread or the scheduler that there is work.
     fn wake(self: &Arc<Self>) {
         let Some(pace) = &self.pace else { return self.grown.notify_one() };
         let is_told = self.has_turn.swap(true, Ordering::AcqRel);
@@ -249,7 +249,7 @@ impl Shared {
         }
     }
 
-    /// Whoever sets the pace has one group written.
+    /// Writes one group on behalf of the scheduler.
     pub(super) fn take_turn(self: &Arc<Self>) {
         self.has_turn.store(false, Ordering::Release);
         if let Some(group) = self.take_group(held(&self.queue)) {
@@ -264,7 +264,7 @@ impl Shared {
         }
     }
 
-    /// Writes all that is queued at once, where there is no thread to wait for.
+    /// Writes the whole queue on the calling thread, if there is no writer thread.
     pub(super) fn write_if_paced(&self) {
         if self.pace.is_none() {
             return;
@@ -279,7 +279,7 @@ impl Shared {
         }
     }
 
-    /// The writer thread: until the log is closed and all that was queued is written.
+    /// Runs the writer thread until the log is closed and the queue is empty.
     pub(super) fn run(&self) {
         self.writer.get_or_init(|| thread::current().id());
         while let Some(group) = self.next_group() {
@@ -302,16 +302,17 @@ impl Shared {
             }
         }
         if needs_sweep {
-            // One segment at a time, so that no append waits for many. The next purge tries again.
+            // Remove one segment at a time to keep append latency low. The next purge retries after a
+            // failure.
             let has_more = self.segments.sweep().unwrap_or_else(|error| {
-                tracing::warn!(%error, "a segment of the log that is not needed stays on the disk");
+                tracing::warn!(%error, "cannot remove an obsolete log segment");
                 false
             });
             held(&self.queue).needs_sweep = has_more;
         }
     }
 
-    /// Waits for work. `None` when the log is closed and nothing is left to do.
+    /// Waits for the next group. Returns `None` once the log is closed and fully written.
     fn next_group(&self) -> Option<Group> {
         let mut queue = held(&self.queue);
         while queue.works.is_empty() && !queue.is_closing && !queue.needs_sweep {
@@ -321,7 +322,7 @@ impl Shared {
         self.take_group(queue)
     }
 
-    /// What one commit is to take of the queue.
+    /// Removes the next group from the queue.
     fn take_group(&self, mut queue: MutexGuard<'_, Queue>) -> Option<Group> {
         if queue.works.is_empty() && queue.is_closing && queue.later.is_empty() {
             return None;
@@ -340,15 +341,15 @@ impl Shared {
             self.shrunk.notify_all();
         }
         queue.bytes = queue.bytes.saturating_sub(taken);
-        // An idle sweep must not cost a sync, so it takes no value along. Nor does a group that leaves
-        // some of the queue for the next one: a value may say something of what was queued before it.
+        // Deferred values stay behind in two cases. An idle sweep must not cost a sync. And if entries remain
+        // queued, a value may refer to one of them.
         let is_idle = works.is_empty() && !queue.is_closing;
         let is_all = queue.works.is_empty();
         let later = if is_idle || !is_all { BTreeMap::new() } else { queue.later.clone() };
         Some(Group { works, later, needs_sweep: queue.needs_sweep })
     }
 
-    /// Writes a group, all or nothing.
+    /// Commits a group atomically.
     fn commit(&self, works: &[Work], later: &BTreeMap<&'static str, Vec<u8>>) -> Result<(), Error> {
         let fail = |why: stint_failpoint::Injected| self.segments.fail(why.to_string());
         failpoint!("storage::log::group").map_err(fail)?;
@@ -369,7 +370,7 @@ impl Shared {
                 Task::Put(key, value) => Record::Put(key, value).put(&mut records),
             }
         }
-        // These are newer than what was queued under the same name.
+        // Deferred values come last, because they are newer than queued writes to the same key.
         for (key, value) in later {
             Record::Put(key, value).put(&mut records);
         }
@@ -377,8 +378,8 @@ impl Shared {
         failpoint!("storage::log::synced").map_err(fail)
     }
 
-    /// Takes over the outcome of a group. After a failure, all that is queued has failed with it:
-    /// it was queued on the assumption that this would succeed.
+    /// Updates the queue after a commit. A failure also fails everything still queued, since those changes
+    /// assumed that this commit would succeed.
     fn settle(
         &self,
         works: &mut Vec<Work>,
@@ -390,7 +391,7 @@ impl Shared {
         if refusal.is_none() {
             queue.window.store(stored);
             for (key, value) in later {
-                // Unless a newer one has been put meanwhile.
+                // Keep the value if a newer one was set during the commit.
                 if queue.later.get(key) == Some(&value) {
                     queue.later.remove(key);
                 }
@@ -398,7 +399,7 @@ impl Shared {
         } else {
             works.extend(queue.works.drain(..));
             queue.bytes = 0;
-            // They may say something of what has just failed.
+            // Deferred values may refer to the failed entries.
             queue.later.clear();
             let stored = queue.window.stored().clone();
             queue.window.reset(stored);
@@ -408,7 +409,7 @@ impl Shared {
     }
 }
 
-/// Adds entries from memory behind those from the disk, if they follow and fit.
+/// Appends in-memory entries to those read from disk, as long as they are contiguous and fit.
 fn extend(entries: &mut Vec<(u64, Vec<u8>)>, recent: Vec<Entry>, from: u64, bytes_max: usize) {
     let mut bytes = entries.iter().map(|(_, entry)| entry.len()).sum::<usize>();
     for (index, entry) in recent {
@@ -423,7 +424,7 @@ fn extend(entries: &mut Vec<(u64, Vec<u8>)>, recent: Vec<Entry>, from: u64, byte
 
 fn answer(done: Done, result: Result<(), Error>) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| done(result))) {
-        tracing::error!(panic = panic_text(panic.as_ref()), "a completion of the log panicked");
+        tracing::error!(panic = panic_text(panic.as_ref()), "a log completion callback panicked");
     }
 }
 

@@ -1,14 +1,14 @@
-//! Pieces of output behind a good checksum, whatever they are.
+//! Fuzzes output pieces that have a valid checksum.
 
 use crate::checked::seal;
 
 use super::piece::{self, Assembly, KEY_BYTES};
 
-/// Of each piece: what of its key is not the job, its value, and between them a length.
+/// The input bytes before each piece's value: its key without the job ID, and a length byte.
 const PIECE_HEAD_BYTES: usize = KEY_BYTES - 16 + 1;
 
 #[test]
-fn pieces_of_output_are_refused_or_put_together_in_their_order() {
+fn pieces_are_rejected_or_assembled_in_order() {
     bolero::check!().for_each(|bytes| {
         let mut assembly = Assembly::default();
         let mut rest: &[u8] = bytes;
@@ -18,7 +18,7 @@ fn pieces_of_output_are_refused_or_put_together_in_their_order() {
             rest = after;
             let key = [&[7; 16], place.as_slice()].concat();
             let Some(piece) = piece::parse(&key, &seal(&key, body)) else { continue };
-            assert_eq!(piece.value(&key), seal(&key, body), "it comes back as it was");
+            assert_eq!(piece.value(&key), seal(&key, body), "the piece round-trips");
             match assembly.add(&piece) {
                 Ok(Some(batch)) => assert!(batch.bytes.len() <= bytes.len()),
                 Ok(None) => {}

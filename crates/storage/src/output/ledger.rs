@@ -1,10 +1,12 @@
-//! Which periods there are, which were lost, what was set aside.
+//! Tracks which periods exist, which have lost output, and which are quarantined.
 //!
-//! Two directories, so that the loss of all data is known from the other one. `output/N` is the
-//! database of period N, or `output/N.G` once it was written anew G times; `output/N.damaged` what
-//! was set aside of it. `periods/N.synced` tells a period that is new from one that was lost, and
-//! which G it is; `periods/N.next` is the same for one that is not in force yet. `periods/N.lost` says
-//! why lines of the period are missing.
+//! Two directories are used, so that one reveals the loss of the other:
+//!
+//! - `output/N` is the database of period N, or `output/N.G` after G rewrites.
+//! - `output/N.damaged` is its quarantined database.
+//! - `periods/N.synced` is its manifest. It names the generation G, and tells a lost period from a new one.
+//! - `periods/N.next` is the manifest of a rewrite that is not active yet.
+//! - `periods/N.lost` holds the reason why output of the period is missing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,32 +22,32 @@ use crate::{
 use super::mark::Mark;
 use super::period::{Harm, Period};
 
-/// A period that has lost lines.
+/// A period that has lost output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// The period, in days since the epoch.
+    /// The period, in days since the Unix epoch.
     pub period: u32,
-    /// What happened.
+    /// The cause of the loss.
     pub reason: String,
-    /// Where the damaged files were set aside, if there are any.
+    /// The directory of the quarantined files, if there are any.
     pub set_aside: Option<PathBuf>,
 }
 
-/// What the names in both directories say.
+/// The state recorded by the files in both directories.
 pub(super) struct Ledger {
-    /// Databases.
+    /// The directory of the databases.
     data: PathBuf,
-    /// Marks and losses.
+    /// The directory of the manifests and loss records.
     marks: PathBuf,
-    /// How often periods were written anew, where that is not never.
+    /// The generation of each period that has been rewritten.
     generations: Mutex<BTreeMap<u32, u32>>,
     losses: Mutex<BTreeMap<u32, Loss>>,
-    /// Periods that were set aside and not replaced yet.
+    /// The periods that are quarantined and not yet recreated.
     to_salvage: Mutex<BTreeSet<u32>>,
 }
 
 impl Ledger {
-    /// Finishes what was interrupted, and reads which losses are still to be made good.
+    /// Cleans up after interrupted operations, and loads the outstanding losses.
     pub(super) fn open(data: &Path, marks: &Path) -> Result<Self, Error> {
         let (data, marks) = (data.to_owned(), marks.to_owned());
         let ledger = Self {
@@ -57,7 +59,7 @@ impl Ledger {
         };
         ledger.find_generations()?;
         for (number, kind, path) in numbered(&ledger.data)? {
-            // Creation was interrupted before anything was acknowledged, or removal was.
+            // Leftovers are from an interrupted removal, or from a creation that never acknowledged a write.
             let is_left_over = match generation_of(&kind) {
                 Some(_) => !ledger.mark(number).is_file() || path != ledger.period_dir(number),
                 None => kind == "dropped",
@@ -78,13 +80,13 @@ impl Ledger {
         }
         for number in ledger.periods()? {
             if !ledger.period_dir(number).is_dir() {
-                ledger.set_aside(number, "its directory is gone")?;
+                ledger.set_aside(number, "its directory is missing")?;
             }
         }
         Ok(ledger)
     }
 
-    /// Where the databases are.
+    /// Returns the directory of the databases.
     pub(super) fn data(&self) -> &Path {
         &self.data
     }
@@ -101,7 +103,7 @@ impl Ledger {
         }
     }
 
-    /// Reads of each period which of its directories is in force.
+    /// Reads the active generation of each period.
     fn find_generations(&self) -> Result<(), Error> {
         let mut generations = held(&self.generations);
         for (number, kind, path) in numbered(&self.marks)? {
@@ -112,7 +114,7 @@ impl Ledger {
                 generations.insert(number, generation);
                 continue;
             }
-            // Of two, the older one is whole.
+            // The manifest is corrupt. If two generations exist, the older one is complete.
             let dirs = numbered(&self.data)?.into_iter().filter(|(one, _, _)| *one == number);
             if let Some(least) = dirs.filter_map(|(_, kind, _)| generation_of(&kind)).min() {
                 generations.insert(number, least);
@@ -121,7 +123,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Creates an empty successor of a period, which is not in force.
+    /// Creates an empty, inactive next generation of a period.
     pub(super) fn create_next(&self, period: &Period) -> Result<Period, Error> {
         let (number, generation) = (period.number(), period.generation() + 1);
         self.discard_next((number, period.generation()))?;
@@ -129,8 +131,7 @@ impl Ledger {
         Period::create((number, generation), &dir, &self.next_mark(number))
     }
 
-    /// Puts the successor of a period in its place: whole, since its mark takes the place of the
-    /// former one. The former directory is left over.
+    /// Atomically activates the next generation by renaming its manifest. The old directory is left in place.
     pub(super) fn put_in_force(&self, successor: &Period) -> Result<(), Error> {
         let number = successor.number();
         rename(&self.next_mark(number), &self.mark(number))?;
@@ -138,18 +139,18 @@ impl Ledger {
         Ok(())
     }
 
-    /// Removes what there is of the successor of this generation of a period.
+    /// Removes any files of the generation after the given one.
     pub(super) fn discard_next(&self, (number, generation): (u32, u32)) -> Result<(), Error> {
         remove_file(&self.next_mark(number))?;
         self.remove_generation((number, generation + 1))
     }
 
-    /// Removes the directory of a generation of a period that is not in force.
+    /// Removes the directory of an inactive generation.
     pub(super) fn remove_generation(&self, (number, generation): (u32, u32)) -> Result<(), Error> {
         remove_dir(&self.generation_dir(number, generation))
     }
 
-    /// The periods that were created, in order.
+    /// Returns the existing periods in order.
     pub(super) fn periods(&self) -> Result<Vec<u32>, Error> {
         let marks = numbered(&self.marks)?.into_iter();
         let mut numbers = marks
@@ -159,8 +160,8 @@ impl Ledger {
         Ok(numbers)
     }
 
-    /// Opens a period. One that is damaged is set aside, and what can be read of it is kept; one
-    /// that is not there is created if that is asked for.
+    /// Opens a period, or creates it if `may_create` is set. A corrupt period is quarantined, and its
+    /// readable pieces are copied to a new database.
     pub(super) fn open_period(
         &self,
         number: u32,
@@ -172,7 +173,7 @@ impl Ledger {
                 Ok(period) => return Ok(Some(period)),
                 Err(Harm::Damaged(reason)) => self.set_aside(number, &reason)?,
                 Err(Harm::Full) => return Err(Error::DiskFull { path: dir }),
-                Err(Harm::Replaced) => unreachable!("what was just opened has no successor"),
+                Err(Harm::Replaced) => unreachable!("a newly opened period has no successor"),
                 Err(Harm::Broken(detail)) => return Err(Error::Failed { path: dir, detail }),
             }
         }
@@ -185,15 +186,19 @@ impl Ledger {
         let period = Period::create((number, generation), &dir, &mark)?;
         if is_salvage {
             match period.salvage(&self.aside(number)) {
-                Ok(pieces) => tracing::warn!(period = number, pieces, "kept what can be read"),
-                Err(harm) => tracing::warn!(period = number, ?harm, "the rest cannot be read"),
+                Ok(pieces) => {
+                    tracing::warn!(period = number, pieces, "salvaged output from a corrupt period")
+                }
+                Err(harm) => {
+                    tracing::warn!(period = number, ?harm, "cannot salvage the rest of a period")
+                }
             }
         }
         Ok(Some(period))
     }
 
-    /// Moves a damaged period out of the way and remembers that it was lost. A crash between the
-    /// steps leaves a period that is found damaged again, and a loss that is known already.
+    /// Records a loss, and quarantines the period's files. After a crash between these steps the period is
+    /// found corrupt again, and its loss is already recorded.
     pub(super) fn set_aside(&self, number: u32, reason: &str) -> Result<(), Error> {
         self.note(number, reason)?;
         let (dir, aside) = (self.period_dir(number), self.aside(number));
@@ -208,7 +213,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Remembers that lines of a period were lost, also after a restart.
+    /// Durably records that a period has lost output.
     pub(super) fn note(&self, number: u32, reason: &str) -> Result<(), Error> {
         tracing::warn!(period = number, reason, "job output was lost");
         self.remember(number, reason);
@@ -228,7 +233,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Takes a period out of force. The mark goes first: after a crash, what is left is no loss.
+    /// Deactivates a period. The manifest is removed first, so that files left by a crash are not reported as
+    /// a loss.
     pub(super) fn retire(&self, number: u32) -> Result<(), Error> {
         remove_file(&self.mark(number))?;
         sync_dir(&self.marks)?;
@@ -241,7 +247,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Removes what is left of a period that is out of force.
+    /// Removes the remaining files of a deactivated period.
     pub(super) fn remove(&self, number: u32) -> Result<(), Error> {
         remove_dir(&self.dropped(number))?;
         self.forget(number)
@@ -270,12 +276,12 @@ impl Ledger {
     }
 }
 
-/// The generation that a directory of this kind has, if it is a database.
+/// Parses a directory suffix as a generation, or returns `None` if the directory is not a database.
 fn generation_of(kind: &str) -> Option<u32> {
     if kind.is_empty() { Some(0) } else { kind.parse().ok() }
 }
 
-/// The entries of a directory whose names start with a period's number, with what follows the dot.
+/// Lists the entries of `dir` that start with a period number, each with its suffix and path.
 fn numbered(dir: &Path) -> Result<Vec<(u32, String, PathBuf)>, Error> {
     let parse = |name: &String| {
         let (number, kind) = name.split_once('.').unwrap_or((name, ""));

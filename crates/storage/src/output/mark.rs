@@ -1,5 +1,5 @@
-//! What is known of a period outside of its database: that it was created, and what the last sync
-//! has put there. It tells whether a database came back from a crash with all of it.
+//! A period's manifest, stored outside its database. It records that the period exists and what its last sync
+//! covered, which shows whether the database survived a crash intact.
 
 use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
 
@@ -11,13 +11,13 @@ use crate::{
 
 use super::period::Harm;
 
-/// Keeps a mark apart from other sealed bytes.
+/// The checksum context, which distinguishes a manifest from other checksummed values.
 const CONTEXT: &[u8] = b"period";
 
-/// The format of a mark: the second one has a generation.
+/// The manifest format. Format 2 added the generation.
 const FORMAT: u32 = 2;
 
-/// Which pieces there are: how many, and a sum over them that does not depend on their order.
+/// A summary of a set of pieces: their count and an order-independent hash.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     count: u64,
@@ -50,16 +50,16 @@ fn digest(key: &[u8], value: &[u8]) -> u64 {
     crc(key, value) << 32 | crc(value, key)
 }
 
-/// What the last sync has put into the database.
+/// The contents of a manifest: the state of the database at its last sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Synced {
-    /// Its number; pieces carry the number of the sync that covers them.
+    /// The sync number. Each piece carries the number of the sync that covers it.
     pub(super) number: u64,
-    /// All pieces that it has covered.
+    /// The tally of all pieces up to this sync.
     pub(super) tally: Tally,
-    /// Whether the database was closed behind it, and needs no check.
+    /// Whether the database was closed cleanly after this sync, so that it needs no verification.
     pub(super) is_closed: bool,
-    /// How often the period was written anew: in which directory the database is.
+    /// The number of rewrites of the period, which determines the database's directory.
     pub(super) generation: u32,
 }
 
@@ -73,37 +73,38 @@ impl Synced {
         seal(CONTEXT, &body)
     }
 
-    /// What is said, and whether there is more of it than this version knows.
+    /// Decodes a manifest, and returns whether it has extra fields from a newer version.
     fn decode(sealed: &[u8]) -> Option<(Self, bool)> {
         let mut fields = Fields(unseal(CONTEXT, sealed)?);
         let number = fields.u64()?;
         let tally = Tally { count: fields.u64()?, sum: fields.u64()? };
         let is_closed = fields.u8()? == 1;
-        // The first format had no generations.
+        // Format 1 has no generation.
         let generation = fields.u32().unwrap_or(0);
         let is_newer = !fields.rest().is_empty();
         Some((Self { number, tally, is_closed, generation }, is_newer))
     }
 }
 
-/// The file of a mark.
+/// An open manifest file.
 pub(super) struct Mark {
     file: File,
 }
 
 impl Mark {
-    /// Creates the mark, durably. From here on the absence of the database is a loss.
+    /// Durably creates the manifest. From then on a missing database counts as a loss.
     pub(super) fn create(path: &Path, synced: Synced) -> Result<Self, Error> {
         write_file(path, &synced.encode())?;
         Self::open_file(path)
     }
 
-    /// The generation that a mark names, or `None` if it is damaged.
+    /// Returns the generation in a manifest, or `None` if the manifest is corrupt.
     pub(super) fn generation(path: &Path) -> Result<Option<u32>, Error> {
         Ok(Self::read(path)?.map(|synced| synced.generation))
     }
 
-    /// A later version may say more in it, which must not be taken for damage, nor written over.
+    /// Reads a manifest. One from a newer version is an error, and must not be treated as corrupt or
+    /// overwritten.
     fn read(path: &Path) -> Result<Option<Synced>, Error> {
         let sealed = std::fs::read(path).map_err(|error| io_error("read", path, error))?;
         match Synced::decode(&sealed) {
@@ -115,7 +116,7 @@ impl Mark {
         }
     }
 
-    /// What the mark says, or `None` if it is damaged.
+    /// Opens a manifest. The returned contents are `None` if it is corrupt.
     pub(super) fn open(path: &Path) -> Result<(Self, Option<Synced>), Error> {
         let synced = Self::read(path)?;
         Ok((Self::open_file(path)?, synced))
@@ -126,12 +127,14 @@ impl Mark {
         Ok(Self { file: file.map_err(|error| io_error("open", path, error))? })
     }
 
-    /// Replaces what the mark says, durably.
+    /// Durably overwrites the manifest.
     pub(super) fn write(&self, synced: Synced) -> Result<(), Harm> {
-        // Few bytes within one sector, so a cut leaves the former or the new ones.
+        // The write fits one sector, so a power cut leaves either the old or the new contents.
         self.file
             .write_all_at(&synced.encode(), 0)
-            .map_err(|error| Harm::of_io("write the mark", &error))?;
-        self.file.sync_data().map_err(|error| Harm::Broken(format!("sync the mark: {error}")))
+            .map_err(|error| Harm::of_io("cannot write the manifest", &error))?;
+        self.file
+            .sync_data()
+            .map_err(|error| Harm::Broken(format!("cannot sync the manifest: {error}")))
     }
 }

@@ -1,10 +1,12 @@
-//! One sled database and the rules that sled needs to keep its word.
+//! One sled database, with the safeguards that make it crash safe.
 //!
-//! sled never calls fsync, writes a start-up snapshot that it cannot open if it is killed meanwhile,
-//! and may come back from a power cut damaged, with pages missing, or empty as if new. So:
-//! unfinished snapshots are removed before it opens; we sync its file ourselves, before much is
-//! unsynced; a mark outside of it knows which pieces each sync has covered, and after a crash they
-//! are counted; every call into it may panic and is caught.
+//! sled never calls `fsync`. It cannot open if it was killed while writing its startup snapshot. After a
+//! power cut it may be corrupt, lack pages, or look new and empty. Therefore:
+//!
+//! - Unfinished snapshots are removed before opening.
+//! - This module syncs sled's file itself, before much data is unsynced.
+//! - An external manifest tallies the pieces that each sync covered, and they are verified after a crash.
+//! - Every call into sled catches panics.
 
 mod anew;
 mod sled_file;
@@ -37,38 +39,38 @@ pub(super) use self::sled_file::Harm;
 #[cfg(test)]
 pub(super) use self::sled_file::lose_piece;
 
-/// The key that holds the number of the last sync. No piece has so short a key.
+/// The key of the last sync number. It is shorter than any piece key.
 const SYNCED: &[u8] = b"synced";
 
 /// An open period.
 pub(super) struct Period {
     number: u32,
     generation: u32,
-    /// Taken when the period is dropped.
+    /// `None` only while the period is being dropped.
     db: Option<Db>,
-    /// Our own handle of sled's file, to sync it.
+    /// A second handle to sled's file, used to sync it.
     file: File,
     mark: Mark,
     progress: Mutex<Progress>,
     has_unsynced: AtomicBool,
 }
 
-/// What has been written, and how much of it since the last sync.
+/// The write state of a period, including what is not yet synced.
 struct Progress {
     /// The number of the last sync.
     synced: u64,
-    /// All pieces, those not synced included.
+    /// The tally of all pieces, including unsynced ones.
     tally: Tally,
     bytes: usize,
     deletes: usize,
-    /// The period as it is being written anew: it gets all that this one gets.
+    /// The next generation during a rewrite. Every write is mirrored to it.
     successor: Option<Arc<Period>>,
-    /// The successor is in force: nothing more may be written here.
+    /// Whether the next generation is active, so that this one must not be written to.
     is_replaced: bool,
 }
 
 impl Period {
-    /// Creates a database in a directory that is not there, and its mark.
+    /// Creates a database in a new directory, and its manifest.
     pub(super) fn create(
         (number, generation): (u32, u32),
         dir: &Path,
@@ -101,20 +103,20 @@ impl Period {
         Self::around(number, dir, mark, db, synced)
     }
 
-    /// Opens a database that was created, and checks that all is there.
+    /// Opens an existing database, and verifies it against its manifest.
     pub(super) fn open(number: u32, dir: &Path, mark: &Path) -> Result<Result<Self, Harm>, Error> {
         let (mark, synced) = Mark::open(mark)?;
         let Some(synced) = synced else {
-            return Ok(Err(Harm::Damaged("its mark cannot be read".into())));
+            return Ok(Err(Harm::Damaged("its manifest is corrupt".into())));
         };
         if !dir.join("db").is_file() {
-            return Ok(Err(Harm::Damaged("its files are gone".into())));
+            return Ok(Err(Harm::Damaged("its files are missing".into())));
         }
         for name in names(dir)?.iter().filter(|name| is_unfinished_snapshot(name)) {
-            tracing::warn!(period = number, name, "removed an unfinished snapshot of sled");
+            tracing::warn!(period = number, name, "removed an unfinished sled snapshot");
             remove_file(&dir.join(name))?;
         }
-        // sled writes as soon as it opens.
+        // Clear the closed flag first, because sled writes as soon as it opens.
         let opened = mark
             .write(Synced { is_closed: false, ..synced })
             .and_then(|()| sled_file::open(dir))
@@ -122,7 +124,7 @@ impl Period {
         match opened {
             Ok((found, db)) => {
                 let period = Self::around(number, dir, mark, db, found)?;
-                // What a crash has left beyond the last sync is there, and not durable yet.
+                // Pieces written after the last sync may have survived a crash, and are not durable yet.
                 period.has_unsynced.store(found.tally != synced.tally, Ordering::Release);
                 Ok(Ok(period))
             }
@@ -156,7 +158,7 @@ impl Period {
         self.number
     }
 
-    /// Whether something was written that no sync has covered.
+    /// Returns whether there are unsynced writes.
     pub(super) fn has_unsynced(&self) -> bool {
         self.has_unsynced.load(Ordering::Acquire)
     }
@@ -176,14 +178,14 @@ impl Period {
         Ok(())
     }
 
-    /// Takes over all pieces that can still be read from a database that was set aside; how many.
+    /// Copies all readable pieces from a quarantined database, and returns their number.
     pub(super) fn salvage(&self, aside: &Path) -> Result<u64, Harm> {
         let db = sled_file::open(aside)?;
         let mut progress = held(&self.progress);
         let mut count = 0;
         let mut last = Vec::new();
         let mut entries = db.iter();
-        // What cannot be read, or goes round in a circle, ends it: it is damaged, after all.
+        // The database is corrupt, so stop at the first error or when the iteration loops.
         while let Ok(Some((key, value))) = caught(|| Ok(entries.next().transpose()?))
             && key.as_ref() > last.as_slice()
         {
@@ -242,7 +244,7 @@ impl Period {
                 let Some(batch) = whole else { continue };
                 let follows = match batches.last() {
                     Some(last) => end_of(last) == batch.first_line,
-                    // A batch without lines is its own first line, so that it can be read back.
+                    // A batch with no lines counts as containing its first line, so that it can be read back.
                     None => from_line < end_of(&batch).max(first_line.saturating_add(1)),
                 };
                 bytes += batch.bytes.len();
@@ -264,14 +266,14 @@ impl Period {
         })
     }
 
-    /// Removes all pieces of these jobs.
+    /// Removes all pieces of these jobs, and syncs.
     pub(super) fn delete(&self, jobs: &[[u8; 16]]) -> Result<(), Harm> {
         let mut progress = self.writable()?;
         for job in jobs {
             self.delete_one(&mut progress, job)?;
         }
         progress.hand_on(|successor| successor.delete(jobs));
-        // A crash before it would look like a loss.
+        // After a crash, unsynced deletions would look like lost output.
         if progress.deletes > 0 { self.sync_all(&mut progress) } else { Ok(()) }
     }
 
@@ -323,7 +325,7 @@ impl Period {
     }
 
     fn caught<T>(&self, work: impl FnOnce(&Db) -> Result<T, Harm>) -> Result<T, Harm> {
-        let db = self.db.as_ref().expect("only drop takes it");
+        let db = self.db.as_ref().expect("the database is open until drop");
         caught(|| work(db))
     }
 
@@ -342,10 +344,9 @@ impl Period {
 
 impl Drop for Period {
     fn drop(&mut self) {
-        // A period that was set aside cannot be closed in good order; any other is checked when
-        // it is opened again.
+        // A quarantined period cannot be closed cleanly. Any other is verified when it is next opened.
         if let Err(harm) = self.close() {
-            tracing::warn!(period = self.number, ?harm, "output was not closed in good order");
+            tracing::warn!(period = self.number, ?harm, "output was not closed cleanly");
         }
         let db = self.db.take();
         let _dropped = caught(|| {
@@ -355,15 +356,14 @@ impl Drop for Period {
     }
 }
 
-/// Checks that a database has all pieces that the last sync has covered; those of the next one
-/// may be there too.
+/// Verifies that a database has every piece that the last sync covered. It may also have later pieces.
 fn check(db: &Db, synced: Synced) -> Result<Synced, Harm> {
     caught(|| {
         let number = db.get(SYNCED)?.and_then(|bytes| bytes.as_ref().try_into().ok());
         let mut number = number.map_or(0, u64::from_le_bytes);
         if number < synced.number {
             let expected = synced.number;
-            return Err(Harm::Damaged(format!("it came back at sync {number}, not {expected}")));
+            return Err(Harm::Damaged(format!("it is at sync {number}, expected {expected}")));
         }
         if synced.is_closed {
             return Ok(synced);
@@ -388,9 +388,9 @@ fn check(db: &Db, synced: Synced) -> Result<Synced, Harm> {
         }
         if covered != synced.tally {
             let (found, expected) = (covered, synced.tally);
-            return Err(Harm::Damaged(format!("of its pieces {expected:?}, it has {found:?}")));
+            return Err(Harm::Damaged(format!("its pieces are {found:?}, expected {expected:?}")));
         }
-        // Without pieces of its own, a sync that no mark knows may be counted anew.
+        // The number of a sync that never reached the manifest can be reused if no piece carries it.
         let number = if tally == covered { synced.number } else { number };
         Ok(Synced { number, tally, is_closed: false, generation: synced.generation })
     })

@@ -1,22 +1,22 @@
-//! How a batch lies in the database: cut into pieces, since sled must not see large values.
+//! Splits batches into pieces for storage, because sled handles large values badly.
 
 use crate::{
     checked::{Fields, seal, unseal},
     limits::PIECE_BYTES_MAX,
 };
 
-/// A batch of lines as it was appended.
+/// A batch of output lines, as it was appended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Batch {
     /// The number of its first line.
     pub first_line: u64,
-    /// How many lines it has.
+    /// The number of lines.
     pub line_count: u32,
-    /// The lines, in their owner's encoding.
+    /// The lines, in the caller's encoding.
     pub bytes: Vec<u8>,
 }
 
-/// Bytes of a piece's key: job, first line and number of the piece, in an order that sorts.
+/// The size of a piece key: job ID, first line and piece number, big-endian so that keys sort.
 pub(super) const KEY_BYTES: usize = 26;
 
 pub(super) fn key(job: &[u8; 16], first_line: u64, number: u16) -> [u8; KEY_BYTES] {
@@ -29,7 +29,7 @@ pub(super) fn key(job: &[u8; 16], first_line: u64, number: u16) -> [u8; KEY_BYTE
     key
 }
 
-/// A piece of a batch, read back.
+/// One piece of a batch.
 pub(super) struct Piece {
     pub(super) first_line: u64,
     pub(super) number: u16,
@@ -40,7 +40,7 @@ pub(super) struct Piece {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The pieces of a batch; an empty one has one too. No sync covers them yet.
+/// Splits a batch into pieces that have no sync number yet. An empty batch has one piece.
 pub(super) fn cut(first_line: u64, line_count: u32, batch: &[u8]) -> Vec<Piece> {
     let mut parts: Vec<&[u8]> = batch.chunks(PIECE_BYTES_MAX).collect();
     if parts.is_empty() {
@@ -59,7 +59,7 @@ pub(super) fn cut(first_line: u64, line_count: u32, batch: &[u8]) -> Vec<Piece> 
 }
 
 impl Piece {
-    /// Whether this is a piece of the same batch with the same bytes, whatever sync covers it.
+    /// Returns whether two pieces are equal apart from their sync numbers.
     pub(super) fn says(&self, other: &Self) -> bool {
         (self.line_count, self.pieces, &self.bytes)
             == (other.line_count, other.pieces, &other.bytes)
@@ -74,7 +74,7 @@ impl Piece {
     }
 }
 
-/// A stored piece, or `None` if it is damaged.
+/// Decodes a stored piece, or returns `None` if it is corrupt.
 pub(super) fn parse(key: &[u8], sealed: &[u8]) -> Option<Piece> {
     let mut fields = Fields(key);
     fields.array::<16>()?;
@@ -87,7 +87,7 @@ pub(super) fn parse(key: &[u8], sealed: &[u8]) -> Option<Piece> {
     Some(Piece { first_line, number, sync, line_count, pieces, bytes: fields.rest().to_vec() })
 }
 
-/// Puts pieces together that come in the order of their keys.
+/// Reassembles batches from pieces in key order.
 #[derive(Default)]
 pub(super) struct Assembly {
     batch: Option<Batch>,
@@ -96,8 +96,8 @@ pub(super) struct Assembly {
 }
 
 impl Assembly {
-    /// The batch that this piece completes, if it does. `Err` if the piece does not follow: the
-    /// batch was never written whole.
+    /// Adds a piece, and returns the batch if it is now complete. Fails if the piece is not the expected one,
+    /// which means that the batch was only partly written.
     pub(super) fn add(&mut self, piece: &Piece) -> Result<Option<Batch>, Incomplete> {
         if self.batch.is_none() {
             let Piece { first_line, line_count, pieces, .. } = *piece;
@@ -115,5 +115,5 @@ impl Assembly {
     }
 }
 
-/// A batch that was cut short when it was written.
+/// The error for a partly written batch.
 pub(super) struct Incomplete;

@@ -1,4 +1,4 @@
-//! Lines of jobs that are gone go, and their room comes back.
+//! Deletes the output of removed jobs, and reclaims its space.
 
 use std::{sync::Arc, thread, time::Instant};
 
@@ -11,30 +11,30 @@ use crate::{
     limits::{SWEEP_ANEW_PART, SWEEP_JOBS},
 };
 
-/// What became of a period.
+/// The outcome of sweeping a period.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Swept {
-    /// Lines of so many jobs were deleted one by one; there may have been none.
+    /// The output of this many jobs, possibly zero, was deleted in place.
     Deleted(u64),
-    /// It was written anew, with nothing but the lines of so many jobs.
+    /// The period was rewritten, and now holds the output of this many jobs.
     Anew(u64),
-    /// It is not there, or not any more.
+    /// The period does not exist, or was removed.
     Gone,
-    /// It was damaged, or it was time to stop: to be looked at again.
+    /// The period was corrupt or the caller stopped the sweep. It must be swept again.
     Interrupted,
 }
 
-/// Which of some jobs are kept; nothing if it is time to stop.
+/// A callback that returns which jobs to keep, or `None` to stop.
 type Keeps<'a> = dyn Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error> + 'a;
 
-/// Whose the place of a period has become.
+/// The result of replacing a period: its successor is active, or it was removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Owner {
     Successors,
     Nobodys,
 }
 
-/// How many jobs of a period stay, and how many are gone.
+/// The number of kept and removed jobs in a period.
 #[derive(Debug, Default)]
 struct Survey {
     kept: u64,
@@ -42,9 +42,9 @@ struct Survey {
 }
 
 impl Output {
-    /// Removes the lines of all jobs that `keeps` does not want kept, in the period that was `seen` to
-    /// have some. A period without jobs is removed, if it `may_end`: if no new job will have its
-    /// output there. It ends early where `keeps` has no answer. Whoever appends meanwhile waits for some milliseconds at most.
+    /// Deletes the output of all jobs in period `seen` that `keeps` rejects. An empty period is removed if
+    /// `may_end` is set, which means that no new job will write to it. Stops early if `keeps` returns `None`.
+    /// Concurrent appends wait a few milliseconds at most.
     pub fn sweep(
         &self,
         seen: Gone,
@@ -112,7 +112,7 @@ impl Output {
         period.stay();
         drop(successor);
         let former = (period.number(), period.generation());
-        // It closes its files before they are removed, unless somebody still reads.
+        // Close the files before removing them, unless a reader still holds the period.
         drop(period);
         match replaced {
             Ok(Some(Owner::Successors)) => {
@@ -129,22 +129,22 @@ impl Output {
                 Ok(Swept::Interrupted)
             }
             Err(error) => {
-                // The next start removes it at the latest.
+                // If this fails, the next start removes the files.
                 drop(ledger.discard_next(former));
                 Err(error)
             }
         }
     }
 
-    /// Puts the successor in the place of the period, or nothing if it is empty and may be. `None`
-    /// if that could not be done.
+    /// Replaces the period with its successor, or removes it if it is empty and `may_end` is set. Returns
+    /// `None` if the replacement was not possible.
     fn replace(
         &self,
         period: &Arc<Period>,
         successor: &Arc<Period>,
         may_end: bool,
     ) -> Result<Option<Owner>, Error> {
-        // Most of it, before anybody waits.
+        // Sync most of the data now, before writers are blocked.
         if successor.sync().is_err() {
             return Ok(None);
         }
@@ -178,9 +178,8 @@ impl Output {
         }
     }
 
-    /// Goes through the jobs of a period, some at a time, and has `work` hear which are kept and
-    /// which are gone, until one of them says that it is enough. `false` then, or if the period was
-    /// harmed.
+    /// Visits a period's jobs in steps, and passes the kept and removed ones to `work`. Returns `false` if a
+    /// callback stopped the scan or the period failed.
     fn for_all(
         &self,
         period: &Arc<Period>,
@@ -206,7 +205,7 @@ impl Output {
                 Ok(false) => return Ok(false),
                 Err(harm) => return self.suffer(period, harm).map(|()| false),
             }
-            // Others use the same disk and the same cores.
+            // Sleep as long as the step took, to leave disk and CPU time for other work.
             thread::sleep(start.elapsed());
         }
     }

@@ -1,4 +1,4 @@
-//! Output: batches in and out, and a damaged sled that is set aside, reported and replaced.
+//! Tests of output storage, including the quarantine and replacement of a corrupt database.
 
 mod damage;
 mod sweep;
@@ -40,7 +40,7 @@ fn batch(first_line: u64, line_count: u32) -> Batch {
 }
 
 #[test]
-fn batches_are_read_from_the_one_that_contains_a_line() {
+fn a_read_starts_at_the_batch_that_contains_the_line() {
     let (place, mut output) = fresh();
     for first in (0..100).step_by(10) {
         append(&output, &JOB, first, 10);
@@ -65,7 +65,7 @@ fn batches_are_read_from_the_one_that_contains_a_line() {
 }
 
 #[test]
-fn a_read_stops_at_its_bytes_but_never_before_one_batch() {
+fn a_read_respects_the_byte_limit_but_returns_one_batch() {
     let (_place, output) = fresh();
     for first in (0..50).step_by(10) {
         append(&output, &JOB, first, 10);
@@ -87,7 +87,7 @@ fn a_read_stops_at_a_gap() {
 }
 
 #[test]
-fn batches_of_any_size_up_to_the_bound_come_back() {
+fn batches_up_to_the_size_limit_round_trip() {
     let (place, output) = fresh();
     let sizes = [0, 1, 32 * 1024, 32 * 1024 + 1, 200_000, BATCH_BYTES_MAX];
     let batches: Vec<Vec<u8>> = sizes.iter().map(|size| Dice::new(5).bytes(*size)).collect();
@@ -103,7 +103,7 @@ fn batches_of_any_size_up_to_the_bound_come_back() {
 }
 
 #[test]
-fn a_deleted_job_has_no_lines_and_the_others_keep_theirs() {
+fn deleting_a_job_keeps_other_jobs_output() {
     let (place, output) = fresh();
     for line in 0..1200 {
         output.append(DAY, &JOB, line, 1, b"line").unwrap();
@@ -121,7 +121,7 @@ fn a_deleted_job_has_no_lines_and_the_others_keep_theirs() {
 }
 
 #[test]
-fn a_dropped_period_gives_its_space_back_and_can_begin_anew() {
+fn a_dropped_period_is_deleted_and_can_be_recreated() {
     let (place, output) = fresh();
     append(&output, &JOB, 0, 10);
     for _ in 0..2 {
@@ -136,7 +136,7 @@ fn a_dropped_period_gives_its_space_back_and_can_begin_anew() {
 }
 
 #[test]
-fn many_periods_are_kept_with_few_of_them_open() {
+fn the_number_of_open_periods_is_bounded() {
     let (place, output) = fresh();
     let days = 0..u32::try_from(PERIODS_OPEN_MAX).unwrap() * 2;
     for day in days.clone().chain(days.clone()) {
@@ -152,7 +152,7 @@ fn many_periods_are_kept_with_few_of_them_open() {
 }
 
 #[test]
-fn threads_may_write_and_read_the_same_periods() {
+fn concurrent_threads_can_share_periods() {
     let (_place, output) = fresh();
     thread::scope(|scope| {
         for number in 0..4_u8 {

@@ -1,10 +1,10 @@
-//! What comes in as a snapshot or as a backup file, whatever it is.
+//! Fuzzes the snapshot receiver and the backup reader.
 
 use std::sync::{Arc, LazyLock};
 
 use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::Scratch};
 
-/// Where snapshots are received: one for all, because to make one takes a sync.
+/// The store that receives all snapshots. It is shared because creating one costs a sync.
 static RECEIVER: LazyLock<(Scratch, StateStore)> = LazyLock::new(|| {
     let place = Scratch::new();
     StateStore::create(&place.file("state.redb")).unwrap();
@@ -13,7 +13,7 @@ static RECEIVER: LazyLock<(Scratch, StateStore)> = LazyLock::new(|| {
 });
 
 #[test]
-fn items_of_a_snapshot_behind_good_checksums_are_refused_or_taken() {
+fn snapshot_items_are_rejected_or_accepted() {
     bolero::check!().for_each(|bytes| {
         let mut writer = RECEIVER.1.receive().unwrap();
         for (number, payload) in (0_u32..).zip(bytes.chunks(48)) {
@@ -34,7 +34,7 @@ fn items_of_a_snapshot_behind_good_checksums_are_refused_or_taken() {
 }
 
 #[test]
-fn a_backup_file_is_refused_or_read_to_its_end() {
+fn a_backup_is_rejected_or_read_to_the_end() {
     bolero::check!().for_each(|bytes| {
         if let Ok(mut reader) = BackupReader::new(bytes) {
             while let Ok(Some((_kind, content))) = reader.next_block() {
@@ -46,7 +46,7 @@ fn a_backup_file_is_refused_or_read_to_its_end() {
         file.extend(encoder.block(1, bytes).unwrap());
         file.extend(encoder.end());
         let mut reader = BackupReader::new(file.as_slice()).unwrap();
-        assert_eq!(reader.next_block().unwrap(), Some((1, bytes.to_vec())), "what was written");
+        assert_eq!(reader.next_block().unwrap(), Some((1, bytes.to_vec())), "it round-trips");
         assert_eq!(reader.next_block().unwrap(), None);
     });
 }

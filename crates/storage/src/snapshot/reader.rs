@@ -1,4 +1,4 @@
-//! Sending: frames made from one pinned view, a little at a time.
+//! Encodes a snapshot incrementally from one read transaction.
 
 use std::sync::Arc;
 
@@ -14,27 +14,27 @@ use crate::{
 
 use super::{AUDITED, CHUNK, END, FRAME_HEAD_BYTES, HEAD, RECORD, Tally, VERSION};
 
-/// A consistent snapshot, read as frames. It never holds more than a few items in memory, and
-/// keeps the disk space of its view until it is dropped.
+/// Reads a consistent snapshot as frames. It holds only a few items in memory, and pins the disk space of its
+/// transaction until it is dropped.
 pub struct SnapshotReader {
     pinned: Pinned,
     source: Source,
     at: At,
     tally: Tally,
-    /// Bytes of the stream that are not in a frame yet.
+    /// Encoded bytes that are not yet in a frame.
     buffer: Vec<u8>,
     frames: u32,
 }
 
-/// Where the checkpoint comes from; records and the audit log are those of the view.
+/// The source of the checkpoint. Records and the audit log always come from the transaction.
 enum Source {
-    /// The one that lies in the file.
+    /// The checkpoint stored in the file.
     Stored(Stored),
-    /// One that fits the view better: of the moment at which it was pinned.
+    /// A checkpoint from the caller, taken at the same moment as the transaction.
     Given(CheckpointHeader, Box<dyn Iterator<Item = Vec<u8>> + Send>),
 }
 
-/// What comes next in the stream.
+/// The next item to encode.
 enum At {
     Head,
     Chunk(u32),
@@ -64,7 +64,7 @@ impl SnapshotReader {
         Self { pinned, source, at: At::Head, tally, buffer, frames: 0 }
     }
 
-    /// The checkpoint that this snapshot holds.
+    /// Returns the header of the snapshot's checkpoint.
     pub fn checkpoint(&self) -> &CheckpointHeader {
         match &self.source {
             Source::Stored(stored) => &stored.header,
@@ -72,13 +72,13 @@ impl SnapshotReader {
         }
     }
 
-    /// Records of the same view in the order of their ids, from behind `after` on: about as many as
-    /// a frame has room for, and none at the end.
+    /// Returns about one frame's worth of the snapshot's records after ID `after`, in ID order. The result is
+    /// empty at the end.
     pub fn records(&self, after: Option<[u8; 16]>) -> Result<Vec<Record>, Error> {
         self.pinned.read(|txn| page(txn, after, FRAME_BYTES_MAX))
     }
 
-    /// The next frame, at most [`FRAME_BYTES_MAX`] long; `None` after the last one.
+    /// Returns the next frame, at most [`FRAME_BYTES_MAX`] long, or `None` at the end.
     pub fn next_frame(&mut self) -> Result<Option<Vec<u8>>, Error> {
         failpoint!("storage::snapshot::read")?;
         let payload_max = FRAME_BYTES_MAX - FRAME_HEAD_BYTES;

@@ -1,4 +1,4 @@
-//! Snapshots: from one store to another, whole or not at all.
+//! Tests that a snapshot is transferred between stores completely or not at all.
 
 use std::{fs, sync::Arc};
 
@@ -77,7 +77,7 @@ fn names(place: &Scratch) -> Vec<String> {
     names.into_iter().filter(|name| name != "LOCK").collect()
 }
 
-/// A store with a small snapshot of several frames, and the frames.
+/// Returns a store with a small snapshot of several frames, and those frames.
 fn small() -> (Scratch, StateStore, Vec<Vec<u8>>) {
     let (place, state) = fresh();
     state.put_records(&[record(1, vec![1; 300_000]), record(2, vec![2; 300_000])]).unwrap();
@@ -87,7 +87,7 @@ fn small() -> (Scratch, StateStore, Vec<Vec<u8>>) {
 }
 
 #[test]
-fn the_audit_log_arrives_as_it_was_sent() {
+fn the_audit_log_round_trips() {
     let (_place, sender) = fresh();
     let audited = |index: u64| Audited { index, body: vec![index.to_le_bytes()[0]; 300] };
     let all: Vec<_> = (1..5_000).map(|n| audited(n * 3)).collect();
@@ -105,7 +105,7 @@ fn the_audit_log_arrives_as_it_was_sent() {
 }
 
 #[test]
-fn thousands_of_records_arrive_as_they_were_sent() {
+fn thousands_of_records_round_trip() {
     const RECORDS: u64 = 20_000;
     let (_place, sender) = fresh();
     fill(&sender, RECORDS);
@@ -116,7 +116,7 @@ fn thousands_of_records_arrive_as_they_were_sent() {
     receiver.put_records(&[record(RECORDS + 5, b"replaced".to_vec())]).unwrap();
     let mut reader = sender.snapshot().unwrap().unwrap();
     let mut writer = receiver.receive().unwrap();
-    // What comes later is not in the view that is being sent.
+    // Later writes are not part of the snapshot.
     sender.put_records(&[record(RECORDS + 9, b"later".to_vec())]).unwrap();
     let mut frames = 0;
     while let Some(frame) = reader.next_frame().unwrap() {
@@ -162,17 +162,17 @@ fn without_a_checkpoint_there_is_no_snapshot() {
 }
 
 #[test]
-fn a_received_snapshot_can_be_sent_on() {
+fn a_received_snapshot_can_be_sent_again() {
     let (_place, _state, first) = small();
     let (_other, receiver) = fresh();
     receiver.install(receive(&receiver, &first).unwrap()).unwrap();
     assert_eq!(frames(&receiver), first);
     receiver.install(receive(&receiver, &first).unwrap()).unwrap();
-    assert_eq!(frames(&receiver), first, "twice is once");
+    assert_eq!(frames(&receiver), first, "installing is idempotent");
 }
 
 #[test]
-fn readers_finish_on_the_state_they_started_with() {
+fn an_install_does_not_affect_open_readers() {
     let (_place, _state, other) = small();
     let (_receiver_place, receiver) = fresh();
     fill(&receiver, 20_000);
@@ -188,7 +188,7 @@ fn readers_finish_on_the_state_they_started_with() {
 }
 
 #[test]
-fn a_damaged_reordered_or_short_stream_changes_nothing() {
+fn a_corrupt_or_incomplete_stream_changes_nothing() {
     let (_sender, _state, frames) = small();
     let (place, receiver) = fresh();
     receiver.write_checkpoint(1, b"old", [vec![1]].into_iter()).unwrap();
@@ -204,7 +204,7 @@ fn a_damaged_reordered_or_short_stream_changes_nothing() {
         let frame = dice.index(damaged.len());
         let at = dice.index(damaged[frame].len());
         damaged[frame][at] ^= 1 << dice.below(8);
-        // Before anything of it is taken for a record, and not only by the sum of the whole.
+        // The frame checksum must catch this before any of it is decoded, not only the final checksum.
         let mut writer = receiver.receive().unwrap();
         let taken = damaged.iter().take_while(|frame| writer.write_frame(frame).is_ok()).count();
         assert_eq!(taken, frame, "byte {at} of frame {frame} flipped");
@@ -217,13 +217,13 @@ fn a_damaged_reordered_or_short_stream_changes_nothing() {
     let mut swapped = frames.clone();
     swapped.swap(0, 1);
     refuse(&swapped, "two frames swapped");
-    refuse(&[frames.clone(), vec![frames[0].clone()]].concat(), "a frame behind the end");
+    refuse(&[frames.clone(), vec![frames[0].clone()]].concat(), "a frame after the end");
     refuse(&[vec![0; FRAME_BYTES_MAX + 1]], "a frame that is too long");
     refuse(&[vec![]], "an empty frame");
 }
 
 #[test]
-fn frames_with_good_checksums_and_nonsense_inside_are_refused() {
+fn invalid_items_with_valid_checksums_are_rejected() {
     let (_place, receiver) = fresh();
     let item = |kind: u8, content: &[u8]| {
         let mut item = vec![kind];
@@ -238,10 +238,10 @@ fn frames_with_good_checksums_and_nonsense_inside_are_refused() {
     };
     let cases = [
         ("a newer version", item(super::HEAD, &[2, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0])),
-        ("no head", item(super::CHUNK, b"chunk")),
-        ("two heads", [head.clone(), head.clone()].concat()),
+        ("no header", item(super::CHUNK, b"chunk")),
+        ("two headers", [head.clone(), head.clone()].concat()),
         ("an unknown kind", [head.clone(), item(9, b"")].concat()),
-        ("a chunk behind a record", [head.clone(), a_record(1), item(super::CHUNK, b"")].concat()),
+        ("a chunk after a record", [head.clone(), a_record(1), item(super::CHUNK, b"")].concat()),
         ("records out of order", [head.clone(), a_record(2), a_record(1)].concat()),
         ("a record twice", [head.clone(), a_record(1), a_record(1)].concat()),
         ("half a record", [head.clone(), item(super::RECORD, &[0; 20])].concat()),
@@ -259,7 +259,7 @@ fn frames_with_good_checksums_and_nonsense_inside_are_refused() {
 }
 
 #[test]
-fn what_is_not_installed_is_removed_at_once_or_at_the_next_open() {
+fn uninstalled_snapshots_are_removed() {
     let (_sender, _state, frames) = small();
     let (place, receiver) = fresh();
     let arrived = receive(&receiver, &frames).unwrap();
@@ -274,7 +274,7 @@ fn what_is_not_installed_is_removed_at_once_or_at_the_next_open() {
 }
 
 #[test]
-fn the_bytes_of_the_stream_are_these() {
+fn the_stream_matches_the_golden_file() {
     let (_place, state) = fresh();
     state.put_records(&[record(1, b"body".to_vec())]).unwrap();
     state.write_checkpoint(9, b"head", [b"chunk".to_vec()].into_iter()).unwrap();
@@ -283,6 +283,6 @@ fn the_bytes_of_the_stream_are_these() {
     assert_eq!(
         hex.concat(),
         include_str!("tests/stream.hex").trim(),
-        "a change of this is one of format"
+        "the stream format has changed"
     );
 }

@@ -1,4 +1,4 @@
-//! Receiving: frames checked one by one and written to a fresh state file beside the real one.
+//! Receives a snapshot: verifies each frame, and writes the data to a new state file next to the current one.
 
 use std::path::Path;
 
@@ -18,21 +18,21 @@ use crate::{
 
 use super::{AUDITED, CHUNK, END, HEAD, ITEM_HEAD_BYTES, RECORD, Tally, VERSION};
 
-/// No item is longer: the largest content and room for its fields.
+/// The size limit of an item: the largest content, plus space for its fields.
 const ITEM_BYTES_MAX: usize = 64 * 1024 + {
     assert!(CHUNK_BYTES_MAX <= RECORD_BYTES_MAX && HEADER_BYTES_MAX <= RECORD_BYTES_MAX);
     RECORD_BYTES_MAX
 };
 
-/// A snapshot that is coming in. Dropping it removes what has come.
+/// A snapshot that is being received. Dropping it removes the partial file.
 ///
-/// After an error it is of no use: drop it and start again.
+/// After an error it is unusable, and the transfer must start again.
 pub struct SnapshotWriter {
     incoming: Incoming,
-    /// What its records are counted by.
+    /// The classifier for counting records.
     kind: Option<Kind>,
     tally: Tally,
-    /// Bytes of the stream that are not a whole item yet.
+    /// Received bytes that do not yet form a complete item.
     buffer: Vec<u8>,
     frames: u32,
     header: Option<CheckpointHeader>,
@@ -45,14 +45,14 @@ pub struct SnapshotWriter {
     is_broken: bool,
 }
 
-/// A snapshot that has come in whole: checked, and synced to the disk beside the state. Dropping
-/// it removes it; [`StateStore::install`](crate::StateStore::install) puts it in force.
+/// A complete snapshot, verified and synced next to the current state. Dropping it removes the file, and
+/// [`StateStore::install`](crate::StateStore::install) activates it.
 pub struct Received {
     incoming: Incoming,
     header: CheckpointHeader,
 }
 
-/// A state file that is being made, removed unless it takes the place of the state's.
+/// A temporary state file, which is removed on drop unless it has replaced the current one.
 pub(crate) struct Incoming {
     database: Option<Database>,
 }
@@ -62,17 +62,17 @@ impl Incoming {
         Self { database: Some(database) }
     }
 
-    /// The open database, after `move_it` has given its file another name.
+    /// Renames the file with `move_it`, and returns the open database.
     pub(crate) fn take(
         mut self,
         move_it: impl FnOnce(&Path) -> Result<(), Error>,
     ) -> Result<Database, Error> {
         move_it(self.database().path())?;
-        Ok(self.database.take().expect("it was there one line above"))
+        Ok(self.database.take().expect("the database was just used"))
     }
 
     pub(crate) fn database(&self) -> &Database {
-        self.database.as_ref().expect("only `take` takes it, and consumes the rest")
+        self.database.as_ref().expect("only `take` removes it, which consumes self")
     }
 }
 
@@ -81,13 +81,13 @@ impl Drop for Incoming {
         if let Some(database) = self.database.take()
             && let Err(error) = remove_file(database.path())
         {
-            tracing::warn!(%error, "a state file that is not wanted stays until the next start");
+            tracing::warn!(%error, "cannot remove a temporary state file; the next start will retry");
         }
     }
 }
 
 impl Received {
-    /// The checkpoint that was received.
+    /// Returns the header of the received checkpoint.
     pub fn checkpoint(&self) -> &CheckpointHeader {
         &self.header
     }
@@ -116,10 +116,10 @@ impl SnapshotWriter {
         }
     }
 
-    /// Takes the next frame.
+    /// Verifies and stores the next frame.
     ///
     /// # Errors
-    /// [`Error::BadSnapshot`] if it is damaged, not the next one, or not what must come here.
+    /// [`Error::BadSnapshot`] if the frame is corrupt, out of sequence or has unexpected content.
     pub fn write_frame(&mut self, frame: &[u8]) -> Result<(), Error> {
         if self.is_broken {
             return Err(bad("an earlier frame was refused"));
@@ -130,30 +130,30 @@ impl SnapshotWriter {
         result
     }
 
-    /// The checkpoint that is coming in, as soon as it has said what it is.
+    /// Returns the checkpoint header, once it has been received.
     pub fn checkpoint(&self) -> Option<&CheckpointHeader> {
         self.header.as_ref()
     }
 
-    /// How many frames it has taken: the number of the next one.
+    /// Returns the number of frames received, which is also the number of the next frame.
     pub fn frames(&self) -> u32 {
         self.frames
     }
 
-    /// Whether the last frame has come.
+    /// Returns whether the final frame has been received.
     pub fn is_ended(&self) -> bool {
         self.is_ended
     }
 
-    /// Checks that all has come, and syncs it.
+    /// Checks that the snapshot is complete, and syncs it.
     ///
     /// # Errors
-    /// [`Error::BadSnapshot`] if the stream is cut short.
+    /// [`Error::BadSnapshot`] if the stream is truncated.
     pub fn finish(self) -> Result<Received, Error> {
         self.finish_as(Ok)
     }
 
-    /// The same, with another header in the place of the one that came.
+    /// Like [`Self::finish`], but replaces the received checkpoint header.
     pub fn finish_as(
         mut self,
         other: impl FnOnce(CheckpointHeader) -> Result<CheckpointHeader, Error>,
@@ -162,7 +162,7 @@ impl SnapshotWriter {
             return Err(bad("an earlier frame was refused"));
         }
         let header = self.header.take().filter(|_| self.is_ended && self.buffer.is_empty());
-        let header = other(header.ok_or_else(|| bad("the stream is cut short"))?)?;
+        let header = other(header.ok_or_else(|| bad("the stream is truncated"))?)?;
         self.flush()?;
         failpoint!("storage::snapshot::finish")?;
         self.incoming.database().write(Commit::Checkpoint, |txn| {
@@ -178,7 +178,7 @@ impl SnapshotWriter {
         let body = unseal(&[], frame).ok_or_else(|| bad("a frame does not match its checksum"))?;
         let mut fields = Fields(body);
         if fields.u32() != Some(self.frames) {
-            return Err(bad("a frame is missing or comes twice"));
+            return Err(bad("a frame is missing or duplicated"));
         }
         self.frames += 1;
         self.buffer.extend_from_slice(fields.rest());
@@ -194,7 +194,7 @@ impl SnapshotWriter {
 
     fn take_item(&mut self, item: &[u8]) -> Result<(), Error> {
         let (kind, content) = (item.first().copied(), item.get(ITEM_HEAD_BYTES..));
-        let kind = kind.filter(|_| !self.is_ended).ok_or_else(|| bad("bytes behind the end"))?;
+        let kind = kind.filter(|_| !self.is_ended).ok_or_else(|| bad("data after the end"))?;
         let content = content.unwrap_or_default();
         match (kind, &self.header) {
             (HEAD, None) => self.header = Some(head(content)?),
@@ -204,7 +204,7 @@ impl SnapshotWriter {
             (RECORD, Some(_)) if self.last_audited.is_none() => self.take_record(content)?,
             (AUDITED, Some(_)) => self.take_audited(content)?,
             (END, Some(_)) if content == self.tally.encode() => self.is_ended = true,
-            (END, Some(_)) => return Err(bad("the whole does not match its checksum")),
+            (END, Some(_)) => return Err(bad("the stream does not match its checksum")),
             _ => return Err(bad("an item of unknown kind or in the wrong place")),
         }
         self.tally.add(kind, item);
@@ -221,7 +221,7 @@ impl SnapshotWriter {
     fn take_record(&mut self, content: &[u8]) -> Result<(), Error> {
         let mut fields = Fields(content);
         let record = fields.array().and_then(|id| Record::decode(id, fields.rest()));
-        let record = record.ok_or_else(|| bad("a record cannot be read"))?;
+        let record = record.ok_or_else(|| bad("cannot decode a record"))?;
         check(&record).map_err(|error| bad(&error.to_string()))?;
         if self.last_id.is_some_and(|last| last >= record.id) {
             return Err(bad("the records are out of order"));
@@ -233,10 +233,10 @@ impl SnapshotWriter {
 
     fn take_audited(&mut self, content: &[u8]) -> Result<(), Error> {
         let mut fields = Fields(content);
-        let index = fields.u64().ok_or_else(|| bad("a record of the audit log cannot be read"))?;
+        let index = fields.u64().ok_or_else(|| bad("cannot decode an audit record"))?;
         let body = fields.rest().to_vec();
         if body.len() > AUDIT_BYTES_MAX {
-            return Err(bad("a record of the audit log is too long"));
+            return Err(bad("an audit record is too long"));
         }
         if self.last_audited.is_some_and(|last| last >= index) {
             return Err(bad("the audit log is out of order"));
@@ -267,10 +267,10 @@ impl SnapshotWriter {
     }
 }
 
-/// An item and what is behind it.
+/// An item and the bytes after it.
 type Split<'a> = (&'a [u8], &'a [u8]);
 
-/// The first item and what is behind it, or `None` if it is not there whole.
+/// Splits off the first item, or returns `None` if it is incomplete.
 fn split_item(bytes: &[u8]) -> Result<Option<Split<'_>>, Error> {
     let mut fields = Fields(bytes);
     let Some((_, len)) = fields.u8().zip(fields.u32()) else { return Ok(None) };
@@ -283,14 +283,16 @@ fn split_item(bytes: &[u8]) -> Result<Option<Split<'_>>, Error> {
 
 fn head(content: &[u8]) -> Result<CheckpointHeader, Error> {
     let mut fields = Fields(content);
-    let version = fields.u32().ok_or_else(|| bad("the head is too short"))?;
+    let version = fields.u32().ok_or_else(|| bad("the header is too short"))?;
     if version != VERSION {
-        return Err(bad(&format!("its version is {version}, this replica reads {VERSION}")));
+        return Err(bad(&format!(
+            "the stream has version {version}, but this replica supports {VERSION}"
+        )));
     }
-    let index = fields.u64().ok_or_else(|| bad("the head is too short"))?;
+    let index = fields.u64().ok_or_else(|| bad("the header is too short"))?;
     let header = fields.rest().to_vec();
     if header.len() > HEADER_BYTES_MAX {
-        return Err(bad("the head is too long"));
+        return Err(bad("the header is too long"));
     }
     Ok(CheckpointHeader { index, header })
 }

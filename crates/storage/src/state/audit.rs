@@ -1,4 +1,4 @@
-//! The audit log: who changed what, by the number of the log's entry that did it. Bounded.
+//! The audit table: a bounded record of who changed what, keyed by log index.
 
 use crate::{
     checked::{seal, unseal},
@@ -9,19 +9,19 @@ use crate::{
     limits::{AUDIT_RECORDS_MAX, AUDIT_STEP},
 };
 
-/// Index in the log to sealed body; the index is part of what the seal covers.
+/// Maps a log index to its record, with a checksum that covers the index.
 const AUDIT: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("audit");
 
-/// What is known of one change.
+/// One stored audit record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Audited {
-    /// The entry of the log that made it.
+    /// The log index of the change.
     pub index: u64,
-    /// Who, what, when and how it ended, in its owner's encoding.
+    /// The user, operation, time and outcome, in the caller's encoding.
     pub body: Vec<u8>,
 }
 
-/// Stores what is new over what an entry left before, and removes the oldest beyond the bound.
+/// Inserts or replaces records, and trims the oldest ones beyond the limit.
 pub(crate) fn put(txn: &WriteTransaction, audited: &[Audited]) -> Result<(), Fault> {
     if audited.is_empty() {
         return Ok(());
@@ -33,7 +33,7 @@ pub(crate) fn put(txn: &WriteTransaction, audited: &[Audited]) -> Result<(), Fau
     trim(&mut table)
 }
 
-/// Some at a time, so that most batches remove nothing.
+/// Trims in steps, so that most batches remove nothing.
 fn trim(table: &mut Table<'_, u64, &'static [u8]>) -> Result<(), Fault> {
     let count = table.len()?;
     if count < AUDIT_RECORDS_MAX + AUDIT_STEP {
@@ -45,7 +45,7 @@ fn trim(table: &mut Table<'_, u64, &'static [u8]>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// The latest before the entry `before`, or of all, the newest first.
+/// Returns up to `limit` records before index `before`, newest first.
 pub(super) fn latest(
     txn: &ReadTransaction,
     before: Option<u64>,
@@ -56,7 +56,7 @@ pub(super) fn latest(
     range.rev().take(limit).map(|entry| decode(&entry?)).collect()
 }
 
-/// The oldest behind the entry `after`, up to a number of bytes.
+/// Returns about `bytes_max` of records after index `after`, oldest first.
 pub(crate) fn audit_page(
     txn: &ReadTransaction,
     after: Option<u64>,
@@ -77,7 +77,7 @@ pub(crate) fn audit_page(
     Ok(page)
 }
 
-/// Removes what is older than the oldest of `others`: they were trimmed meanwhile.
+/// Removes the records that `others` has trimmed since they were copied.
 pub(super) fn trim_as(txn: &WriteTransaction, others: &ReadTransaction) -> Result<(), Fault> {
     let Some(others) = open(others)? else { return Ok(()) };
     let Some(first) = others.first()?.map(|(index, _)| index.value()) else { return Ok(()) };
@@ -85,7 +85,7 @@ pub(super) fn trim_as(txn: &WriteTransaction, others: &ReadTransaction) -> Resul
     Ok(())
 }
 
-/// The table; a state that never had anything to keep has none.
+/// Opens the table, which does not exist until the first record is written.
 fn open(txn: &ReadTransaction) -> Result<Option<ReadOnlyTable<u64, &'static [u8]>>, Fault> {
     match txn.open_table(AUDIT) {
         Ok(table) => Ok(Some(table)),
@@ -100,7 +100,7 @@ fn decode(
     let index = index.value();
     let body = unseal(&index.to_be_bytes(), sealed.value());
     let body = body.map(<[u8]>::to_vec).ok_or_else(|| {
-        Fault::damaged(format!("the audit of entry {index} does not match its checksum"))
+        Fault::damaged(format!("the audit record of entry {index} does not match its checksum"))
     })?;
     Ok(Audited { index, body })
 }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_audit_is_read_from_the_newest_on_and_a_repetition_changes_nothing() {
+    fn records_are_idempotent_and_read_newest_first() {
         let (_place, state) = fresh();
         assert_eq!(state.audit(None, 5).unwrap(), []);
         let all = [audited(3), audited(7), audited(8)];
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_in_steps_and_never_more_stay_than_the_bound_and_a_step() {
+    fn the_oldest_records_are_trimmed_in_steps() {
         let (_place, state) = fresh();
         let end = AUDIT_RECORDS_MAX + AUDIT_STEP;
         let all: Vec<_> = (0..end - 1).map(audited).collect();

@@ -1,5 +1,4 @@
-//! How many records of history there are of each kind: counted as they come and go, in the transaction
-//! that writes them.
+//! Counts history records by kind. The counts are updated in the transaction that writes the records.
 
 use std::collections::BTreeMap;
 
@@ -17,43 +16,42 @@ use super::{
     record::{Key, Record},
 };
 
-/// Tells records apart by their bodies, of which storage knows nothing else.
+/// Classifies a record by its body, which is otherwise opaque to this crate.
 pub type Kind = fn(&[u8]) -> u8;
 
-/// How many listed records there are, by kind; a kind of which there is none is not there.
+/// The number of records of each kind, without tombstones. Kinds with no records are absent.
 pub type Counts = BTreeMap<u8, u64>;
 
-/// The counts of one moment.
+/// A consistent view of the counts.
 pub struct Counted {
     pub(super) view: Pinned,
     pub(super) kind: Kind,
 }
 
 impl Counted {
-    /// How many records are listed, by kind, leaving out these; `None` if that is not known. Costs what
-    /// is left out, however long the history is.
+    /// Returns the counts without the records in `ids`, or `None` if they are unknown. The cost depends only
+    /// on the number of IDs.
     pub fn without(&self, ids: &[[u8; 16]]) -> Result<Option<Counts>, Error> {
         self.view.read(|txn| history::counted_without(txn, ids, self.kind))
     }
 }
 
-/// Holds the counts, sealed: the place of the record that ended last, how many records there are with
-/// the tombstones, and by kind how many are listed. It is absent where nobody has counted. Nothing but
-/// what people are shown rests on it, so a damaged one stops nobody, and is counted anew.
+/// One checksummed row: the [`Stamp`] and the count of each kind. It is absent if nothing was counted. The
+/// counts are only for display, so a corrupt row is recounted instead of causing a failure.
 const COUNTS: TableDefinition<'_, (), &[u8]> = TableDefinition::new("records by kind");
 
-/// By what it is seen that somebody has changed records who does not count: a version that knew
-/// nothing of counts.
+/// A fingerprint of the history. A mismatch shows that an older version changed records without updating the
+/// counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stamp {
-    /// The key of the record that ended last.
+    /// The key of the record with the latest end time.
     pub(super) last: [u8; Key::BYTES],
-    /// All records, tombstones included.
+    /// The number of records, including tombstones.
     pub(super) all: u64,
 }
 
-/// What the changes of one transaction come to. Without a kind nothing is counted, and what was
-/// counted before is not true any more.
+/// The count changes of one transaction. Without a classifier nothing is counted, and the stored counts
+/// become invalid.
 #[derive(Debug, Default)]
 pub(crate) struct Census {
     kind: Option<Kind>,
@@ -79,7 +77,7 @@ impl Census {
         *self.lost.entry(kind(&old.body)).or_default() += 1;
     }
 
-    /// Brings the counts up to date, if there are any that can be.
+    /// Applies the changes to the stored counts, if there are any.
     pub(super) fn settle(self, txn: &WriteTransaction, stamp: Stamp) -> Result<(), Fault> {
         let mut table = txn.open_table(COUNTS)?;
         let Some(before) = table.get(())?.map(|sealed| sealed.value().to_vec()) else {
@@ -91,7 +89,7 @@ impl Census {
             Some(after) => {
                 table.insert((), after.as_slice())?;
             }
-            // Whoever counts next begins anew.
+            // Remove invalid counts, so that the next `count_by` recounts.
             None => {
                 table.remove(())?;
             }
@@ -99,7 +97,7 @@ impl Census {
         Ok(())
     }
 
-    /// The counts after these changes; `None` if they cannot have been right before.
+    /// Returns the updated counts, or `None` if one would go negative, which proves them wrong.
     fn applied_to(&self, mut counts: Counts) -> Option<Counts> {
         for (kind, gained) in &self.gained {
             *counts.entry(*kind).or_default() += gained;
@@ -114,13 +112,13 @@ impl Census {
     }
 }
 
-/// Begins to count, with what there is.
+/// Stores initial counts.
 pub(super) fn begin(txn: &WriteTransaction, stamp: Stamp, counts: &Counts) -> Result<(), Fault> {
     txn.open_table(COUNTS)?.insert((), encode(stamp, counts).as_slice())?;
     Ok(())
 }
 
-/// What was counted, and when; `None` where nobody counts.
+/// Returns the stored stamp and counts, or `None` if there are none.
 pub(super) fn counted(txn: &ReadTransaction) -> Result<Option<(Stamp, Counts)>, Fault> {
     let table = match txn.open_table(COUNTS) {
         Ok(table) => table,
@@ -155,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_come_back_as_they_were_and_damaged_ones_do_not() {
+    fn counts_round_trip_unless_corrupt() {
         let stamp = Stamp { last: [7; Key::BYTES], all: 12 };
         let counts = Counts::from([(0, 1), (5, u64::MAX), (255, 3)]);
         let mut sealed = encode(stamp, &counts);

@@ -1,4 +1,4 @@
-//! The checkpoint: a header and numbered chunks, replaced by writing the next one beside it.
+//! The stored checkpoint: a header and numbered chunks. A new generation is written next to the current one.
 
 use crate::{
     Error,
@@ -7,41 +7,41 @@ use crate::{
     limits::CLEAR_STEP_CHUNKS,
 };
 
-/// Generation and number to sealed chunk.
+/// Maps a generation and chunk number to a checksummed chunk.
 const CHUNKS: TableDefinition<'_, (u64, u32), &[u8]> = TableDefinition::new("checkpoint chunks");
 
-/// Holds the one sealed row that names the current generation.
+/// One checksummed row that names the current generation.
 const CURRENT: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("checkpoint");
 
 const ROW: &str = "current";
 
-/// What a checkpoint says about itself.
+/// The metadata of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckpointHeader {
-    /// The last log index that the checkpoint contains.
+    /// The last log index that the checkpoint covers.
     pub index: u64,
-    /// The owner's own words.
+    /// The caller's header, which is opaque to this crate.
     pub header: Vec<u8>,
 }
 
-/// A checkpoint as it lies in the file.
+/// The current checkpoint's header, chunk count and generation.
 pub(crate) struct Stored {
     pub(crate) header: CheckpointHeader,
     pub(crate) chunks: u32,
     generation: u64,
 }
 
-/// The place of a checkpoint that is being written.
+/// The generation of a checkpoint that is being written.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Slot {
     generation: u64,
 }
 
 impl Slot {
-    /// The place of the first checkpoint in a new file.
+    /// The generation of the first checkpoint in a new file.
     pub(crate) const FIRST: Self = Self { generation: 0 };
 
-    /// A clean place beside the current checkpoint.
+    /// Clears leftover chunks, and returns the generation after the current one.
     pub(super) fn next(database: &Database) -> Result<Self, Error> {
         clear_others(database)?;
         let current = database.read(stored)?;
@@ -106,7 +106,7 @@ pub(crate) fn chunk(txn: &ReadTransaction, stored: &Stored, number: u32) -> Resu
     })
 }
 
-/// Removes the chunks of former and of unfinished checkpoints, some at a time.
+/// Removes the chunks of old and unfinished checkpoints, in several transactions.
 pub(super) fn clear_others(database: &Database) -> Result<(), Error> {
     loop {
         let others = database.read(|txn| {
@@ -139,12 +139,12 @@ fn context((generation, number): (u64, u32)) -> Vec<u8> {
 
 #[cfg(test)]
 pub(super) mod damage {
-    //! What only a broken disk does.
+    //! Injects corruption for tests.
 
     use super::{CHUNKS, Commit, Database, Error};
     use crate::database::ReadableTable as _;
 
-    /// Flips a bit inside of a chunk of the first checkpoint.
+    /// Flips a bit in a chunk of the first checkpoint.
     pub(crate) fn flip(database: &Database, number: u32) -> Result<(), Error> {
         database.write(Commit::Durable, |txn| {
             let mut table = txn.open_table(CHUNKS)?;

@@ -1,5 +1,4 @@
-//! The tables of history: records by id, the four indexes that list them, and those that know
-//! which ended first.
+//! The history tables: records by ID, four indexes for listing them, and two indexes by end time.
 
 use std::ops::RangeInclusive;
 
@@ -16,7 +15,7 @@ use super::census::{self, Census, Counts, Kind, Stamp};
 use super::record::{Ended, Filter, Index, Key, Record};
 use super::room::Account;
 
-/// Id to sealed record; the id is part of what the seal covers.
+/// Maps an ID to its record, with a checksum that covers the ID.
 pub(super) const RECORDS: TableDefinition<'_, [u8; 16], &[u8]> = TableDefinition::new("records");
 
 type IndexDefinition = TableDefinition<'static, &'static [u8], ()>;
@@ -29,7 +28,7 @@ const BY_WORKER_ACTION: IndexDefinition = TableDefinition::new("by worker and ac
 const BY_END: IndexDefinition = TableDefinition::new("by end");
 const TOMBSTONES: IndexDefinition = TableDefinition::new("tombstones by end");
 
-/// All tables of history, open in one transaction.
+/// All history tables, open in one write transaction.
 pub(crate) struct Tables<'txn> {
     txn: &'txn WriteTransaction,
     account: Account,
@@ -44,7 +43,7 @@ pub(crate) struct Tables<'txn> {
 }
 
 impl<'txn> Tables<'txn> {
-    /// `kind` is what records are counted by.
+    /// Opens the tables. `kind` classifies records for counting.
     pub(crate) fn open(txn: &'txn WriteTransaction, kind: Option<Kind>) -> Result<Self, Fault> {
         Ok(Self {
             txn,
@@ -88,24 +87,24 @@ impl<'txn> Tables<'txn> {
         Ok(())
     }
 
-    /// Notes what the changes of this transaction mean for the counts and for the room on the disk.
+    /// Stores this transaction's changes to the record counts and to the reclaimable space.
     pub(super) fn finish(mut self) -> Result<(), Fault> {
         std::mem::take(&mut self.account).settle(self.txn)?;
         self.finish_copy()
     }
 
-    /// The same of a file that is being made, in which no room is free.
+    /// Stores only the record counts. Use this for a new file, which has no reclaimable space.
     pub(crate) fn finish_copy(self) -> Result<(), Fault> {
         let stamp = stamp(&self.by_end, &self.records)?;
         self.census.settle(self.txn, stamp)
     }
 
-    /// Begins to count in a file that is empty.
+    /// Initializes the counts of an empty file.
     pub(super) fn begin(self) -> Result<(), Fault> {
         census::begin(self.txn, stamp(&self.by_end, &self.records)?, &Counts::new())
     }
 
-    /// Begins to count, with all that is there.
+    /// Initializes the counts by scanning all records.
     pub(super) fn count(&self, kind: Kind) -> Result<(), Fault> {
         let mut counts = Counts::new();
         for entry in self.records.iter()? {
@@ -118,7 +117,7 @@ impl<'txn> Tables<'txn> {
         census::begin(self.txn, stamp(&self.by_end, &self.records)?, &counts)
     }
 
-    /// Fills the indexes that a file of the first format does not have.
+    /// Builds the end time indexes, which files of the first format lack.
     pub(super) fn index_ends(&mut self) -> Result<(), Fault> {
         let mut ends = Vec::new();
         for entry in self.records.iter()? {
@@ -152,7 +151,7 @@ fn decode(id: [u8; 16], sealed: &[u8]) -> Result<Record, Fault> {
     })
 }
 
-/// By what it is seen later whether all changes were counted.
+/// Computes the fingerprint that later shows whether all changes were counted.
 fn stamp(
     ends: &impl ReadableTable<&'static [u8], ()>,
     records: &impl ReadableTableMetadata,
@@ -161,8 +160,7 @@ fn stamp(
     Ok(Stamp { last: last.map_or([0; Key::BYTES], Ended::encode), all: records.len()? })
 }
 
-/// How many records there are of each kind; `None` where nobody has counted, or somebody has changed
-/// records who does not count.
+/// Returns the record counts by kind, or `None` if there are none or they are stale.
 pub(super) fn counted(txn: &ReadTransaction) -> Result<Option<Counts>, Fault> {
     let Some((then, counts)) = census::counted(txn)? else { return Ok(None) };
     let now = stamp(&txn.open_table(BY_END)?, &txn.open_table(RECORDS)?)?;
@@ -170,7 +168,7 @@ pub(super) fn counted(txn: &ReadTransaction) -> Result<Option<Counts>, Fault> {
     Ok((then == now && is_whole).then_some(counts))
 }
 
-/// The same without these records.
+/// Returns the stored counts without the records in `ids`.
 pub(super) fn counted_without(
     txn: &ReadTransaction,
     ids: &[[u8; 16]],
@@ -218,7 +216,7 @@ pub(super) fn ids(
     found.map(|entry| Ok(entry?.0.value())).collect()
 }
 
-/// The number of records, tombstones included.
+/// Returns the number of records, including tombstones.
 pub(super) fn all(txn: &ReadTransaction) -> Result<u64, Fault> {
     Ok(txn.open_table(RECORDS)?.len()?)
 }
@@ -245,7 +243,7 @@ pub(super) fn list(
         Index::Tombstone => TOMBSTONES,
     })?;
     let lowest = [prefix.as_slice(), &[0; Key::BYTES]].concat();
-    // One byte longer than any key of this prefix.
+    // This is one byte longer than any key with the prefix, so it sorts after all of them.
     let beyond = [prefix.as_slice(), &[u8::MAX; Key::BYTES + 1]].concat();
     let after = after.map(|key| [prefix.as_slice(), &key.encode()].concat());
     let after = after.as_deref();
@@ -266,7 +264,7 @@ pub(super) fn list(
     Ok(keys)
 }
 
-/// Whether the file was made before there was an order of ends.
+/// Returns whether the file predates the end time indexes.
 pub(super) fn lacks_ends(txn: &ReadTransaction) -> Result<bool, Fault> {
     match txn.open_table(BY_END) {
         Ok(_) => Ok(false),
@@ -275,16 +273,16 @@ pub(super) fn lacks_ends(txn: &ReadTransaction) -> Result<bool, Fault> {
     }
 }
 
-/// Those that ended first, and how many there are in all.
+/// The records or tombstones that ended first, and their total number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Oldest {
-    /// The number of all of their kind.
+    /// The total number of records or tombstones.
     pub count: u64,
-    /// Some of them, the first to end first.
+    /// The oldest ones, ordered by end time.
     pub first: Vec<Ended>,
 }
 
-/// The oldest jobs, or the oldest tombstones.
+/// Returns the oldest records or the oldest tombstones.
 pub(super) fn oldest(
     txn: &ReadTransaction,
     are_tombstones: bool,
@@ -299,7 +297,7 @@ pub(super) fn oldest(
     Ok(Oldest { count: table.len()?, first })
 }
 
-/// Which of these jobs have a record that is no tombstone.
+/// Returns for each job whether it has a record that is not a tombstone.
 pub(super) fn are_listed(txn: &ReadTransaction, ids: &[[u8; 16]]) -> Result<Vec<bool>, Fault> {
     let table = txn.open_table(RECORDS)?;
     let mut found = Vec::with_capacity(ids.len());
@@ -311,8 +309,7 @@ pub(super) fn are_listed(txn: &ReadTransaction, ids: &[[u8; 16]]) -> Result<Vec<
     Ok(found)
 }
 
-/// The stored records behind `after`, in the order of their ids, about `bytes_max` of them but at
-/// least one.
+/// Returns about `bytes_max` of records after ID `after`, but at least one, in ID order.
 pub(crate) fn page(
     txn: &ReadTransaction,
     after: Option<[u8; 16]>,
@@ -336,12 +333,12 @@ pub(crate) fn page(
 
 #[cfg(test)]
 pub(super) mod damage {
-    //! What only a broken disk does.
+    //! Injects corruption for tests.
 
     use super::{Database, Error, RECORDS};
     use crate::database::{Commit, ReadableTable as _};
 
-    /// Flips a bit inside of a stored record.
+    /// Flips a bit in a stored record.
     pub(crate) fn flip(database: &Database, id: [u8; 16]) -> Result<(), Error> {
         database.write(Commit::Durable, |txn| {
             let mut table = txn.open_table(RECORDS)?;

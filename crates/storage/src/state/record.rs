@@ -1,4 +1,4 @@
-//! A record of history: its fields, its stored form, and the index keys that lead to it.
+//! A history record, its encoding and its index keys.
 
 use crate::{
     Error,
@@ -8,41 +8,41 @@ use crate::{
 
 const LISTED: u8 = 1;
 const HAS_WORKER: u8 = 2;
-/// It says when it ended; the first format did not.
+/// Set if the record has an end time, which the first format lacked.
 const HAS_END: u8 = 4;
 const HAS_OUTPUT: u8 = 8;
 
 /// One finished job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// The job's id.
+    /// The job ID.
     pub id: [u8; 16],
-    /// When it was scheduled for, in milliseconds: what lists are ordered by.
+    /// The scheduled time in milliseconds, which orders lists.
     pub scheduled_at: u64,
-    /// Its action, for lists by action.
+    /// The action, for filtering lists.
     pub action: String,
-    /// The worker that ran it last, for lists by worker.
+    /// The last worker that ran the job, for filtering lists.
     pub worker: Option<u64>,
-    /// When the job ended, in milliseconds: what history is compacted by.
+    /// The end time in milliseconds, which orders compaction.
     pub ended_at: u64,
     /// The period of its output, if it has any.
     pub output: Option<u32>,
-    /// `false` for a tombstone: found by its id alone, in no list.
+    /// `false` for a tombstone, which appears in no list and can only be read by ID.
     pub listed: bool,
-    /// The job, in its owner's encoding.
+    /// The job, in the caller's encoding.
     pub body: Vec<u8>,
 }
 
-/// Where a record stands in a list.
+/// The position of a record in a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// When the job was scheduled for, in milliseconds.
+    /// The scheduled time in milliseconds.
     pub scheduled_at: u64,
-    /// The job's id.
+    /// The job ID.
     pub id: [u8; 16],
 }
 
-/// Which records a list shows: those that match all that is given.
+/// A list filter. A record must match every field that is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     /// Only this action.
@@ -51,17 +51,16 @@ pub struct Filter {
     pub worker: Option<u64>,
 }
 
-/// A place in the order in which jobs ended.
+/// The position of a record in end time order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ended {
-    /// When it ended, in milliseconds.
+    /// The end time in milliseconds.
     pub at: u64,
-    /// The job's id.
+    /// The job ID.
     pub id: [u8; 16],
 }
 
-/// The ways to list history, each with an index of its own: four for those who ask, and the order
-/// of ends, of jobs and of tombstones.
+/// The history indexes: four for list queries, and the end time order of records and of tombstones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Index {
     Time,
@@ -72,7 +71,7 @@ pub(super) enum Index {
     Tombstone,
 }
 
-/// Refuses what would not fit the tables.
+/// Rejects a record that exceeds the size limits.
 pub(crate) fn check(record: &Record) -> Result<(), Error> {
     let bounds = [
         ("a history record", record.body.len(), RECORD_BYTES_MAX),
@@ -85,7 +84,7 @@ pub(crate) fn check(record: &Record) -> Result<(), Error> {
 }
 
 impl Record {
-    /// All but the id.
+    /// Encodes all fields except the ID.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(32 + self.action.len() + self.body.len());
         let flag = |is_set, flag| if is_set { flag } else { 0 };
@@ -123,7 +122,7 @@ impl Record {
         Some(Self { id, scheduled_at, action, worker, ended_at, output, listed, body })
     }
 
-    /// The keys of all indexes that this record is in.
+    /// Returns this record's key in each index that contains it.
     pub(super) fn keys(&self) -> Vec<(Index, Vec<u8>)> {
         let end = Ended { at: self.ended_at, id: self.id }.encode().to_vec();
         if !self.listed {
@@ -144,7 +143,7 @@ impl Record {
 }
 
 impl Filter {
-    /// The index that answers this filter, and what all of its keys start with.
+    /// Returns the index for this filter, and the prefix of the matching keys.
     pub(super) fn prefix(&self) -> (Index, Vec<u8>) {
         prefix(self.action.as_deref(), self.worker)
     }
@@ -153,7 +152,7 @@ impl Filter {
 impl Key {
     pub(super) const BYTES: usize = 24;
 
-    /// Big-endian, so that the order of bytes is the order of keys.
+    /// Encodes the key as big-endian, so that byte order equals key order.
     pub(super) fn encode(self) -> [u8; Self::BYTES] {
         let mut bytes = [0; Self::BYTES];
         let (time, id) = bytes.split_at_mut(8);
@@ -162,7 +161,7 @@ impl Key {
         bytes
     }
 
-    /// The key at the end of an index key.
+    /// Decodes the key from the end of an index key.
     pub(super) fn decode(index_key: &[u8]) -> Option<Self> {
         let mut fields = Fields(index_key.last_chunk::<{ Self::BYTES }>()?);
         let scheduled_at = u64::from_be_bytes(fields.array()?);
@@ -171,7 +170,7 @@ impl Key {
 }
 
 impl Ended {
-    /// In an order that sorts.
+    /// Encodes the position so that byte order equals end time order.
     pub(super) fn encode(self) -> [u8; Key::BYTES] {
         Key { scheduled_at: self.at, id: self.id }.encode()
     }
@@ -181,7 +180,8 @@ impl Ended {
     }
 }
 
-/// The action's length comes before it, so that no action's keys start with another's.
+/// Builds an index prefix. The action is length-prefixed, so that one action's keys never start with
+/// another's.
 fn prefix(action: Option<&str>, worker: Option<u64>) -> (Index, Vec<u8>) {
     let mut bytes = Vec::new();
     if let Some(worker) = worker {
@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_comes_back_as_it_was_and_so_does_one_of_the_first_format() {
+    fn current_and_first_format_records_decode() {
         let record = Record {
             id: [1; 16],
             scheduled_at: 7,

@@ -1,4 +1,4 @@
-//! What removed records leave behind: output that may go, and room in the file that is not given back.
+//! Tracks what removed records leave behind: output to sweep, and free space inside the state file.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,25 @@ use crate::database::{
 
 use super::record::Record;
 
-/// Period of output to how many of its jobs are gone: since somebody has looked, and before that
-/// since the period was last written anew.
+/// Maps an output period to two counts of removed jobs: those not yet swept, and those deleted in place since
+/// the last rewrite.
 const GONE: TableDefinition<'_, u32, (u64, u64)> = TableDefinition::new("gone with output");
 
-/// Holds how many more records the file had once: the room of so many is free inside of it.
+/// One row with the number of removed records whose space has not been reused.
 const SLACK: TableDefinition<'_, (), u64> = TableDefinition::new("room of removed records");
 
-/// A period of output that has lines of jobs that are gone.
+/// An output period that contains removed jobs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gone {
     /// The period.
     pub period: u32,
-    /// Jobs that are gone since [`StateStore::swept`](crate::StateStore::swept) was called last.
+    /// The jobs removed since the last call to [`StateStore::swept`](crate::StateStore::swept).
     pub unswept: u64,
-    /// Jobs before them whose lines were deleted one by one.
+    /// The earlier removed jobs whose output was deleted in place.
     pub swept: u64,
 }
 
-/// What the changes of one transaction come to.
+/// The space accounting of one transaction.
 #[derive(Debug, Default)]
 pub(super) struct Account {
     added: u64,
@@ -71,7 +71,7 @@ impl Account {
     }
 }
 
-/// The periods that have something to be swept, or had.
+/// Returns the periods with unswept jobs, or with jobs that were only deleted in place.
 pub(super) fn gone(txn: &ReadTransaction) -> Result<Vec<Gone>, Fault> {
     let table = match txn.open_table(GONE) {
         Ok(table) => table,
@@ -87,14 +87,14 @@ pub(super) fn gone(txn: &ReadTransaction) -> Result<Vec<Gone>, Fault> {
     Ok(found)
 }
 
-/// Counts jobs of a period as gone that nobody has counted.
+/// Adds one removed job to each period, so that it is swept.
 pub(super) fn suspect(txn: &WriteTransaction, periods: &[u32]) -> Result<(), Fault> {
     let account =
         Account { gone: periods.iter().map(|period| (*period, 1)).collect(), ..Account::default() };
     account.settle(txn)
 }
 
-/// Takes note that what was `seen` is swept. Written anew, the period holds nothing else.
+/// Records a sweep of the jobs counted in `seen`. A rewrite also resets the count of jobs deleted in place.
 pub(super) fn swept(txn: &WriteTransaction, seen: Gone, is_anew: bool) -> Result<(), Fault> {
     let mut table = txn.open_table(GONE)?;
     let (unswept, _) = table.get(seen.period)?.map_or((0, 0), |gone| gone.value());
@@ -108,7 +108,7 @@ pub(super) fn swept(txn: &WriteTransaction, seen: Gone, is_anew: bool) -> Result
     Ok(())
 }
 
-/// Copies what is still to be swept into a new file; there is no slack in it.
+/// Copies the sweep counters to a new file, which has no free space to account for.
 pub(super) fn carry_over(gone: &[Gone], txn: &WriteTransaction) -> Result<(), Fault> {
     let mut table = txn.open_table(GONE)?;
     for Gone { period, unswept, swept } in gone {
@@ -117,7 +117,7 @@ pub(super) fn carry_over(gone: &[Gone], txn: &WriteTransaction) -> Result<(), Fa
     Ok(())
 }
 
-/// The room of how many records is free inside of the file.
+/// Returns the number of removed records whose space is free inside the file.
 pub(super) fn slack(txn: &ReadTransaction) -> Result<u64, Fault> {
     match txn.open_table(SLACK) {
         Ok(table) => Ok(table.get(())?.map_or(0, |slack| slack.value())),

@@ -1,8 +1,7 @@
-//! The state file written anew, without the room of removed records, beside those who use it.
+//! Rewrites the state file to reclaim the space of removed records, while it stays in use.
 //!
-//! The engine gives room back only at the end of its file, and only to one who has the file for
-//! himself. So what is there is copied, a little at a time, into a new file that then takes the
-//! place of the old one, as a received snapshot does.
+//! redb can only release space at the end of its file, and only with exclusive access. The data is therefore
+//! copied in small steps to a new file, which then replaces the old one like a received snapshot.
 
 use std::{
     collections::BTreeSet,
@@ -23,18 +22,18 @@ use super::{
     INCOMING, Slot, Tables, audit, audit_page, checkpoint, create, history, page, put_audit, room,
 };
 
-/// A copy that is being made.
+/// A rewrite in progress.
 struct Copy<'a> {
     store: &'a StateStore,
     _watch: Watch<'a>,
     old: Arc<Database>,
     new: Incoming,
-    /// Records up to here have been copied; if they change, they are copied again.
+    /// The last copied ID. Records up to it are copied again if they change.
     copied: Option<[u8; 16]>,
     audit_copied: Option<u64>,
 }
 
-/// For as long as it is there, it is noted which records change.
+/// A guard that stops change tracking when dropped.
 struct Watch<'a>(&'a StateStore);
 
 impl Drop for Watch<'_> {
@@ -44,15 +43,15 @@ impl Drop for Watch<'_> {
 }
 
 impl StateStore {
-    /// How many listed records and tombstones there are, and the room of how many more is free
-    /// inside of the file.
+    /// Returns the number of records including tombstones, and the number of removed records whose space is
+    /// free inside the file.
     pub fn slack(&self) -> Result<(u64, u64), Error> {
         self.database().read(|txn| Ok((history::all(txn)?, room::slack(txn)?)))
     }
 
-    /// Writes the file anew, as small as it can be, and says whether it is in force: not if a
-    /// snapshot has taken its place meanwhile, or if it was told to stop. Whoever writes waits for a few milliseconds at a
-    /// time, and at the end until what is new is synced. Takes the room of both until then.
+    /// Rewrites the file at its minimum size. Returns `false` if a snapshot replaced it first or the callback
+    /// stopped the rewrite. Writers wait a few milliseconds per step, and for the final sync. Both files use
+    /// disk space until then.
     pub fn shrink(&self, goes_on: impl Fn() -> bool) -> Result<bool, Error> {
         check_reserve(&self.inner.path)?;
         let number = self.inner.incoming.fetch_add(1, Ordering::Relaxed);
@@ -70,7 +69,7 @@ impl StateStore {
 }
 
 impl Copy<'_> {
-    /// Copies until little is missing. `false` if it was time to stop.
+    /// Copies data until little remains. Returns `false` if the callback stopped the rewrite.
     fn copy_most(&mut self, goes_on: impl Fn() -> bool) -> Result<bool, Error> {
         while goes_on() {
             let start = Instant::now();
@@ -80,7 +79,7 @@ impl Copy<'_> {
             if !self.copy_audit()? && !has_more {
                 return Ok(true);
             }
-            // Others use the same disk and the same cores.
+            // Sleep as long as the step took, to leave disk and CPU time for other work.
             thread::sleep(start.elapsed());
         }
         Ok(false)
@@ -124,7 +123,7 @@ impl Copy<'_> {
         Ok(true)
     }
 
-    /// Copies the next records, and says whether there may be more.
+    /// Copies the next records, and returns whether more may remain.
     fn copy_records(&mut self) -> Result<bool, Error> {
         let records = self.old.read(|txn| page(txn, self.copied, SHRINK_STEP_BYTES))?;
         self.put(&records, &[])?;
@@ -133,7 +132,7 @@ impl Copy<'_> {
         Ok(bytes >= SHRINK_STEP_BYTES)
     }
 
-    /// Copies the next of the audit log, and says whether there may be more.
+    /// Copies the next audit records, and returns whether more may remain.
     fn copy_audit(&mut self) -> Result<bool, Error> {
         let after = self.audit_copied;
         let audited = self.old.read(|txn| audit_page(txn, after, SHRINK_STEP_BYTES))?;
@@ -145,7 +144,7 @@ impl Copy<'_> {
         Ok(bytes >= SHRINK_STEP_BYTES)
     }
 
-    /// What has changed of that which was copied already; the rest is yet to come.
+    /// Copies changed records again if they were already copied. The scan will reach the others.
     fn copy_touched(&mut self, mut touched: BTreeSet<[u8; 16]>) -> Result<(), Error> {
         touched.retain(|id| Some(*id) <= self.copied);
         let mut records = Vec::new();

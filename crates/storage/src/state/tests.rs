@@ -1,4 +1,4 @@
-//! The state: history against a naive model, checkpoints, failures and power cuts.
+//! Tests of the state file: history against a simple model, checkpoints, failures and power cuts.
 
 mod faults;
 mod power_cut;
@@ -24,22 +24,22 @@ pub(super) fn open(place: &Scratch) -> StateStore {
     state
 }
 
-/// The same where nobody counts, as a version that knew nothing of counts.
+/// Opens the store without counting, like an older version.
 pub(super) fn opened(place: &Scratch) -> StateStore {
     StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None).unwrap()
 }
 
-/// What is counted, without these; `None` if nobody counts.
+/// Returns the counts without the given records, or `None` if counting is not enabled.
 pub(super) fn counts(state: &StateStore, without: &[[u8; 16]]) -> Option<Counts> {
     state.counted().unwrap()?.without(without).unwrap()
 }
 
-/// What tests count by.
+/// The classifier that the tests count by.
 pub(super) fn kind(body: &[u8]) -> u8 {
     body.first().map_or(9, |first| first % 4)
 }
 
-/// History as it ought to be.
+/// The expected history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Model(BTreeMap<[u8; 16], Record>);
 
@@ -80,8 +80,7 @@ impl Model {
         counts
     }
 
-    /// Whether a store holds exactly this, through all that can be asked. If nobody counts there, it
-    /// does not have to say how many there are.
+    /// Returns whether every query on the store matches the model. Counts are compared only if enabled.
     pub(super) fn is_in(&self, state: &StateStore) -> bool {
         let all = (0..IDS).all(|number| {
             let id = id(number);
@@ -108,7 +107,7 @@ impl Model {
     }
 }
 
-/// Ids that random histories draw from.
+/// The number of distinct IDs in random histories.
 pub(super) const IDS: u64 = 60;
 
 pub(super) fn id(number: u64) -> [u8; 16] {
@@ -119,7 +118,7 @@ fn key(record: &Record) -> Key {
     Key { scheduled_at: record.scheduled_at, id: record.id }
 }
 
-/// Names of which some start with others, and one that is empty.
+/// Action names that include prefixes of each other and the empty name.
 const ACTIONS: [&str; 5] = ["", "a", "ab", "b\0", "b"];
 const WORKERS: [u64; 3] = [0, 7, u64::MAX];
 
@@ -148,7 +147,7 @@ fn filters() -> Vec<Filter> {
 }
 
 #[test]
-fn history_is_what_a_naive_model_says() {
+fn history_matches_a_simple_model() {
     for seed in 1..=5 {
         let mut dice = Dice::new(seed);
         let (place, mut state) = fresh();
@@ -161,7 +160,7 @@ fn history_is_what_a_naive_model_says() {
             } else {
                 let count = dice.index(6);
                 let records: Vec<Record> = (0..count).map(|_| any_record(&mut dice)).collect();
-                // Twice is once.
+                // Writes are idempotent.
                 state.put_records(&records).unwrap();
                 state.put_records(&records).unwrap();
                 model.put(&records);
@@ -173,7 +172,7 @@ fn history_is_what_a_naive_model_says() {
             assert_eq!(counts(&state, &[]), Some(model.counts(&[])));
         }
         drop(state);
-        // What was counted is on disk with what was counted.
+        // The counts are persisted with the records.
         state = opened(&place);
         let counted = state.database().read(super::history::counted).unwrap();
         assert_eq!(counted, Some(model.counts(&[])), "seed {seed}, after a clean close");
@@ -182,7 +181,7 @@ fn history_is_what_a_naive_model_says() {
 }
 
 #[test]
-fn what_somebody_changed_who_does_not_count_is_counted_anew() {
+fn stale_counts_are_recounted() {
     let (place, state) = fresh();
     let mut dice = Dice::new(4);
     let mut model = Model::default();
@@ -196,7 +195,7 @@ fn what_somebody_changed_who_does_not_count_is_counted_anew() {
     let records = some(20);
     state.put_records(&records).unwrap();
     model.put(&records);
-    assert_eq!(counts(&state, &[]), None, "nobody knows");
+    assert_eq!(counts(&state, &[]), None, "counting is disabled");
     drop(state);
 
     let state = open(&place);
@@ -206,9 +205,9 @@ fn what_somebody_changed_who_does_not_count_is_counted_anew() {
     model.put(&records);
     assert!(model.is_in(&state));
 
-    // A version that knows nothing of counts leaves them as they were.
+    // Simulate an older version, which leaves stale counts behind.
     let former = state.database().read(super::census::counted).unwrap();
-    let (stamp, then) = former.expect("they are there");
+    let (stamp, then) = former.expect("stored counts");
     let last = Record { ended_at: 99, listed: true, ..any_record(&mut Dice::new(5)) };
     state.put_records(std::slice::from_ref(&last)).unwrap();
     model.put(&[last]);
@@ -251,7 +250,7 @@ fn pages_follow_each_other_without_gap_or_overlap() {
 }
 
 #[test]
-fn a_record_that_becomes_a_tombstone_is_found_by_its_id_alone() {
+fn a_tombstone_is_found_only_by_id() {
     let (_place, state) = fresh();
     let mut record = any_record(&mut Dice::new(3));
     record.listed = true;
@@ -286,7 +285,7 @@ fn the_last_checkpoint_written_is_the_one_read() {
     }
 }
 
-/// An error of the one who reads a checkpoint.
+/// A caller's error type for reading a checkpoint.
 #[derive(Debug)]
 enum Mine {
     Enough,
@@ -299,7 +298,7 @@ impl From<crate::Error> for Mine {
 }
 
 #[test]
-fn a_reader_of_a_checkpoint_may_stop_it_with_its_own_error() {
+fn a_callback_error_stops_reading_a_checkpoint() {
     let (_place, state) = fresh();
     state.write_checkpoint(1, b"", [vec![1], vec![2]].into_iter()).unwrap();
     let stopped =
@@ -322,7 +321,7 @@ fn records_can_be_put_while_a_checkpoint_is_written() {
 }
 
 #[test]
-fn a_checkpoint_that_was_broken_off_leaves_the_former_one() {
+fn a_failed_checkpoint_keeps_the_previous_one() {
     let (place, state) = fresh();
     state.write_checkpoint(1, b"one", [vec![1]].into_iter()).unwrap();
     let too_large = vec![0; crate::CHUNK_BYTES_MAX + 1];
@@ -335,7 +334,7 @@ fn a_checkpoint_that_was_broken_off_leaves_the_former_one() {
     assert_eq!(read(&state), Some((3, b"three".to_vec(), vec![vec![3]])));
 }
 
-/// Index, header and chunks.
+/// The index, header and chunks of a checkpoint.
 type Checkpoint = (u64, Vec<u8>, Vec<Vec<u8>>);
 
 pub(super) fn read(state: &StateStore) -> Option<Checkpoint> {

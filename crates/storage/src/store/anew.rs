@@ -1,4 +1,4 @@
-//! A directory whose state file is damaged or gone, and whose log is whole: a new state beside it.
+//! Builds a new state file for a directory whose state file is corrupt or missing but whose log is intact.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,24 +12,25 @@ use crate::{
 
 use super::{Disk, STATE, create_file, format::open_log};
 
-/// The log of a replica, and an empty state that takes the place of its own with
-/// [`StateAnew::finish`]. What is dropped before is removed by the next one.
+/// A replica's log, and an empty state that [`StateAnew::finish`] swaps in. If this is dropped first, the
+/// next attempt removes the temporary file.
 pub struct StateAnew {
-    /// Entries and votes, as they are.
+    /// The existing entries and votes.
     pub log: Log,
-    /// Checkpoint and history, to be filled.
+    /// The new checkpoint and history, for the caller to fill.
     pub state: StateStore,
-    /// The highest level that something in the directory needs.
+    /// The highest feature level that the stored data needs.
     pub level: LevelMark,
     dir: PathBuf,
     lock: Arc<DirLock>,
 }
 
 impl StateAnew {
-    /// Opens the log of this replica. Neither its state nor its output is opened.
+    /// Opens this replica's log, but not its state file or output.
     ///
     /// # Errors
-    /// As of [`Store::open`](crate::Store::open); [`Error::Missing`] if it was never created.
+    /// The errors of [`Store::open`](crate::Store::open), and [`Error::Missing`] if the directory was never
+    /// created.
     pub fn open(dir: &Path, identity: Identity) -> Result<Self, Error> {
         let found = Identity::read(dir)?.ok_or(Error::Missing { path: Identity::path(dir) })?;
         found.check(dir, identity)?;
@@ -47,7 +48,7 @@ impl StateAnew {
         })
     }
 
-    /// From which founding on the replicas of its cluster belong together; `None` if it is the first.
+    /// Returns the lineage, or `None` if the cluster was never restored or repaired.
     pub fn lineage(&self) -> Result<Option<Lineage>, Error> {
         Identity::lineage(&self.dir)
     }
@@ -56,8 +57,8 @@ impl StateAnew {
         beside(&dir.join(STATE), "anew")
     }
 
-    /// Puts the new state in the place of the former, which is kept beside it; under which name, if
-    /// there was one.
+    /// Replaces the old state file with the new one. Returns the path where the old file is kept, if it
+    /// existed.
     pub fn finish(self) -> Result<Option<PathBuf>, Error> {
         let Self { log, state, level: _, dir, lock } = self;
         state.make_durable()?;

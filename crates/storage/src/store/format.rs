@@ -1,8 +1,9 @@
-//! From format 1, whose log is a file of redb, to the present one, and back.
+//! Converts between format 1, whose log is a redb file, and the current format.
 //!
-//! The format in the identity says which of the two is the log. It changes, by one renaming, when the other one is
-//! whole and was read back; so there is exactly one after a crash at any step, and a program that knows only
-//! format 1 either finds its log as it was or refuses the directory.
+//! The format in the identity file decides which of the two logs is authoritative. It changes with one
+//! rename, after the other log is complete and verified. A crash at any step therefore leaves exactly one
+//! valid log, and a version that only supports format 1 either finds its log unchanged or rejects the
+//! directory.
 
 use std::{
     fs, io,
@@ -20,7 +21,7 @@ use crate::{
 
 use super::{LOG, LOG_OF_REDB};
 
-/// Opens the log of a directory of either format, which has the present one then.
+/// Opens the log, first converting the directory to the current format if necessary.
 pub(super) fn open_log(dir: &Path, lock: &Arc<DirLock>, disk: &Disk) -> Result<Log, Error> {
     if Identity::format(dir)? == Some(FORMAT_OF_REDB) {
         take_over(dir)?;
@@ -31,7 +32,7 @@ pub(super) fn open_log(dir: &Path, lock: &Arc<DirLock>, disk: &Disk) -> Result<L
         None => Log::open(&path, lock, tap)?,
     };
     if dir.join(LOG_OF_REDB).exists() {
-        // Whoever changed the format may have been killed before that was durable.
+        // The process that changed the format may have been killed before the change was durable.
         sync_dir(dir)?;
         remove_file(&dir.join(LOG_OF_REDB))?;
         remove_file(&dir.join("log.redb.anew"))?;
@@ -44,7 +45,7 @@ fn take_over(dir: &Path) -> Result<(), Error> {
     let (former, path) = (RedbFile::open(&dir.join(LOG_OF_REDB))?, dir.join(LOG));
     sync_dir(dir)?;
     remove_dir(&path)?;
-    // Half a copy would only fill the disk.
+    // Remove a partial copy, which would only use up space.
     former.copy_to(&path).inspect_err(|_| drop(remove_dir(&path)))?;
     for name in names(&path)? {
         keep_owner(dir, &path.join(name))?;
@@ -54,12 +55,12 @@ fn take_over(dir: &Path) -> Result<(), Error> {
     keep_owner(dir, &Identity::path(dir))?;
     tracing::info!(
         dir = %dir.display(),
-        "the log was converted; before you go back to the former version, run `stint repair --downgrade`"
+        "the log was converted; before returning to the previous version, run `stint repair --downgrade`"
     );
     Ok(())
 }
 
-/// What root has made while it looked at a directory belongs to whoever had the former log.
+/// Gives a file that root created during a conversion to the owner of the old log.
 fn keep_owner(dir: &Path, made: &Path) -> Result<(), Error> {
     let give = || -> io::Result<()> {
         let former = fs::metadata(dir.join(LOG_OF_REDB))?;
@@ -68,15 +69,15 @@ fn keep_owner(dir: &Path, made: &Path) -> Result<(), Error> {
         }
         Ok(())
     };
-    give().map_err(|error| io_error("keep the owner of", made, error))
+    give().map_err(|error| io_error("preserve the owner", made, error))
 }
 
 impl Store {
-    /// Gives a directory format 1, for a program that knows no other; `false` if it had that. [`Store::open`]
-    /// undoes it.
+    /// Converts a directory to format 1 for an older version. Returns `false` if it already has that format.
+    /// [`Store::open`] converts it back.
     ///
     /// # Errors
-    /// As of [`Store::open`]. The log is as it was then.
+    /// The errors of [`Store::open`], in which case the log is unchanged.
     pub fn downgrade(dir: &Path, identity: Identity) -> Result<bool, Error> {
         let found = Identity::read(dir)?.ok_or(Error::Missing { path: Identity::path(dir) })?;
         found.check(dir, identity)?;

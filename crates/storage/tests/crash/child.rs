@@ -1,4 +1,5 @@
-//! The process that dies: it writes to all parts of a store and says what was acknowledged.
+//! The child process that gets killed. It writes to every store component, and prints each acknowledged
+//! write.
 
 use std::{
     env,
@@ -25,8 +26,8 @@ pub(crate) const PERIOD: u64 = 400;
 pub(crate) const JOB: [u8; 16] = [9; 16];
 
 #[test]
-#[ignore = "is run by the other tests, as a process to be killed"]
-fn the_process_that_dies() {
+#[ignore = "the other tests run this as a child process and kill it"]
+fn child_process() {
     let (Ok(task), Ok(dir), Ok(seed)) = (env::var(TASK), env::var(DIR), env::var(SEED)) else {
         return;
     };
@@ -43,7 +44,7 @@ fn acknowledge(what: &str) {
     writeln!(out, "ack {what}").and_then(|()| out.flush()).expect("the parent reads to the end");
 }
 
-/// Creates one store after the other.
+/// Creates stores in a loop.
 fn create(dir: &Path) {
     for number in 0.. {
         acknowledge(&format!("begin {number}"));
@@ -52,7 +53,7 @@ fn create(dir: &Path) {
     }
 }
 
-/// Writes to all parts of a store until it is killed.
+/// Writes to every store component until the process is killed.
 fn write(dir: &Path, seed: u64) {
     let store = Store::open(dir, IDENTITY).unwrap();
     acknowledge("open");
@@ -143,7 +144,7 @@ fn write_state(state: &StateStore, mut dice: Dice) -> Result<(), Error> {
             }
             2 => replace_by_own_snapshot(state)?,
             3 => {
-                assert!(state.shrink(|| true)?, "nobody else replaces it");
+                assert!(state.shrink(|| true)?, "no concurrent snapshot install");
                 acknowledge("shrunk");
             }
             _ => {}
@@ -152,7 +153,7 @@ fn write_state(state: &StateStore, mut dice: Dice) -> Result<(), Error> {
     Ok(())
 }
 
-/// The records that go when this batch has come.
+/// Returns the records that are removed after writing `batch`.
 pub(crate) fn removed_by(batch: u64) -> Range<u64> {
     let first = batch.saturating_sub(1) * BATCH;
     first..if batch == 0 { first } else { first + BATCH / 4 }
@@ -167,18 +168,18 @@ fn replace_by_own_snapshot(state: &StateStore) -> Result<(), Error> {
     state.install(writer.finish()?)
 }
 
-/// A job that is soon gone.
+/// Returns the ID of a job whose output the next sweep removes.
 pub(crate) fn passing(line: u64) -> [u8; 16] {
     u128::from(line).to_be_bytes()
 }
 
-/// The period of a line.
+/// Returns the period of a line.
 pub(crate) fn period(line: u64) -> u32 {
     u32::try_from(line / PERIOD).unwrap()
 }
 
 fn write_output(output: &Output, mut dice: Dice) -> Result<(), Error> {
-    // What an earlier life wrote and did not sync may be missing, also in the middle.
+    // Unsynced output from an earlier run may be missing, even in the middle.
     let mut first = 0;
     while let Some(batch) = output.read(period(first), &JOB, first, 1)?.first() {
         first = batch.first_line + 1;

@@ -1,4 +1,4 @@
-//! A file system of its own, in a file: to be filled up, and to lose its power.
+//! A loop-mounted file system that tests can fill or power off.
 
 use std::{
     fs::{self, File},
@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-/// An ext4 file system in a file, mounted.
+/// A mounted ext4 image.
 pub(crate) struct Disk {
     dir: PathBuf,
     image: PathBuf,
@@ -19,8 +19,8 @@ impl Disk {
         let (image, mount) = (dir.join("image"), dir.join("mount"));
         File::create(&image).unwrap().set_len(bytes).unwrap();
         fs::create_dir(&mount).unwrap();
-        // Processes with a mount namespace of their own, such as the jobs of a replica beside this test, have
-        // what was mounted when they began. It goes there too only if they share what it is mounted on.
+        // Processes in their own mount namespace, such as a concurrent test's jobs, inherit existing mounts.
+        // An unmount only propagates to them if the parent mount is shared.
         run(Command::new("mount").arg("--bind").arg(dir).arg(dir));
         run(Command::new("mount").arg("--make-shared").arg(dir));
         run(Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image));
@@ -34,10 +34,10 @@ impl Disk {
         self.is_mounted = true;
     }
 
-    /// From here on nothing reaches the disk, not even the journal.
+    /// Simulates a power cut. Nothing reaches the disk after this, not even the journal.
     pub(crate) fn cut_power(&self) {
-        // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Perl, since this crate forbids the
-        // unsafe code that an ioctl takes, and every Debian has it.
+        // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. This uses Perl because the crate forbids the
+        // unsafe code that an ioctl needs, and every Debian system has it.
         let script = "open(my $d, '<', $ARGV[0]) or die $!; my $how = pack('L', 2); \
                       ioctl($d, 0x8004587d, $how) or die \"shutdown: $!\"";
         run(Command::new("perl").args(["-e", script]).arg(&self.mount));
@@ -52,7 +52,7 @@ impl Disk {
 impl Drop for Disk {
     fn drop(&mut self) {
         if self.is_mounted {
-            // After a failed assertion something may still hold it.
+            // After a failed assertion the mount may still be busy.
             let _best_effort = Command::new("umount").arg("--lazy").arg(&self.mount).status();
         }
         let _best_effort = Command::new("umount").arg("--lazy").arg(&self.dir).status();

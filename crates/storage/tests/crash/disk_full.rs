@@ -1,4 +1,4 @@
-//! A disk that really is full, and has room again.
+//! Tests a real file system that fills up and is then freed.
 
 use std::{
     fs::{self, File},
@@ -16,7 +16,7 @@ use crate::{
     run::{IDENTITY, content},
 };
 
-/// Room for a store and more than it wants to be free.
+/// Enough for a store plus the free space that it requires.
 const DISK_BYTES: u64 = 192 << 20;
 
 /// Fills the disk until no more than `left` bytes are free.
@@ -27,7 +27,7 @@ fn fill(path: &Path, left: u64) {
         stat.f_bavail * stat.f_frsize
     };
     while free() > left {
-        // At the very end a write is cut short or refused, and that is what is wanted.
+        // The final write is short or fails, which is the goal.
         if ballast.write(&vec![7; 1 << 16]).and_then(|_| ballast.sync_all()).is_err() {
             return;
         }
@@ -42,7 +42,7 @@ fn append(store: &Store) -> Result<u64, Error> {
     receiver.recv().unwrap().map(|()| next)
 }
 
-/// Writes to every part; what each of them said.
+/// Writes to every component, and returns each result.
 fn write_all(store: &Store, number: u64) -> [Result<(), Error>; 4] {
     [
         append(store).map(drop),
@@ -54,13 +54,13 @@ fn write_all(store: &Store, number: u64) -> [Result<(), Error>; 4] {
 
 #[test]
 #[ignore = "needs root and loop devices; run with --ignored"]
-fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
+fn writes_resume_after_a_full_disk() {
     let dir = TempDir::new().unwrap();
     let mut disk = Disk::new(dir.path(), DISK_BYTES);
     let (data, ballast) = (disk.mount.join("data"), disk.mount.join("ballast"));
     let store = Store::open(&data, IDENTITY).unwrap();
     let mut number = 0;
-    // First only the reserve is left, then nothing at all.
+    // Leave only the reserve at first, then nothing at all.
     for left in [12 << 20, 0] {
         assert!(store.has_room().unwrap());
         for _ in 0..20 {
@@ -72,7 +72,7 @@ fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
         store.output.sync().unwrap();
 
         fill(&ballast, left);
-        // The log takes what its last segment has room for.
+        // The log keeps accepting entries until its last segment is full.
         assert!((0..10_000).any(|_| append(&store).is_err()));
         let last = store.log.last_index();
         assert!(!store.has_room().unwrap());
@@ -81,7 +81,7 @@ fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
                 assert!(matches!(result, Err(Error::DiskFull { .. })), "{left} left: {result:?}");
             }
         }
-        // A vote and a purge work on the reserve; without one they may be refused.
+        // A vote and a purge may use the reserve. Without one they may be rejected.
         let vote = store.log.put("vote", &left.to_le_bytes(), Durable::Now);
         let purge = store.log.purge_to(number / 2, b"marker");
         for result in [vote, purge] {
@@ -92,7 +92,7 @@ fn a_full_disk_refuses_writes_and_takes_them_again_when_there_is_room() {
             }
         }
         fs::remove_file(&ballast).unwrap();
-        assert_eq!(store.log.last_index(), last, "what was refused is not there");
+        assert_eq!(store.log.last_index(), last, "rejected entries were not stored");
         assert_eq!(store.state.count().unwrap(), number);
         assert_eq!(store.state.checkpoint().unwrap().unwrap().index, number - 1);
     }

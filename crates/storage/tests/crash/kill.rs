@@ -1,4 +1,4 @@
-//! `kill -9` at any moment.
+//! Tests `kill -9` at random moments.
 
 use std::{fs, time::Duration};
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 #[test]
-fn what_was_acknowledged_survives_a_kill_at_any_moment() {
+fn acknowledged_writes_survive_a_kill() {
     let dir = TempDir::new().unwrap();
     let mut acknowledged = Acknowledged::default();
     let mut dice = Dice::new(1);
@@ -27,7 +27,7 @@ fn what_was_acknowledged_survives_a_kill_at_any_moment() {
 }
 
 #[test]
-fn a_directory_whose_creation_was_killed_opens_as_new_or_whole() {
+fn a_killed_creation_leaves_a_new_or_complete_store() {
     let mut dice = Dice::new(2);
     for round in 1..=rounds(12) {
         let dir = TempDir::new().unwrap();

@@ -1,8 +1,8 @@
-//! Kills and power cuts, against a real process on a real file system: what was acknowledged is
-//! there. `child` is the process, `verify` the judge, `kill` and `power_cut` the ways to die.
-//! `disk_full` is the other thing that takes a file system of its own.
+//! Tests that acknowledged writes survive kills and power cuts, with a real process and file system. `child`
+//! is the writing process, `verify` checks the result, and `kill` and `power_cut` crash it. `disk_full` is
+//! here because it also needs its own file system.
 
-#![expect(clippy::unwrap_used, reason = "a test ends at the first surprise, wherever it happens")]
+#![expect(clippy::unwrap_used, reason = "test helpers should panic on any error")]
 
 mod child;
 mod disk;

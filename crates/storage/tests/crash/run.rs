@@ -1,4 +1,4 @@
-//! Starting the child, reading what it acknowledges, ending it.
+//! Starts the child process, reads its acknowledgements and kills it.
 
 use std::{
     env,
@@ -11,20 +11,20 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use stint_storage::Identity;
 
-/// Set for the child only: what it does, and where.
+/// The environment variables that give the child its task, directory and seed.
 pub(crate) const TASK: &str = "STINT_STORAGE_CHILD_TASK";
 pub(crate) const DIR: &str = "STINT_STORAGE_CHILD_DIR";
 pub(crate) const SEED: &str = "STINT_STORAGE_CHILD_SEED";
 
-/// More rounds than usual, to look for what is rare.
+/// The environment variable that overrides the number of rounds, to find rare failures.
 const ROUNDS: &str = "STINT_STORAGE_CRASH_ROUNDS";
 
 pub(crate) fn rounds(usual: u64) -> u64 {
     env::var(ROUNDS).map_or(usual, |rounds| rounds.parse().unwrap())
 }
 
-/// What a life has to come to before its end may come, if it is one of every fifth: how far the
-/// others get depends on the machine, and output has to be swept and the state's file written anew.
+/// Returns the acknowledgement to wait for before killing the child. Progress depends on the machine, so
+/// every fifth round waits for an output sweep, and another for a state file rewrite.
 pub(crate) fn wanted(round: u64) -> &'static str {
     match round % 5 {
         1 => "shrunk",
@@ -35,7 +35,7 @@ pub(crate) fn wanted(round: u64) -> &'static str {
 
 pub(crate) const IDENTITY: Identity = Identity { replica: 0x0123_4567_89ab, cluster: [7; 16] };
 
-/// Seeded dice (xorshift64*).
+/// A seeded random generator (xorshift64*).
 pub(crate) struct Dice(u64);
 
 impl Dice {
@@ -51,7 +51,7 @@ impl Dice {
     }
 }
 
-/// Bytes that tell from what they were made.
+/// Returns deterministic contents that identify their seed.
 pub(crate) fn content(of: u64, len_max: u64) -> Vec<u8> {
     let mut dice = Dice::new(of);
     let len = dice.below(len_max);
@@ -60,7 +60,7 @@ pub(crate) fn content(of: u64, len_max: u64) -> Vec<u8> {
     bytes
 }
 
-/// This test binary again, as the process that dies.
+/// This test binary, running as the child process.
 pub(crate) struct Victim {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -69,7 +69,7 @@ pub(crate) struct Victim {
 impl Victim {
     pub(crate) fn start(task: &str, dir: &Path, seed: u64) -> Self {
         let mut process = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "child::the_process_that_dies", "--ignored", "--nocapture"])
+            .args(["--exact", "child::child_process", "--ignored", "--nocapture"])
             .env(TASK, task)
             .env(DIR, dir)
             .env(SEED, seed.to_string())
@@ -81,7 +81,7 @@ impl Victim {
         Self { process, lines }
     }
 
-    /// The next acknowledgements, `count` of them unless the child ends before.
+    /// Reads the next `count` acknowledgements, or fewer if the child exits.
     pub(crate) fn acknowledged(&mut self, count: u64) -> Vec<String> {
         let mut found = Vec::new();
         for line in self.lines.by_ref() {
@@ -93,25 +93,25 @@ impl Victim {
         found
     }
 
-    /// The next acknowledgements: at least `count`, and on until `wanted` has been among them.
+    /// Reads at least `count` acknowledgements, and continues until one starts with `wanted`.
     pub(crate) fn acknowledged_until(&mut self, wanted: &str, count: u64) -> Vec<String> {
         let mut found = self.acknowledged(count);
         while !found.iter().any(|line| line.starts_with(wanted)) {
             let more = self.acknowledged(1);
-            assert!(!more.is_empty(), "the child has ended before it said {wanted}");
+            assert!(!more.is_empty(), "the child exited before acknowledging {wanted}");
             found.extend(more);
         }
         found
     }
 
-    /// Stops it after `delay`: what is under way in the kernel goes on there, and nothing else.
+    /// Sends `SIGSTOP` after `delay`. Only system calls already in progress continue.
     pub(crate) fn stop_after(&self, delay: Duration) {
         pass(delay);
         let pid = Pid::from_child(&self.process);
         kill_process(pid, Signal::STOP).unwrap();
     }
 
-    /// Kills it after `delay`, and reads what it acknowledged up to the end.
+    /// Kills the child after `delay`, and returns its remaining acknowledgements.
     pub(crate) fn kill_after(mut self, delay: Duration) -> Vec<String> {
         pass(delay);
         self.process.kill().unwrap();
@@ -122,7 +122,7 @@ impl Victim {
         rest
     }
 
-    /// Ends it whatever it does, on a file system that has failed under it.
+    /// Kills the child after its file system has failed, and accepts any exit status.
     pub(crate) fn bury(mut self) -> Vec<String> {
         let _ended_already = self.process.kill();
         let rest = self.acknowledged(u64::MAX);
@@ -131,7 +131,7 @@ impl Victim {
     }
 }
 
-/// The instant of death is what varies from round to round; nothing is awaited here.
+/// Spins for `delay`. This varies the moment of the crash, and does not wait for a condition.
 fn pass(delay: Duration) {
     let start = Instant::now();
     while start.elapsed() < delay {

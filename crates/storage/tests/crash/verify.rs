@@ -1,4 +1,4 @@
-//! The judge: compares what a store holds with what was acknowledged.
+//! Compares a store's contents with the writes that were acknowledged.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,28 +12,27 @@ use crate::{
     run::{IDENTITY, content},
 };
 
-/// What has been acknowledged so far, over all lives of the process.
+/// The writes acknowledged across all runs of the child.
 #[derive(Debug, Default)]
 pub(crate) struct Acknowledged {
-    /// One more than the last entry that must be there.
+    /// The index after the last entry that must exist.
     log_end: u64,
     purged: Option<u64>,
     vote: Option<u64>,
     checkpoint: Option<u64>,
     lines: u64,
-    /// By period, the first line whose passing job may be there again: those before it, in the
-    /// period, were removed.
+    /// For each period, the line before which all temporary jobs were swept and must stay removed.
     swept: BTreeMap<u32, u64>,
-    /// How often a period was swept, and the state's file written anew.
+    /// The number of output sweeps and state file rewrites.
     pub(crate) sweeps: u64,
     pub(crate) shrinks: u64,
     lost_periods: BTreeSet<u32>,
-    /// Output that was lost and reported. The promise is that it is reported, not that it is rare.
+    /// The reported output losses. Losses must be reported, but need not be rare.
     pub(crate) losses: Vec<String>,
 }
 
 impl Acknowledged {
-    /// Takes over the lines of one life.
+    /// Adds the acknowledgements of one run.
     pub(crate) fn add(&mut self, lines: &[String]) {
         for line in lines {
             let (what, number) = line.split_once(' ').unwrap_or((line, "0"));
@@ -57,7 +56,7 @@ impl Acknowledged {
         }
     }
 
-    /// Opens the store and looks at everything. `round` is for the message.
+    /// Opens the store and verifies every component. `round` labels failure messages.
     pub(crate) fn verify(&mut self, dir: &Path, round: &str) {
         let store = Store::open(dir, IDENTITY)
             .unwrap_or_else(|error| panic!("{round}: the store does not open: {error}"));
@@ -80,14 +79,14 @@ impl Acknowledged {
         while next < end {
             for (index, entry) in log.read(next, end, 1 << 20).unwrap() {
                 assert_eq!(index, next, "{round}");
-                assert!(entry == content(index, 2000), "{round}: entry {index} is another");
+                assert!(entry == content(index, 2000), "{round}: entry {index} is corrupt");
                 next += 1;
             }
         }
         let vote = log.get("vote").unwrap();
         let vote = vote.map(|vote| u64::from_le_bytes(vote.try_into().unwrap()));
         assert!(vote >= self.vote, "{round}: vote {vote:?}, {self:?}");
-        // What was found is durable, and must be found again.
+        // The recovered state is durable, so later rounds must find it too.
         (self.log_end, self.purged, self.vote) = (end, purged, vote);
     }
 
@@ -108,7 +107,7 @@ impl Acknowledged {
 
         let records = (header.index + 1) * BATCH;
         let removed: BTreeSet<u64> = (0..=header.index).flat_map(removed_by).collect();
-        // What came after the checkpoint may be there or not.
+        // Changes after the checkpoint may or may not have survived.
         let open = removed_by(header.index + 1);
         for number in (0..records).filter(|number| !open.contains(number)) {
             let record = record(number);
@@ -143,7 +142,7 @@ impl Acknowledged {
             let read = output.read(period(line), &JOB, line, 1).unwrap();
             match read.first() {
                 Some(batch) => {
-                    assert!(batch.bytes == content(line, 3000), "{round}: line {line} is another");
+                    assert!(batch.bytes == content(line, 3000), "{round}: line {line} is corrupt");
                 }
                 None => drop(missing.insert(period(line))),
             }

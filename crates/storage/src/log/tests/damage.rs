@@ -1,4 +1,4 @@
-//! A disk that has not kept what was acknowledged: that is never taken for the end of the log.
+//! Tests that corruption of acknowledged data is never mistaken for the end of the log.
 
 use std::{fs, sync::Arc};
 
@@ -8,7 +8,7 @@ use super::{Files, append, files, fresh, indexes, open, place_with};
 
 const NAMES: [&str; 3] = ["0000000001.seg", "0000000002.seg", "0000000003.seg"];
 
-/// Three segments, as a kill leaves them. The last commit is a vote.
+/// Returns three segments as a kill would leave them. The last commit is a vote.
 fn written() -> Files {
     let (place, log) = fresh();
     for start in (0..2_000).step_by(100) {
@@ -20,7 +20,7 @@ fn written() -> Files {
     files
 }
 
-/// How many sectors of a segment are written.
+/// Counts the written sectors of a segment.
 fn used(segment: &[u8]) -> usize {
     segment.chunks(512).take_while(|sector| sector[0] != BLANK).count()
 }
@@ -35,7 +35,7 @@ fn refused(damaged: &Files, what: &str) -> Error {
 }
 
 #[test]
-fn a_damaged_sector_is_found_wherever_it_is_also_in_the_last_commit() {
+fn a_corrupt_sector_is_detected_anywhere() {
     let whole = written();
     for name in NAMES {
         let last = used(&whole[name]) - 1;
@@ -48,7 +48,7 @@ fn a_damaged_sector_is_found_wherever_it_is_also_in_the_last_commit() {
                     "zeros" => sector.fill(0),
                     "ones" => sector.fill(0xff),
                     "misplaced" => sector.copy_from_slice(&whole[name][1024..1536]),
-                    // That is a disk that was set back, which only the other replicas can tell.
+                    // A blank last sector looks like a disk rollback, which only the peers can detect.
                     _ if (name, at) == (NAMES[2], last) => continue,
                     _ => sector.fill(BLANK),
                 }
@@ -60,7 +60,7 @@ fn a_damaged_sector_is_found_wherever_it_is_also_in_the_last_commit() {
 }
 
 #[test]
-fn a_segment_that_is_gone_or_cut_short_is_named() {
+fn a_missing_or_truncated_segment_is_named() {
     let whole = written();
     for name in NAMES {
         for len in [None, Some(0), Some(512), Some(700), Some((used(&whole[name]) - 1) * 512)] {
@@ -77,7 +77,7 @@ fn a_segment_that_is_gone_or_cut_short_is_named() {
 }
 
 #[test]
-fn damage_where_nothing_was_written_does_no_harm() {
+fn corruption_in_unwritten_sectors_is_harmless() {
     let mut files = written();
     let last = files.get_mut(NAMES[2]).unwrap();
     let end = used(last) * 512;
@@ -89,7 +89,7 @@ fn damage_where_nothing_was_written_does_no_harm() {
 }
 
 #[test]
-fn what_is_damaged_under_an_open_log_is_not_given_out() {
+fn corruption_under_an_open_log_fails_the_read() {
     let mut files = written();
     let place = place_with(&files);
     let log = open(&place);

@@ -1,4 +1,4 @@
-//! The log on a disk that is full or broken.
+//! Tests of the log on a full or failing disk.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +21,7 @@ fn on_recorder() -> (Scratch, Arc<Recorder<()>>, Log) {
 }
 
 #[test]
-fn a_full_disk_refuses_appends_and_the_log_goes_on_when_there_is_room() {
+fn appends_resume_after_a_full_disk() {
     let (place, recorder, log) = on_recorder();
     append(&log, 0..100).unwrap();
     log.put("vote", b"1", Durable::Now).unwrap();
@@ -30,7 +30,7 @@ fn a_full_disk_refuses_appends_and_the_log_goes_on_when_there_is_room() {
     for _ in 0..3 {
         let refused = append(&log, 100..200).unwrap_err();
         assert!(matches!(refused, Error::DiskFull { .. }), "{refused}");
-        assert_eq!(log.last_index(), Some(99), "what was refused is not shown");
+        assert_eq!(log.last_index(), Some(99), "rejected entries are not visible");
     }
     assert!(matches!(log.put("vote", b"2", Durable::Now), Err(Error::DiskFull { .. })));
 
@@ -47,7 +47,7 @@ fn a_full_disk_refuses_appends_and_the_log_goes_on_when_there_is_room() {
 }
 
 #[test]
-fn what_was_queued_behind_a_failed_append_fails_with_it() {
+fn appends_queued_after_a_failed_one_fail_too() {
     let (_place, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     recorder.set_full(true);
@@ -57,8 +57,8 @@ fn what_was_queued_behind_a_failed_append_fails_with_it() {
         log.append(vec![(index, entry(index))], move |result| sender.send(result).unwrap());
     }
     drop(sender);
-    // Once the first group has failed, the next index is 10 again: an append that came later than
-    // the failure does not follow, all others are told why.
+    // After the first group fails, the next index is 10 again. Appends made after that are not contiguous,
+    // and all earlier ones get the disk error.
     for result in receiver {
         assert!(
             matches!(result, Err(Error::DiskFull { .. } | Error::NotContiguous { .. })),
@@ -71,7 +71,7 @@ fn what_was_queued_behind_a_failed_append_fails_with_it() {
 }
 
 #[test]
-fn a_failed_sync_ends_the_log_for_good() {
+fn a_failed_sync_is_permanent() {
     let (place, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     recorder.set_sync_fails(true);
@@ -91,7 +91,7 @@ fn a_failed_sync_ends_the_log_for_good() {
 }
 
 #[test]
-fn a_value_put_for_later_costs_no_sync() {
+fn a_deferred_value_costs_no_sync() {
     let (_place, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     let syncs = recorder.syncs();
@@ -103,7 +103,7 @@ fn a_value_put_for_later_costs_no_sync() {
     assert_eq!(recorder.syncs(), syncs + 1, "an append syncs once");
 }
 
-/// Keeps the turns to write until the test takes them.
+/// Collects write requests until the test runs them.
 #[derive(Debug, Default)]
 struct Turns(Mutex<Vec<Turn>>);
 
@@ -113,17 +113,17 @@ impl Pace for Turns {
     }
 }
 
-/// What the log would be after a kill at this moment.
+/// Returns a copy of the log as a kill would leave it now.
 fn after_a_kill(place: &Scratch) -> (Scratch, Log) {
     let copy = place_with(&files(&place.file("log")));
     let log = open(&copy);
     (copy, log)
 }
 
-/// What is committed is put so, and names an entry that was queued before. A log that ends before it
-/// is one that Raft does not start with.
+/// The commit index is written this way and refers to an earlier queued entry. Raft cannot start from a log
+/// that ends before its commit index.
 #[test]
-fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
+fn a_deferred_value_is_never_durable_before_its_entries() {
     let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
     let path = place.file("log");
     Log::create(&path).unwrap();
@@ -146,7 +146,7 @@ fn a_value_put_for_later_is_never_durable_before_what_was_queued_ahead_of_it() {
 }
 
 #[test]
-fn a_value_put_for_later_is_not_written_when_what_was_queued_ahead_of_it_has_failed() {
+fn a_deferred_value_is_dropped_after_a_failed_commit() {
     let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
     let path = place.file("log");
     Log::create(&path).unwrap();
@@ -172,7 +172,7 @@ fn a_value_put_for_later_is_not_written_when_what_was_queued_ahead_of_it_has_fai
     let refused = lost.recv().unwrap().unwrap_err();
     assert!(matches!(refused, Error::DiskFull { .. }), "{refused}");
     let late = log.put("committed", b"1", Durable::Later).unwrap_err();
-    assert!(matches!(late, Error::DiskFull { .. }), "put after the failure it is refused: {late}");
+    assert!(matches!(late, Error::DiskFull { .. }), "a put after the failure is rejected: {late}");
     recorder.set_full(false);
     assert_eq!(log.get("committed").unwrap().unwrap(), b"0");
     drop(log);

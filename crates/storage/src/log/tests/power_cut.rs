@@ -1,4 +1,5 @@
-//! Power cuts around every write and sync of the log, also those of a start, on a disk that is full now and then.
+//! Simulates power cuts around every write and sync of the log, including replay, on a disk that is sometimes
+//! full.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +14,7 @@ use crate::{Durable, Error, Log, Tap, directory::held, testing::Dice};
 
 use super::{Files, files, fresh, open, place_with};
 
-/// What the log ought to hold.
+/// The expected contents of the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Model {
     entries: BTreeMap<u64, Vec<u8>>,
@@ -37,19 +38,19 @@ impl Model {
     }
 }
 
-/// A disk that notes what a power cut could leave of it.
+/// A simulated disk that records the states that a power cut could leave.
 #[derive(Debug)]
 struct Platter {
     dir: PathBuf,
     dice: Dice,
-    /// Each file as of its last sync; those that were removed, too.
+    /// The contents of each file at its last sync, including removed files.
     synced: Files,
     cuts: Vec<Files>,
     may_be_full: bool,
 }
 
 impl Platter {
-    /// Of what was not synced each sector is there, or not, or in part. What was removed may be back.
+    /// Records one crash state. Each unsynced sector is kept, lost or torn, and removed files may reappear.
     fn cut(&mut self) {
         let (mut left, dice) = (files(&self.dir), &mut self.dice);
         let mood = dice.below(4);
@@ -75,7 +76,7 @@ impl Platter {
     }
 }
 
-/// One file on it, by the name that it has in the end.
+/// One file on the simulated disk, identified by its final name.
 #[derive(Debug)]
 struct Watched(Arc<Mutex<Platter>>, String);
 
@@ -118,7 +119,7 @@ impl Tap for Watched {
     }
 }
 
-/// One random change of both.
+/// Applies one random change to both the log and the model.
 fn change(log: &Log, model: &mut Model, dice: &mut Dice) -> Result<(), Error> {
     let next = model.next();
     let first = model.entries.first_key_value().map_or(next, |(index, _)| *index);
@@ -145,7 +146,7 @@ fn change(log: &Log, model: &mut Model, dice: &mut Dice) -> Result<(), Error> {
     }
 }
 
-/// Starts on these files and makes some changes. Tries every cut on the way; one of the last is for the next life.
+/// Opens these files, makes some changes and checks every crash state. Returns a late one for the next round.
 fn life(start: Files, dice: &mut Dice, seed: u64) -> Files {
     let place = place_with(&start);
     let (dir, own) = (place.file("log"), Dice::new(dice.next()));
@@ -181,7 +182,7 @@ fn life(start: Files, dice: &mut Dice, seed: u64) -> Files {
 }
 
 #[test]
-fn after_a_power_cut_exactly_a_prefix_with_all_that_was_acknowledged_is_there() {
+fn a_power_cut_keeps_every_acknowledged_change() {
     let seeds = std::env::var("STINT_LOG_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     for seed in 1..=seeds {
         let (mut dice, (place, _)) = (Dice::new(seed), fresh());

@@ -1,8 +1,8 @@
-//! A period written anew, without the jobs that are gone, beside those who use it.
+//! Rewrites a period without its removed jobs, while it stays in use.
 //!
-//! sled reuses the room of what was deleted, but gives little of it back. So what is kept is copied
-//! into a database of the next generation. While that goes on it gets whatever the old one gets, so
-//! that it has all in the end, and then takes its place.
+//! sled reuses the space of deleted data, but returns little of it to the file system. The remaining output
+//! is therefore copied to a new generation of the database. All writes are mirrored to it during the copy, so
+//! it is complete when it replaces the old one.
 
 use std::{sync::Arc, thread};
 
@@ -14,13 +14,13 @@ use crate::{
 };
 
 impl Progress {
-    /// Does to the successor, if there is one, what was done here. If that fails, there is none any
-    /// more, and nothing else has happened: whoever makes it finds out.
+    /// Mirrors a write to the successor, if there is one. A failure only drops the successor, which the
+    /// rewrite then notices.
     pub(super) fn hand_on(&mut self, work: impl FnOnce(&Period) -> Result<(), Harm>) {
         if let Some(successor) = &self.successor
             && let Err(harm) = work(successor)
         {
-            tracing::warn!(period = successor.number, ?harm, "output is not written anew");
+            tracing::warn!(period = successor.number, ?harm, "aborting the rewrite of a period");
             self.successor = None;
         }
     }
@@ -31,7 +31,7 @@ impl Period {
         self.generation
     }
 
-    /// The jobs behind `after` that have anything here, in order.
+    /// Returns up to `limit` jobs after `after` that have output, in order.
     pub(in crate::output) fn jobs(
         &self,
         after: Option<[u8; 16]>,
@@ -56,13 +56,13 @@ impl Period {
         })
     }
 
-    /// From now on the successor gets all that this one gets.
+    /// Starts mirroring all writes to `successor`.
     pub(in crate::output) fn begin_anew(&self, successor: &Arc<Self>) -> Result<(), Harm> {
         self.writable()?.successor = Some(Arc::clone(successor));
         Ok(())
     }
 
-    /// Copies what a job has now, some pieces at a time. `false` if there is no successor any more.
+    /// Copies a job's current pieces to the successor in steps. Returns `false` if the successor was dropped.
     pub(in crate::output) fn copy(&self, job: &[u8; 16]) -> Result<bool, Harm> {
         let mut from = key(job, 0, 0).to_vec();
         loop {
@@ -70,7 +70,7 @@ impl Period {
             if progress.successor.is_none() {
                 return Ok(false);
             }
-            // Under the lock, so that what is deleted meanwhile is not brought back.
+            // Read under the lock, so that a concurrent deletion is not undone.
             let mut pieces = Vec::new();
             let mut bytes = 0;
             self.caught(|db| {
@@ -88,8 +88,7 @@ impl Period {
             from = [last.as_ref(), &[0]].concat();
             progress.hand_on(|successor| {
                 let mut progress = held(&successor.progress);
-                // What does not match its checksum is found by whoever reads it: it is no reason to
-                // lose the rest.
+                // Skip a corrupt piece instead of losing the rest. Readers will notice that it is missing.
                 for (key, value) in &pieces {
                     if let Some(piece) = parse(key, value) {
                         successor.put(&mut progress, key, piece)?;
@@ -97,14 +96,14 @@ impl Period {
                 }
                 Ok(())
             });
-            // Whoever appends gets a turn.
+            // Let waiting appends run.
             drop(progress);
             thread::yield_now();
         }
     }
 
-    /// Ends this one, if `put_in_force` has put the successor in its place; nothing is written in
-    /// between. It hears whether the successor is empty. `None` if there is no successor any more.
+    /// Syncs the successor and activates it with the callback, while writes are blocked. The callback's
+    /// argument is whether the successor is empty. Returns `None` if the successor was dropped.
     pub(in crate::output) fn replace<T>(
         &self,
         put_in_force: impl FnOnce(bool) -> Result<T, Error>,
@@ -119,13 +118,13 @@ impl Period {
         Ok(Some(done))
     }
 
-    /// Forgets a successor that was not finished.
+    /// Drops an unfinished successor.
     pub(in crate::output) fn stay(&self) {
         held(&self.progress).successor = None;
     }
 }
 
-/// The least key that is behind all of a job.
+/// Returns the smallest key after all keys of a job.
 fn behind(job: &[u8; 16]) -> Vec<u8> {
     [key(job, u64::MAX, u16::MAX).as_slice(), &[0]].concat()
 }

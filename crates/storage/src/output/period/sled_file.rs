@@ -1,4 +1,4 @@
-//! Opening sled, and what its errors and panics mean. No other file names it.
+//! Opens sled, and classifies its errors and panics. No other file names the sled crate.
 
 use std::{
     io,
@@ -18,16 +18,16 @@ use crate::{
     limits::{LOCK_TRIES, LOCK_WAIT_MS, PERIOD_CACHE_BYTES},
 };
 
-/// What a database may suffer.
+/// A failure of a period's database.
 #[derive(Debug)]
 pub(in crate::output) enum Harm {
-    /// It is damaged or came back with less than it had. It can be set aside and replaced.
+    /// The database is corrupt or has lost data. It can be quarantined and replaced.
     Damaged(String),
-    /// There is no room.
+    /// The disk is full.
     Full,
-    /// The disk refused to write or sync. Nothing can be trusted.
+    /// A write or sync failed, so nothing can be trusted.
     Broken(String),
-    /// It was written anew meanwhile, and the new database has taken its place.
+    /// The period was rewritten concurrently, and a new database has replaced this one.
     Replaced,
 }
 
@@ -41,8 +41,7 @@ impl From<sled::Error> for Harm {
     fn from(error: sled::Error) -> Self {
         match error {
             sled::Error::Io(error) if is_full(&error) => Self::Full,
-            // sled reports bytes that it does not understand as I/O errors of its own making;
-            // those of the operating system have a number.
+            // sled also reports undecodable bytes as I/O errors. Only real ones have an OS error code.
             sled::Error::Io(error)
                 if error.raw_os_error().is_some() && error.kind() != io::ErrorKind::NotFound =>
             {
@@ -57,8 +56,7 @@ impl From<sled::Error> for Harm {
     }
 }
 
-/// Opens a database. The threads of a former handle may hold its lock for a while after it was
-/// dropped.
+/// Opens a database. Retries the lock, which a dropped handle's threads may hold for a while.
 pub(super) fn open(dir: &Path) -> Result<Db, Harm> {
     let mut tries = 0;
     loop {
@@ -82,17 +80,17 @@ pub(super) fn open(dir: &Path) -> Result<Db, Harm> {
     }
 }
 
-/// Takes away one piece of a database, as a disk might.
+/// Removes one piece from a database, to simulate data loss.
 #[cfg(test)]
 pub(in crate::output) fn lose_piece(dir: &Path) {
     let db = open(dir).expect("a database");
     let (key, _) = db.iter().nth(9).expect("ten pieces").expect("a piece");
-    db.remove(key).expect("a database that takes changes");
+    db.remove(key).expect("a writable database");
 }
 
-/// The entries of these keys, looked up one after the other. sled looks for what its cache may forget
-/// at each 64th access to one of 256 parts of it only, and an iterator accesses a page once: what it
-/// reads of many pages stays in memory.
+/// Iterates over a key range with a separate lookup for each entry. sled only evicts on every 64th access to
+/// one of its 256 cache shards, and an iterator accesses each page once, so a plain scan of many pages would
+/// keep them all in memory.
 pub(super) fn one_by_one<K: AsRef<[u8]>>(
     db: &Db,
     first: K,
@@ -108,12 +106,13 @@ pub(super) fn one_by_one<K: AsRef<[u8]>>(
     })
 }
 
-/// Killed while it writes one, sled never opens again with it.
+/// Returns whether a file is a snapshot that sled was killed while writing. sled cannot open while one
+/// exists.
 pub(super) fn is_unfinished_snapshot(name: &str) -> bool {
     name.starts_with("snap.") && name.ends_with(".generating")
 }
 
-/// Runs `work`; sled panics on damage that it takes for impossible.
+/// Runs `work`, and converts a panic to corruption. sled panics on some kinds of corruption.
 pub(super) fn caught<T>(work: impl FnOnce() -> Result<T, Harm>) -> Result<T, Harm> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         Err(Harm::Damaged(format!("sled panicked: {}", panic_text(panic.as_ref()))))

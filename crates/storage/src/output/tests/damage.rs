@@ -1,4 +1,4 @@
-//! What a power cut, a kill or a bad disk leaves of sled.
+//! Tests of sled databases after a power cut, a kill or disk corruption.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -13,7 +13,7 @@ use super::{DAY, JOB, append, batch, fresh, open};
 
 const BATCHES: u64 = 200;
 
-/// A store with synced batches, closed.
+/// Returns a cleanly closed store with synced batches.
 fn closed() -> Scratch {
     let (place, output) = fresh();
     for first in (0..BATCHES * 10).step_by(10) {
@@ -25,17 +25,20 @@ fn closed() -> Scratch {
     place
 }
 
-/// How many batches are there; each of them as it was written.
+/// Counts the stored batches, and asserts that each is intact.
 fn count(output: &Output) -> usize {
     let there = |first: &u64| {
         let read = output.read(DAY, &JOB, *first, 1).unwrap();
-        assert!(read.is_empty() || read == [batch(*first, 10)], "batch {first} is not its own");
+        assert!(
+            read.is_empty() || read == [batch(*first, 10)],
+            "batch {first} has the wrong contents"
+        );
         !read.is_empty()
     };
     (0..BATCHES * 10).step_by(10).filter(there).count()
 }
 
-/// The store opens and works; the period is whole, or reported. Whether it was lost.
+/// Asserts that the store opens and works, and that any loss is reported. Returns whether there was a loss.
 fn opens_and_works(place: &Scratch, what: &str) -> bool {
     let output = open(place);
     let count = count(&output);
@@ -69,7 +72,7 @@ fn lost(place: &Scratch, what: &str) {
 }
 
 #[test]
-fn a_mark_of_a_later_version_is_refused_and_left_as_it_is() {
+fn a_newer_manifest_is_rejected_and_left_unchanged() {
     let place = closed();
     let path = place.file("periods").join(format!("{DAY}.synced"));
     let sealed = fs::read(&path).unwrap();
@@ -77,12 +80,12 @@ fn a_mark_of_a_later_version_is_refused_and_left_as_it_is() {
     let newer = seal(b"period", &body);
     fs::write(&path, &newer).unwrap();
     let error =
-        Output::open(place.dir.path(), Arc::clone(&place.lock)).err().expect("it is refused");
+        Output::open(place.dir.path(), Arc::clone(&place.lock)).err().expect("opening fails");
     assert!(matches!(error, Error::NewerFormat { .. }), "{error}");
     assert!(error.to_string().contains("run the version that wrote it"), "{error}");
     assert_eq!(fs::read(&path).unwrap(), newer);
     fs::write(&path, sealed).unwrap();
-    assert!(!opens_and_works(&place, "a mark of this version"));
+    assert!(!opens_and_works(&place, "a current manifest"));
 }
 
 fn db(place: &Scratch) -> std::path::PathBuf {
@@ -91,7 +94,7 @@ fn db(place: &Scratch) -> std::path::PathBuf {
 
 fn flip(path: &Path, dice: &mut Dice, count: usize) {
     let mut bytes = fs::read(path).unwrap();
-    // The tail of the file is empty; damage to that is none.
+    // The tail of the file is unused, so corruption there would have no effect.
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     for _ in 0..count {
         let at = dice.index(used);
@@ -110,7 +113,7 @@ fn flipped_bytes_are_never_read_as_lines() {
         flip(&db(&place), &mut dice, count);
         losses += usize::from(opens_and_works(&place, &format!("seed {seed}, {count} flips")));
     }
-    assert!(losses > 0, "the flips have hit nothing");
+    assert!(losses > 0, "no flip caused a loss");
 }
 
 #[test]
@@ -120,7 +123,7 @@ fn a_truncated_database_is_reported() {
         let file = fs::File::options().write(true).open(db(&place)).unwrap();
         file.set_len(file.metadata().unwrap().len() * part / 4).unwrap();
         drop(file);
-        // sled keeps what it finds in a start-up snapshot too, so it may not miss the end.
+        // sled also keeps data in its startup snapshot, so the truncation may lose nothing.
         opens_and_works(&place, &format!("{part} of 4 parts left"));
     }
     let place = closed();
@@ -129,7 +132,7 @@ fn a_truncated_database_is_reported() {
 }
 
 #[test]
-fn a_missing_or_emptied_directory_is_reported_and_not_taken_for_a_new_one() {
+fn a_missing_or_empty_directory_is_reported() {
     let place = closed();
     let dir = place.file("output").join(DAY.to_string());
     fs::remove_dir_all(&dir).unwrap();
@@ -169,10 +172,10 @@ fn an_older_copy_of_a_database_is_reported() {
     drop(output);
     fs::remove_dir_all(&dir).unwrap();
     copy_all(&copy, &dir);
-    lost(&place, "the database of yesterday");
+    lost(&place, "an older copy");
 }
 
-/// What a kill leaves of a store whose batches are synced: nothing says that it was closed.
+/// Returns a store with synced batches as a kill would leave it, without the closed flag.
 fn killed() -> Scratch {
     fn copy(from: &Path, to: &Path) {
         fs::create_dir_all(to).unwrap();
@@ -198,31 +201,31 @@ fn killed() -> Scratch {
 }
 
 #[test]
-fn a_batch_that_was_synced_and_is_missing_after_a_kill_is_reported() {
+fn a_synced_batch_missing_after_a_kill_is_reported() {
     assert!(!opens_and_works(&killed(), "a kill"), "nothing is missing");
     let place = killed();
     lose_piece(&place.file("output").join(DAY.to_string()));
-    lost(&place, "a batch less");
+    lost(&place, "a missing batch");
 }
 
 #[test]
-fn an_unreadable_mark_is_a_loss() {
+fn a_corrupt_manifest_is_reported_as_a_loss() {
     let place = closed();
     fs::write(place.file("periods").join(format!("{DAY}.synced")), b"").unwrap();
-    lost(&place, "an empty mark");
+    lost(&place, "an empty manifest");
 }
 
 #[test]
-fn a_start_up_snapshot_that_was_cut_short_is_removed() {
+fn an_unfinished_startup_snapshot_is_removed() {
     let place = closed();
     let left = db(&place).with_file_name("snap.0000000000000042.generating");
     fs::write(&left, b"half").unwrap();
-    assert!(!opens_and_works(&place, "snap.generating"), "nothing was lost by it");
+    assert!(!opens_and_works(&place, "snap.generating"), "no output was lost");
     assert!(!left.exists());
 }
 
 #[test]
-fn a_period_whose_creation_was_interrupted_is_none() {
+fn an_interrupted_period_creation_is_discarded() {
     let (place, output) = fresh();
     drop(output);
     let dir = place.file("output").join(DAY.to_string());

@@ -1,4 +1,4 @@
-//! Lines of jobs that are gone go, with their bytes, and nothing else does.
+//! Tests that a sweep removes exactly the output of removed jobs, and frees its space.
 
 use std::{
     collections::BTreeSet,
@@ -24,7 +24,7 @@ fn fill(output: &Output, jobs: std::ops::Range<u64>) {
     }
 }
 
-/// Whether these jobs have their lines, and no others of the first thousand.
+/// Returns whether, of the first 1,000 jobs, exactly those in `kept` have output.
 fn has_exactly(output: &Output, kept: &BTreeSet<u64>) -> bool {
     (0..1_000).all(|number| {
         let read = output.read(DAY, &job(number), 0, 1_000).unwrap();
@@ -41,12 +41,12 @@ fn sweep(output: &Output, unswept: u64, may_end: bool, kept: &BTreeSet<u64>) -> 
         .unwrap()
 }
 
-/// Names of directories under the output's.
+/// Lists the database directories.
 fn dirs(place: &Scratch) -> Vec<String> {
     crate::directory::names(&place.dir.path().join("output")).unwrap()
 }
 
-/// Whether any file of the output has these bytes.
+/// Returns whether any output file contains these bytes.
 fn is_on_disk(place: &Scratch, bytes: &[u8]) -> bool {
     dirs(place).iter().any(|dir| {
         let dir = place.dir.path().join("output").join(dir);
@@ -59,7 +59,7 @@ fn is_on_disk(place: &Scratch, bytes: &[u8]) -> bool {
 }
 
 #[test]
-fn a_period_is_written_anew_when_many_of_its_jobs_are_gone() {
+fn a_period_with_many_removed_jobs_is_rewritten() {
     let (place, mut output) = fresh();
     fill(&output, 0..1_000);
     output.sync().unwrap();
@@ -68,9 +68,9 @@ fn a_period_is_written_anew_when_many_of_its_jobs_are_gone() {
     assert_eq!(sweep(&output, 900, true, &kept), Swept::Anew(100));
     for _ in 0..2 {
         assert!(has_exactly(&output, &kept));
-        assert_eq!(dirs(&place), ["20000.1"], "the former database is gone");
+        assert_eq!(dirs(&place), ["20000.1"], "the old generation is removed");
         assert_eq!(output.losses(), []);
-        assert!(!is_on_disk(&place, &text(501)), "bytes of a job that is gone are on the disk");
+        assert!(!is_on_disk(&place, &text(501)), "a removed job is still on disk");
         assert!(is_on_disk(&place, &text(500)));
         drop(output);
         output = open(&place);
@@ -79,11 +79,11 @@ fn a_period_is_written_anew_when_many_of_its_jobs_are_gone() {
     assert_eq!(sweep(&output, 1_000, true, &BTreeSet::from([7])), Swept::Gone);
     assert_eq!((dirs(&place), output.periods().unwrap()), (vec![], vec![]));
     fill(&output, 3..4);
-    assert!(has_exactly(&output, &BTreeSet::from([3])), "a period can begin again");
+    assert!(has_exactly(&output, &BTreeSet::from([3])), "a period can be recreated");
 }
 
 #[test]
-fn few_jobs_are_deleted_one_by_one_and_counted_until_they_are_many() {
+fn a_few_removed_jobs_are_deleted_in_place() {
     let (place, output) = fresh();
     fill(&output, 0..100);
     let mut kept: BTreeSet<_> = (0..100).collect();
@@ -99,7 +99,7 @@ fn few_jobs_are_deleted_one_by_one_and_counted_until_they_are_many() {
 }
 
 #[test]
-fn a_period_that_may_get_new_jobs_is_empty_and_stays() {
+fn an_empty_current_period_is_kept() {
     let (_place, output) = fresh();
     fill(&output, 0..100);
     assert_eq!(sweep(&output, 100, false, &BTreeSet::new()), Swept::Anew(0));
@@ -111,7 +111,7 @@ fn a_period_that_may_get_new_jobs_is_empty_and_stays() {
 }
 
 #[test]
-fn an_error_of_whoever_knows_changes_nothing() {
+fn a_callback_error_leaves_the_period_unchanged() {
     let (place, output) = fresh();
     fill(&output, 0..10);
     let seen = Gone { period: DAY, unswept: 10, swept: 0 };
@@ -129,12 +129,12 @@ fn an_error_of_whoever_knows_changes_nothing() {
 }
 
 #[test]
-fn whoever_appends_and_deletes_meanwhile_loses_nothing() {
+fn writes_during_a_rewrite_are_kept() {
     for seed in 1..=3 {
         let (place, mut output) = fresh();
         fill(&output, 500..1_000);
         let is_over = AtomicBool::new(false);
-        // Jobs from 500 on are gone; the others come and go meanwhile.
+        // Jobs from 500 on are removed. The others are appended and deleted concurrently.
         let keeps = |jobs: &[[u8; 16]]| -> Result<Option<Vec<bool>>, Error> {
             Ok(Some(jobs.iter().map(|one| *one < job(500)).collect()))
         };
@@ -179,7 +179,7 @@ fn whoever_appends_and_deletes_meanwhile_loses_nothing() {
 }
 
 #[test]
-fn what_a_crash_leaves_between_the_steps_is_put_right() {
+fn a_crash_during_a_rewrite_is_cleaned_up() {
     let (place, output) = fresh();
     fill(&output, 0..100);
     let kept: BTreeSet<_> = (0..10).collect();
@@ -193,7 +193,7 @@ fn what_a_crash_leaves_between_the_steps_is_put_right() {
             }
         }
     };
-    // Before its mark is in force, a successor is nothing.
+    // A crash before the manifest is renamed discards the successor.
     copied("20000", "20000.1");
     fs::copy(marks.join("20000.synced"), marks.join("20000.next")).unwrap();
     let output = open(&place);
@@ -202,7 +202,7 @@ fn what_a_crash_leaves_between_the_steps_is_put_right() {
     assert!(!marks.join("20000.next").exists());
     assert_eq!(sweep(&output, 90, true, &kept), Swept::Anew(10));
     drop(output);
-    // After that, the former one is.
+    // A crash after the rename discards the old generation.
     copied("20000.1", "20000");
     let output = open(&place);
     assert!(has_exactly(&output, &kept));

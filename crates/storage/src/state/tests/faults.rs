@@ -1,4 +1,4 @@
-//! The state on a disk that is full, broken or damaged.
+//! Tests of the state file on a full, failing or corrupt disk.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ fn on_recorder() -> (Scratch, Arc<Recorder<()>>, StateStore) {
 }
 
 #[test]
-fn a_full_disk_refuses_a_checkpoint_and_takes_it_when_there_is_room() {
+fn checkpoints_resume_after_a_full_disk() {
     let (place, recorder, state) = on_recorder();
     let record = any_record(&mut Dice::new(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
@@ -41,7 +41,7 @@ fn a_full_disk_refuses_a_checkpoint_and_takes_it_when_there_is_room() {
 }
 
 #[test]
-fn a_full_disk_that_takes_visible_records_with_it_ends_the_store() {
+fn losing_visible_records_to_a_full_disk_is_permanent() {
     let (place, recorder, state) = on_recorder();
     state.write_checkpoint(1, b"", std::iter::empty()).unwrap();
     let record = any_record(&mut Dice::new(1));
@@ -49,13 +49,13 @@ fn a_full_disk_that_takes_visible_records_with_it_ends_the_store() {
     recorder.set_full(true);
     assert!(state.make_durable().unwrap_err().is_final());
     recorder.set_full(false);
-    assert!(state.get(&record.id).unwrap_err().is_final(), "it must not vanish silently");
+    assert!(state.get(&record.id).unwrap_err().is_final(), "a lost record is an error");
     drop(state);
     assert_eq!(open(&place).checkpoint().unwrap().unwrap().index, 1);
 }
 
 #[test]
-fn a_failed_sync_ends_the_store_for_good() {
+fn a_failed_sync_is_permanent() {
     let (_place, recorder, state) = on_recorder();
     recorder.set_sync_fails(true);
     assert!(state.make_durable().unwrap_err().is_final());
@@ -67,7 +67,7 @@ fn a_failed_sync_ends_the_store_for_good() {
 }
 
 #[test]
-fn records_cost_no_sync_until_many_of_them_wait_for_one() {
+fn records_are_synced_only_above_the_unsynced_limit() {
     let (_place, recorder, state) = on_recorder();
     let mut record = any_record(&mut Dice::new(1));
     record.body = vec![1; 4096];
@@ -77,7 +77,7 @@ fn records_cost_no_sync_until_many_of_them_wait_for_one() {
             state.put_records(std::slice::from_ref(record)).unwrap();
         }
     };
-    // The first rounds grow the file, which the engine syncs.
+    // The first rounds grow the file, which makes redb sync.
     for _ in 0..3 {
         put_all(&mut record);
         state.make_durable().unwrap();
@@ -88,11 +88,11 @@ fn records_cost_no_sync_until_many_of_them_wait_for_one() {
     for _ in 0..UNSYNCED_BYTES_MAX / record.body.len() {
         state.put_records(std::slice::from_ref(&record)).unwrap();
     }
-    assert!(recorder.syncs() > syncs, "what is not durable has a bound");
+    assert!(recorder.syncs() > syncs, "unsynced data is bounded");
 }
 
 #[test]
-fn damaged_records_and_chunks_are_errors_and_never_other_bytes() {
+fn corrupt_records_and_chunks_are_errors() {
     let (place, state) = fresh();
     let record = any_record(&mut Dice::new(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();

@@ -1,4 +1,4 @@
-//! Power cuts between any two writes of the state's file, with unsynced writes lost or torn.
+//! Simulates power cuts between any two writes to the state file, with unsynced writes lost or torn.
 
 use std::{fs, sync::Arc};
 
@@ -10,16 +10,16 @@ use crate::{
 
 use super::{Checkpoint, IDS, Model, any_record, id, kind, opened, read};
 
-/// Noted around each change.
+/// A marker recorded before or after each change.
 #[derive(Debug, Clone, Copy)]
 enum Note {
-    /// The change of this number is about to be made.
+    /// This change is about to start.
     Asked(usize),
-    /// All up to and including it is durable.
+    /// All changes up to and including this one are durable.
     Durable(usize),
 }
 
-/// What the state ought to hold.
+/// The expected history and checkpoint.
 type Expected = (Model, Option<Checkpoint>);
 
 fn played(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected>) {
@@ -65,7 +65,7 @@ fn played(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected
 }
 
 #[test]
-fn after_a_power_cut_the_state_is_whole_and_has_all_that_was_made_durable() {
+fn a_power_cut_keeps_every_durable_change() {
     const SEEDS: u64 = 4;
     const CUTS: usize = 50;
     for seed in 1..=SEEDS {
@@ -85,7 +85,7 @@ fn after_a_power_cut_the_state_is_whole_and_has_all_that_was_made_durable() {
             fs::write(place.file("state.redb"), image).unwrap();
             let state = opened(&place);
             let counted = state.database().read(history::counted).unwrap();
-            assert!(counted.is_some(), "seed {seed}, cut at {at}: counts are as old as records");
+            assert!(counted.is_some(), "seed {seed}, cut at {at}: the counts are stale");
             state.count_by(kind).unwrap();
             let found = read(&state);
             let fits = expected[durable..=asked]
@@ -93,7 +93,7 @@ fn after_a_power_cut_the_state_is_whole_and_has_all_that_was_made_durable() {
                 .any(|(model, checkpoint)| *checkpoint == found && model.is_in(&state));
             assert!(
                 fits,
-                "seed {seed}, cut at {at}: changes {durable} to {asked} ought to be there, found \
+                "seed {seed}, cut at {at}: changes {durable} to {asked} expected, found \
                  checkpoint {:?} and {} records",
                 found.map(|(index, ..)| index),
                 state.count().unwrap()

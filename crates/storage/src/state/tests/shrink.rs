@@ -1,4 +1,4 @@
-//! The room of removed records: it comes back, and nothing else is lost.
+//! Tests that the space of removed records is reclaimed without losing data.
 
 use std::{sync::Arc, thread};
 
@@ -39,7 +39,7 @@ fn bytes_of(place: &Scratch) -> u64 {
 }
 
 #[test]
-fn the_room_of_removed_records_comes_back() {
+fn a_rewrite_reclaims_the_space_of_removed_records() {
     let (place, state) = fresh();
     fill(&state, 0..20_000);
     state.write_checkpoint(9, b"nine", [vec![1; 3_000], vec![2; 3_000]].into_iter()).unwrap();
@@ -47,7 +47,7 @@ fn the_room_of_removed_records_comes_back() {
     remove(&state, 0..19_900);
     assert_eq!(state.slack().unwrap(), (100, 19_900));
     state.make_durable().unwrap();
-    assert!(bytes_of(&place) > before / 2, "nothing else gives it back");
+    assert!(bytes_of(&place) > before / 2, "removal alone frees no space");
     assert!(state.shrink(|| true).unwrap());
     let after = bytes_of(&place);
     assert!(after < before / 20, "{after} bytes of {before}");
@@ -76,7 +76,7 @@ fn the_room_of_removed_records_comes_back() {
 }
 
 #[test]
-fn new_records_take_the_room_of_removed_ones() {
+fn new_records_reuse_the_space_of_removed_ones() {
     let (_place, state) = fresh();
     fill(&state, 0..100);
     remove(&state, 0..60);
@@ -89,7 +89,7 @@ fn new_records_take_the_room_of_removed_ones() {
 }
 
 #[test]
-fn whoever_writes_meanwhile_loses_nothing() {
+fn writes_during_a_rewrite_are_kept() {
     for seed in 1..=4 {
         let (place, state) = fresh();
         fill(&state, 1_000..6_000);
@@ -120,12 +120,12 @@ fn whoever_writes_meanwhile_loses_nothing() {
 }
 
 #[test]
-fn it_is_known_of_which_periods_jobs_are_gone() {
+fn removed_jobs_are_counted_by_period() {
     let (_place, state) = fresh();
     fill(&state, 0..10);
     assert_eq!(state.gone().unwrap(), []);
     remove(&state, 0..4);
-    // Of a tombstone the output is gone, and once is enough.
+    // A job's output counts as removed when it becomes a tombstone, and not again after that.
     let tombstone = Record { listed: false, output: None, ..numbered(4) };
     state.put_records(&[tombstone]).unwrap();
     remove(&state, 0..5);
@@ -133,7 +133,7 @@ fn it_is_known_of_which_periods_jobs_are_gone() {
     assert_eq!(state.gone().unwrap(), [gone(20_000, 3, 0), gone(20_001, 2, 0)]);
     assert!(state.shrink(|| true).unwrap());
     assert_eq!(state.gone().unwrap(), [gone(20_000, 3, 0), gone(20_001, 2, 0)]);
-    // More goes while it is swept.
+    // Another job is removed during the sweep.
     remove(&state, 6..7);
     state.swept(gone(20_000, 3, 0), false).unwrap();
     state.swept(gone(20_001, 2, 0), true).unwrap();
@@ -144,7 +144,7 @@ fn it_is_known_of_which_periods_jobs_are_gone() {
 }
 
 #[test]
-fn a_file_without_an_order_of_ends_gets_one() {
+fn missing_end_time_indexes_are_rebuilt() {
     let (place, state) = fresh();
     let mut dice = Dice::new(3);
     let mut model = Model::default();
@@ -168,7 +168,7 @@ fn a_file_without_an_order_of_ends_gets_one() {
 }
 
 #[test]
-fn a_snapshot_that_is_installed_meanwhile_stands() {
+fn a_snapshot_installed_during_a_rewrite_is_kept() {
     let (_place, state) = fresh();
     fill(&state, 0..5_000);
     state.write_checkpoint(1, b"", [vec![1]].into_iter()).unwrap();
