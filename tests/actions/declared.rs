@@ -73,9 +73,17 @@ fn a_submission_that_breaks_a_rule_is_told_which_at_once() {
         (json!({"image": "a\nb"}), "parameters.image", "does not match [a-z]"),
         (json!({"image": long}), "parameters.image", "has 21 bytes, more than 20"),
         (json!({"image": "a", "depth": "10"}), "parameters.depth", "is 10, more than 9"),
-        (json!({"image": "a", "depth": "x"}), "parameters.depth", "is no whole number"),
-        (json!({"image": "a", "mode": "slow"}), "parameters.mode", "is none of quick, thorough"),
-        (json!({"image": "a", "PATH": "/evil"}), "parameters.PATH", "is none that this action has"),
+        (json!({"image": "a", "depth": "x"}), "parameters.depth", "is not an integer"),
+        (
+            json!({"image": "a", "mode": "slow"}),
+            "parameters.mode",
+            "must be one of quick, thorough",
+        ),
+        (
+            json!({"image": "a", "PATH": "/evil"}),
+            "parameters.PATH",
+            "is not declared by this action",
+        ),
     ] {
         let body = json!({"action": "scan", "parameters": parameters}).to_string();
         let answer = cluster.post(0, "/api/v0/jobs", &body).expect("an answer");

@@ -142,7 +142,7 @@ fn what_no_process_can_be_told_is_refused_at_once() {
     let cluster = cluster();
     for (parameters, named) in [
         (json!({"script": "", "d": "x".repeat(140_000)}), "parameters.d: it has 140000 bytes"),
-        (json!({"script": "a\0b"}), "parameters.script: it has a NUL in it"),
+        (json!({"script": "a\0b"}), "parameters.script: it contains a NUL byte"),
         (json!({"script": "", "a-b": "", "a_b": ""}), "would both be the variable"),
     ] {
         let job = json!({"action": "sh", "parameters": parameters}).to_string();

@@ -86,7 +86,12 @@ impl Bench {
         let finished = |event: &Event| {
             let Event::Claimed(job) = event else { return None };
             let exit = Exit { cause: ExitCause::Own, code: 0, signal: None };
-            Some(Finished { job: job.id, lease: job.lease().expect("it runs"), exit, result: None })
+            Some(Finished {
+                job: job.id,
+                lease: job.lease().expect("the job is running"),
+                exit,
+                result: None,
+            })
         };
         self.apply(command).events.iter().filter_map(finished).collect()
     }

@@ -195,7 +195,11 @@ mod tests {
 
     #[test]
     fn what_is_no_schedule_is_refused_in_words() {
-        assert!(of("61 * * * *", Dialect::Cron, None).unwrap_err().contains("outside of 0 to 59"));
+        assert!(
+            of("61 * * * *", Dialect::Cron, None)
+                .unwrap_err()
+                .contains("outside the range 0 to 59")
+        );
         assert!(of("* * * *", Dialect::Cron, None).is_err());
         assert!(of("* * * * *", Dialect::Cron, Some("Europe/Nowhere")).is_err());
     }

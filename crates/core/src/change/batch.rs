@@ -11,7 +11,7 @@ use crate::record::{
 use crate::state::{Shape, State};
 
 pub(crate) fn submit_all(state: &mut State, events: &mut Events, all: Vec<NewJob>) -> Answer {
-    at_most("batch of jobs", count(all.len()), count(limits::BATCH_MAX))?;
+    at_most("number of jobs in the batch", count(all.len()), count(limits::BATCH_MAX))?;
     let refused = |(index, refusal)| Refusal::InBatch { index, refusal: Box::new(refusal) };
     admit_all(state, events, all, None).map(Reply::SubmittedAll).map_err(refused)
 }

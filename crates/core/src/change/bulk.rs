@@ -7,7 +7,7 @@ use crate::state::State;
 
 /// Applies the single-job command to each job in order.
 pub(crate) fn apply(state: &mut State, events: &mut Events, bulk: Bulk) -> Answer {
-    at_most("jobs at once", count(bulk.len()), count(limits::BULK_MAX))?;
+    at_most("number of jobs at once", count(bulk.len()), count(limits::BULK_MAX))?;
     let answers: Vec<Result<JobId, Refusal>> = match bulk {
         Bulk::Cancel(jobs) => {
             jobs.into_iter().map(|job| cancel::cancel(state, events, job).map(|_| job)).collect()

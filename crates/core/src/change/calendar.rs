@@ -14,7 +14,7 @@ pub(crate) fn put(state: &mut State, events: &mut Events, new: Calendar) -> Resu
     calendar_within_limits(&new)?;
     let name = new.name.clone();
     state.calendars.insert(name.clone(), Arc::new(new));
-    at_most("list of calendars", count(state.calendars.len()), count(limits::CALENDARS_MAX))?;
+    at_most("number of calendars", count(state.calendars.len()), count(limits::CALENDARS_MAX))?;
     events.push(Event::CalendarChanged(name));
     Ok(())
 }
@@ -34,7 +34,7 @@ pub(crate) fn remove(state: &mut State, events: &mut Events, name: &str) -> Resu
 /// Refuses a cron that refers to an unknown calendar.
 pub(crate) fn are_known(state: &State, new: &NewCron) -> Result<(), Refusal> {
     let named = count(new.policy.calendars().count());
-    at_most("list of calendars of a cron", named, count(limits::CRON_CALENDARS_MAX))?;
+    at_most("number of calendars in a cron", named, count(limits::CRON_CALENDARS_MAX))?;
     match new.policy.calendars().find(|name| !state.calendars.contains_key(*name)) {
         None => Ok(()),
         Some(name) => {

@@ -8,7 +8,7 @@ use crate::state::State;
 pub(crate) fn compact(state: &State, events: &mut Events, compaction: Compaction) -> Answer {
     let Compaction { worker, epoch, job, lease, by, mut jobs } = compaction;
     let limit = limits::COMPACTED_PER_ENTRY_MAX;
-    at_most("jobs that are compacted at once", count(jobs.len()), count(limit))?;
+    at_most("number of jobs to compact", count(jobs.len()), count(limit))?;
     state.job_under_lease(worker, epoch, job, lease)?;
     if state.settings.retention() != Some(by) {
         return Err(Refusal::OtherRetention);

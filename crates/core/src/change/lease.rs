@@ -125,7 +125,7 @@ fn within_limits(state: &State, new: &Registration, is_new: bool) -> Result<(), 
         return Err(Refusal::TooManyWorkers { limit });
     }
     offers_within_limits(&new.actions, &new.capacity)?;
-    at_most("lease, in milliseconds,", new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
+    at_most("lease in milliseconds", new.ttl.as_ms(), limits::TTL_MAX.as_ms())?;
     if new.ttl < limits::TTL_MIN {
         let (got, limit) = (new.ttl.as_ms(), limits::TTL_MIN.as_ms());
         return Err(Refusal::LeaseTooShort { got, limit });
@@ -160,7 +160,7 @@ pub(crate) fn heartbeat(state: &mut State, id: WorkerId, epoch: Epoch) -> Answer
 
 /// Renews the leases of several workers.
 pub(crate) fn renew(state: &mut State, workers: Vec<(WorkerId, Epoch)>) -> Answer {
-    at_most("list of renewals", count(workers.len()), count(limits::WORKERS_MAX))?;
+    at_most("number of renewals", count(workers.len()), count(limits::WORKERS_MAX))?;
     let answers = workers.into_iter().map(|(id, epoch)| heartbeat(state, id, epoch).map(drop));
     Ok(Reply::Renewed(answers.collect()))
 }
@@ -213,7 +213,7 @@ pub(crate) fn drain(
 ) -> Answer {
     let former = state.workers.get(&id).ok_or(Refusal::NoSuchWorker(id))?.draining;
     if let Some(limit) = limit {
-        at_most("time to drain, in milliseconds,", limit.as_ms(), limits::DRAIN_LIMIT_MAX.as_ms())?;
+        at_most("drain timeout in milliseconds", limit.as_ms(), limits::DRAIN_LIMIT_MAX.as_ms())?;
     }
     let since = former.map_or(state.now, |draining| draining.since);
     let stops_at = limit.map(|limit| state.now.plus(limit));

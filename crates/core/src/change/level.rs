@@ -59,11 +59,7 @@ mod tests {
         let too_old =
             MembersRefusal::TooOld { replica, knows: Level::new(1), level: Level::new(2) };
         assert_eq!(apply(&mut state, 3, join(1)), Err(too_old.into()));
-        assert_eq!(
-            apply(&mut state, 4, join(2)),
-            Ok(Reply::Ok),
-            "the invitation is as good as before"
-        );
+        assert_eq!(apply(&mut state, 4, join(2)), Ok(Reply::Ok), "the invitation is still unused");
 
         let mut state = invited();
         assert_eq!(apply(&mut state, 2, join(1)), Ok(Reply::Ok));

@@ -13,8 +13,8 @@ pub(crate) fn pause(
     action: String,
     (by, reason): (String, String),
 ) -> Answer {
-    at_most("name of the user", count(by.len()), count(limits::NAME_BYTES_MAX))?;
-    at_most("reason", count(reason.len()), count(limits::PAUSE_REASON_BYTES_MAX))?;
+    at_most("length of the user name", count(by.len()), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of the reason", count(reason.len()), count(limits::PAUSE_REASON_BYTES_MAX))?;
     if let Some(pause) = state.paused.get_mut(&action) {
         (pause.by, pause.reason) = (by, reason);
         return Ok(Reply::Ok);

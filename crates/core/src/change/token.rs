@@ -30,12 +30,12 @@ pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> A
     if !state.is_closed {
         return Err(Refusal::ClusterIsOpen);
     }
-    at_most("name of the user", count(new.user.len()), count(limits::NAME_BYTES_MAX))?;
+    at_most("length of the user name", count(new.user.len()), count(limits::NAME_BYTES_MAX))?;
     if !is_user(&new.user) {
         return Err(Refusal::BadUser(shown(&new.user)));
     }
     let bytes = count(new.description.len());
-    at_most("description", bytes, count(limits::DESCRIPTION_BYTES_MAX))?;
+    at_most("length of the description", bytes, count(limits::DESCRIPTION_BYTES_MAX))?;
     if let Some(expires_at) = new.expires_at
         && expires_at <= state.now
     {

@@ -74,6 +74,6 @@ mod tests {
         assert_eq!(kept(&[&[1, 2], &[2, 7]], None), [0, 3, 4, 5, 6, 8, 9]);
         assert_eq!(kept(&[], Some(&[&[1, 2], &[5]])), [1, 2, 5]);
         assert_eq!(kept(&[&[2, 3]], Some(&[&[1, 2, 3, 8]])), [1, 8]);
-        assert_eq!(kept(&[], Some(&[&[]])), [0; 0], "there is no day to keep to");
+        assert_eq!(kept(&[], Some(&[&[]])), [0; 0], "there are no days");
     }
 }

@@ -39,7 +39,7 @@ impl Declaration {
         }
         if self.minimum.is_some() || self.maximum.is_some() {
             let Ok(number) = value.parse::<i64>() else {
-                return Err("is no whole number".to_owned());
+                return Err("is not an integer".to_owned());
             };
             if let Some(minimum) = self.minimum.filter(|minimum| number < *minimum) {
                 return Err(format!("is {number}, less than {minimum}"));
@@ -49,7 +49,7 @@ impl Declaration {
             }
         }
         if !self.values.is_empty() && !self.values.iter().any(|one| one == value) {
-            return Err(format!("is none of {}", self.values.join(", ")));
+            return Err(format!("must be one of {}", self.values.join(", ")));
         }
         Ok(())
     }
@@ -100,7 +100,7 @@ impl Declarations {
         let unknown = |name: &&str| self.is_closed && !self.parameters.contains_key(*name);
         match parameters.keys().find(unknown) {
             Some(name) => {
-                let problem = "is none that this action has".to_owned();
+                let problem = "is not declared by this action".to_owned();
                 Err(Mismatch { parameter: name.to_owned(), problem })
             }
             None => Ok(()),
@@ -136,11 +136,11 @@ mod tests {
             (&number, "-1", None),
             (&number, "11", Some("is 11, more than 10")),
             (&number, "-2", Some("is -2, less than -1")),
-            (&number, "1.5", Some("is no whole number")),
-            (&number, "", Some("is no whole number")),
-            (&number, "9223372036854775808", Some("is no whole number")),
+            (&number, "1.5", Some("is not an integer")),
+            (&number, "", Some("is not an integer")),
+            (&number, "9223372036854775808", Some("is not an integer")),
             (&one_of, "b", None),
-            (&one_of, "c", Some("is none of a, b")),
+            (&one_of, "c", Some("must be one of a, b")),
             (&Declaration::default(), "anything", None),
         ] {
             let found = declared.check(value).err();
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(declared.check(&given(&["image", "other"])), Ok(()));
         assert_eq!(declared.check(&given(&["other"])), mismatch("image", "is missing"));
         declared.is_closed = true;
-        let unknown = mismatch("other", "is none that this action has");
+        let unknown = mismatch("other", "is not declared by this action");
         assert_eq!(declared.check(&given(&["image", "other"])), unknown);
     }
 }

@@ -28,11 +28,11 @@ pub fn can_be_told(parameters: &Parameters) -> Result<(), Mismatch> {
         // Allow for the `=` and the terminating NUL.
         let most = VARIABLE_BYTES_MAX.saturating_sub(variable.len() + 2);
         let problem = if value.contains('\0') {
-            "has a NUL in it, which no process can be told".to_owned()
+            "contains a NUL byte, which cannot be passed to a process".to_owned()
         } else if value.len() > most {
             format!(
-                "has {} bytes, and a process can be told {most}: put it into a file, or somewhere else \
-                 from where the process fetches it",
+                "has {} bytes, but at most {most} can be passed to a process: store it in a file or \
+                 another place that the process can read",
                 value.len()
             )
         } else if let Some(other) = variables.insert(variable.clone(), name) {

@@ -14,18 +14,18 @@ pub type Labels = BTreeMap<String, String>;
 /// Returns a message with the invalid label and the rule that it breaks.
 pub fn check_labels(labels: &Labels) -> Result<(), String> {
     if labels.len() > LABELS_MAX {
-        return Err(format!("{} labels are more than the limit of {LABELS_MAX}", labels.len()));
+        return Err(format!("{} labels exceed the limit of {LABELS_MAX}", labels.len()));
     }
     for (name, value) in labels {
         if !(1..=LABEL_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_of_word) {
             return Err(format!(
-                "label {:?}: a name has 1 to {LABEL_BYTES_MAX} letters, digits, `.`, `_`, `-` or `/`",
+                "label {:?}: a name must have 1 to {LABEL_BYTES_MAX} letters, digits, `.`, `_`, `-` or `/`",
                 shown(name)
             ));
         }
         if value.len() > LABEL_BYTES_MAX || value.chars().any(char::is_control) {
             return Err(format!(
-                "label {name:?}: a value has at most {LABEL_BYTES_MAX} bytes and no control characters"
+                "label {name:?}: a value must have at most {LABEL_BYTES_MAX} bytes and no control characters"
             ));
         }
     }

@@ -91,10 +91,11 @@ pub enum MachinesRefusal {
     )]
     BadInvitation,
     /// The same secret was sent twice with different settings.
-    #[error("there is another invitation with this secret; draw another one")]
+    #[error("another invitation already has this secret; generate a new one")]
     OtherInvitation,
     #[error(
-        "{} invitations for workers are neither used up nor expired; wait for some, and invite many workers with one (--uses)",
+        "{} worker invitations are still valid; wait for some to expire, and use --uses to invite \
+         several workers at once",
         limits::MACHINE_INVITATIONS_MAX
     )]
     TooManyInvitations,
@@ -103,7 +104,9 @@ pub enum MachinesRefusal {
     #[error("worker {0} was revoked; to join again it needs a new identity and an invitation")]
     Revoked(WorkerId),
     /// The worker was absent for longer than the settings allow.
-    #[error("worker {0} was gone for so long that it was forgotten; join again with an invitation")]
+    #[error(
+        "worker {0} was offline for so long that the cluster forgot it; join again with an invitation"
+    )]
     Forgotten(WorkerId),
     /// The worker of a replica cannot be revoked.
     #[error("worker {0} belongs to a replica; drain it, or remove it with: stint cluster remove")]

@@ -70,24 +70,24 @@ pub enum MembersRefusal {
     #[error("this cluster has no such invitation; make a new one with: stint cluster invite")]
     NoSuchInvitation,
     #[error(
-        "the invitation has expired, at {} ms; make a new one with: stint cluster invite",
+        "the invitation has expired (at {} ms); make a new one with: stint cluster invite",
         .0.as_ms()
     )]
     InvitationExpired(Timestamp),
     /// Another replica or disk has already used the invitation.
     #[error(
-        "the invitation has been used, by replica {0}; make a new one with: stint cluster invite"
+        "the invitation has been used by replica {0}; make a new one with: stint cluster invite"
     )]
     InvitationTaken(WorkerId),
     /// The expiry is in the past or too far in the future.
     #[error(
-        "an invitation is good for at least 1 ms and for at most {} h", limits::INVITATION_MAX.as_ms() / 3_600_000
+        "an invitation must be valid for between 1 ms and {} h", limits::INVITATION_MAX.as_ms() / 3_600_000
     )]
     InvitationTime,
     /// The same secret was sent twice with different expiry times.
-    #[error("there is another invitation with this secret; draw another one")]
+    #[error("another invitation already has this secret; generate a new one")]
     OtherInvitation,
-    #[error("{limit} invitations are neither used nor expired; wait for some")]
+    #[error("{limit} invitations are still valid; wait until some are used or expire")]
     TooManyInvitations {
         /// [`limits::INVITATIONS_MAX`].
         limit: usize,
@@ -99,8 +99,8 @@ pub enum MembersRefusal {
     ReplicaRemoved(WorkerId),
     /// The new replica's version does not support the cluster's feature level.
     #[error(
-        "the cluster has feature level {level}, and replica {replica} knows levels up to {knows}: have it \
-         run a later version, and join again with the same invitation"
+        "the cluster has feature level {level}, and replica {replica} knows levels up to {knows}: \
+         upgrade it and join again with the same invitation"
     )]
     TooOld {
         replica: WorkerId,
@@ -111,8 +111,8 @@ pub enum MembersRefusal {
     },
     /// The feature level cannot be raised while a replica that does not support it is joining.
     #[error(
-        "replica {replica}, which knows feature levels up to {knows}, has just been taken in: the level \
-         rises when it runs a later version"
+        "replica {replica} has just joined and only supports feature levels up to {knows}; upgrade it to \
+         raise the level"
     )]
     JoinsMeanwhile {
         replica: WorkerId,

@@ -83,7 +83,8 @@ pub enum Refusal {
     NoSuchWorker(WorkerId),
     /// The action is not built in, declared or offered by a worker.
     #[error(
-        "action \"{0}\": no worker of this cluster offers it; check its name, or add it to the configuration of a replica"
+        "action \"{0}\": no worker of this cluster offers it; check the name, or add the action to a \
+         replica's configuration"
     )]
     NoSuchAction(String),
     /// A parameter violates the action's declaration.
@@ -94,21 +95,21 @@ pub enum Refusal {
         /// The violated rule, as a phrase to follow the parameter's name.
         problem: String,
     },
-    #[error("job {0}: another job has this id already")]
+    #[error("job {0}: another job already has this id")]
     IdTaken(JobId),
     /// The submission was in flight for too long to rule out a duplicate.
-    #[error("job {0}: its submission took too long to reach the log; send it again")]
+    #[error("job {0}: the submission took too long to reach the log; submit it again")]
     SubmitTooLate(JobId),
     /// There are too many unfinished jobs.
-    #[error("the queue is full: {limit} jobs are not over; wait, or cancel some")]
+    #[error("the queue is full: {limit} jobs are unfinished; wait, or cancel some of them")]
     QueueFull {
         /// [`crate::limits::LIVE_JOBS_MAX`].
         limit: usize,
     },
     /// The parameters of all unfinished jobs are too large.
     #[error(
-        "the queue is full: the parameters of the jobs that are not over may have {limit} bytes in all; \
-         wait, or cancel some"
+        "the queue is full: the parameters of all unfinished jobs would exceed {limit} bytes; wait, or \
+         cancel some jobs"
     )]
     QueueTooLarge {
         /// [`crate::limits::LIVE_PARAMETER_BYTES_MAX`].
@@ -116,7 +117,7 @@ pub enum Refusal {
     },
     /// The action's unfinished jobs have too many distinct capacity maps and placements.
     #[error(
-        "action \"{action}\": its jobs already have {limit} different capacity maps and `where`s; use fewer kinds"
+        "action \"{action}\": its jobs already use {limit} different combinations of capacity and `where`; use fewer"
     )]
     TooManyShapes {
         action: String,
@@ -124,7 +125,7 @@ pub enum Refusal {
         limit: usize,
     },
     /// A value exceeds one of the [`crate::limits`].
-    #[error("{what} has {got}, more than the limit of {limit}")]
+    #[error("{what}: {got} exceeds the limit of {limit}")]
     OverLimit {
         /// A description of the value.
         what: std::borrow::Cow<'static, str>,
@@ -132,7 +133,7 @@ pub enum Refusal {
         limit: u64,
     },
     /// A worker registered with a lease that is too short to renew in time.
-    #[error("a lease of {got} ms is too short: the shortest is {limit} ms")]
+    #[error("a lease of {got} ms is too short: the minimum is {limit} ms")]
     LeaseTooShort {
         /// The length of the lease in milliseconds.
         got: u64,
@@ -140,14 +141,14 @@ pub enum Refusal {
         limit: u64,
     },
     /// The caller does not hold the job's current lease.
-    #[error("job {job}: lease {lease} is not its current one")]
+    #[error("job {job}: lease {lease} is not the current lease")]
     StaleLease {
         job: JobId,
         /// The lease that the caller presented.
         lease: LeaseId,
     },
     /// The worker's epoch has ended: it was declared dead, shut down or registered again.
-    #[error("worker {worker}: its epoch {epoch} is over; register again")]
+    #[error("worker {worker}: epoch {epoch} has ended; register again")]
     StaleEpoch {
         worker: WorkerId,
         /// The epoch that the caller presented.
@@ -161,18 +162,22 @@ pub enum Refusal {
         renewal: u64,
     },
     /// The worker must first confirm that no process from its previous epoch is running.
-    #[error("worker {0}: it has not confirmed yet that nothing of its former life runs")]
+    #[error(
+        "worker {0}: it has not yet confirmed that the processes from its previous epoch have exited"
+    )]
     NotConfirmed(WorkerId),
-    #[error("the cluster knows {limit} workers already; remove some")]
+    #[error("the cluster has reached the limit of {limit} workers; remove some")]
     TooManyWorkers {
         /// [`crate::limits::WORKERS_MAX`].
         limit: usize,
     },
     /// The parent of a new job is being canceled.
-    #[error("job {0}: it is being canceled, and takes no more children")]
+    #[error("job {0}: cannot add a child job because it is being canceled")]
     NoMoreChildren(JobId),
     /// A job has too many unfinished descendants.
-    #[error("job {root}: {limit} jobs that descend from it are not over; wait for some")]
+    #[error(
+        "job {root}: reached the limit of {limit} unfinished descendants; wait for some to finish"
+    )]
     TooManyChildren {
         /// The top-level job.
         root: JobId,
@@ -180,7 +185,7 @@ pub enum Refusal {
         limit: usize,
     },
     /// The appended lines would leave a gap in the output.
-    #[error("job {job}: line {got} was sent, line {expected} is next")]
+    #[error("job {job}: expected output line {expected}, got line {got}")]
     LineGap {
         job: JobId,
         /// The number of the next line.
@@ -204,26 +209,26 @@ pub enum Refusal {
         due_at: Timestamp,
     },
     /// Only a finished job can be retried.
-    #[error("job {0}: it is not over yet, and is only retried when it is")]
+    #[error("job {0}: cannot retry a job that has not finished")]
     NotOver(JobId),
-    #[error("{limit} queues are paused already; resume some")]
+    #[error("reached the limit of {limit} paused queues; resume some")]
     TooManyPausedQueues {
         /// [`crate::limits::PAUSED_QUEUES_MAX`].
         limit: usize,
     },
     #[error("action \"{}\": it has no {}", .0.action, .0)]
     NoSuchCron(CronKey),
-    #[error("{0:?} is no name for a cron: that has 1 to 64 letters, digits, `.`, `_` or `-`")]
+    #[error("{0:?} is not a valid cron name: use 1 to 64 letters, digits, `.`, `_` or `-`")]
     BadCronName(String),
     /// The list of undecided ticks is out of date: some were processed, or more became due.
     #[error(
-        "action \"{}\": the ticks of its {} are others than when this was asked for; ask again",
+        "action \"{}\": the ticks of its {} changed during the request; try again",
         .0.action, .0
     )]
     OtherTicks(CronKey),
     /// The declarations changed after the proposer computed its changes.
     #[error(
-        "what the cluster declares was changed meanwhile, and has number {revision}; ask again"
+        "the declarations changed during the request and are now at revision {revision}; try again"
     )]
     OtherDeclarations {
         /// [`crate::State::revision`].
@@ -238,12 +243,12 @@ pub enum Refusal {
     },
     /// A cron refers to an unknown calendar.
     #[error(
-        "action \"{}\": its {cron} names the calendar \"{calendar}\", and there is none; declare it first",
+        "action \"{}\": its {cron} uses the calendar \"{calendar}\", which does not exist; declare it first",
         cron.action
     )]
     NoSuchCalendar { calendar: String, cron: CronKey },
     /// A calendar cannot be removed while a cron refers to it.
-    #[error("calendar \"{calendar}\": the {cron} of \"{}\" names it, and so it stays", cron.action)]
+    #[error("calendar \"{calendar}\": the {cron} of \"{}\" still uses it", cron.action)]
     CalendarInUse {
         calendar: String,
         /// The first cron that refers to it.
@@ -253,49 +258,49 @@ pub enum Refusal {
     #[error("{0} is not declared; check its name, or declare it with `stint apply`")]
     Undeclared(RuleKey),
     /// A declared action has the name of a built-in one.
-    #[error("action \"{0}\": it is built in; give yours another name")]
+    #[error("action \"{0}\": it is built in; choose another name")]
     BuiltInAction(String),
     #[error("action \"{0}\": it has no action config")]
     NoSuchActionConfig(String),
-    #[error("there are {limit} crons already; delete some")]
+    #[error("reached the limit of {limit} crons; delete some")]
     TooManyCrons {
         /// [`crate::limits::crons_max`].
         limit: usize,
     },
-    #[error("{limit} actions have an action config already; delete some")]
+    #[error("reached the limit of {limit} action configs; delete some")]
     TooManyActionConfigs {
         /// [`crate::limits::ACTION_CONFIGS_MAX`].
         limit: usize,
     },
     /// The proposer did not compute the cron's next run from its anchor.
     #[error(
-        "a cron's next run at {} ms is not after its anchor at {} ms; work it out anew",
+        "a cron's next run at {} ms is not after its anchor at {} ms; compute it again",
         next_run.as_ms(),
         anchor.as_ms()
     )]
     NextRunTooEarly { next_run: Timestamp, anchor: Timestamp },
     /// The retention settings changed after the jobs to remove were selected.
-    #[error("the settings of the job history have changed, or it is not compacted any more")]
+    #[error("the job history settings have changed, or compaction was disabled")]
     OtherRetention,
     /// The token does not exist or was revoked.
     #[error("token {0}: no such token")]
     NoSuchToken(TokenId),
     /// Another token has the same secret.
-    #[error("token {0}: it was created before, and not like this; draw another secret")]
+    #[error("token {0}: a different token with this secret already exists; generate a new secret")]
     TokenTaken(TokenId),
-    #[error("there are {limit} tokens already; revoke some")]
+    #[error("reached the limit of {limit} tokens; revoke some")]
     TooManyTokens {
         /// [`crate::limits::TOKENS_MAX`].
         limit: usize,
     },
     /// Revoking this token would eventually leave no way to manage tokens.
     #[error(
-        "token {0}: it is the last one with the role admin that does not expire; create another first"
+        "token {0}: cannot revoke the last admin token that never expires; create another one first"
     )]
     LastAdmin(TokenId),
     /// The new token's expiry is in the past.
     #[error(
-        "a token cannot expire at {} ms: it is {} ms already",
+        "the token's expiry ({} ms) is not after the current time ({} ms)",
         expires_at.as_ms(),
         now.as_ms()
     )]
@@ -304,14 +309,12 @@ pub enum Refusal {
         /// The cluster's time.
         now: Timestamp,
     },
-    #[error(
-        "user {0:?}: a user's name is not empty, and has neither a colon nor control characters"
-    )]
+    #[error("user {0:?}: the name must not be empty or contain a colon or control characters")]
     BadUser(String),
     /// Tokens cannot be created in an open cluster, where they would protect nothing.
     #[error(
-        "the cluster is open: anybody may call it, with a token or without; close it first, by \
-         `admin_token_hash` in the configuration of a replica"
+        "the cluster is open and accepts requests without a token; set `admin_token_hash` in a replica's \
+         configuration first"
     )]
     ClusterIsOpen,
     #[error(transparent)]
@@ -320,7 +323,8 @@ pub enum Refusal {
     Machines(#[from] MachinesRefusal),
     /// A remote worker registers while its previous epoch may still be running elsewhere.
     #[error(
-        "worker {0}: this id is in use on another machine, or by a process that ended less than lease_ttl ago; if this persists, stop that worker, or let this one join with an identity of its own"
+        "worker {0}: this id is in use on another machine, or by a process that ended less than \
+         lease_ttl ago; if this persists, stop that worker, or join with a new identity"
     )]
     WorkerInUse(WorkerId),
     /// An administrator states that a host is off, but its worker's lease has not expired.
@@ -333,7 +337,7 @@ pub enum Refusal {
     BadLabels(String),
     /// An `everywhere` cron was run manually, but no worker is available.
     #[error(
-        "action \"{0}\": no worker that offers it and matches its `where` takes jobs now; see: stint worker list"
+        "action \"{0}\": no available worker offers it and matches its `where`; see: stint worker list"
     )]
     NoWorkerFor(String),
     /// One job of a batch was refused, so none was created.

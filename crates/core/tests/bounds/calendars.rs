@@ -142,17 +142,14 @@ fn a_cron_names_calendars_that_are_there_and_these_stay() {
     let refusal = cluster.apply(put_cron(cron())).reply.expect_err("there is none");
     assert_eq!(
         refusal.to_string(),
-        "action \"scan\": its cron names the calendar \"workdays\", and there is none; declare it first"
+        "action \"scan\": its cron uses the calendar \"workdays\", which does not exist; declare it first"
     );
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS]), put("workdays", &[DAY_AFTER])]);
     cluster.ok(put_cron(cron()));
     let refusal = refused(&mut cluster, vec![remove(FEASTS)]);
     let in_use = Refusal::CalendarInUse { calendar: FEASTS.to_owned(), cron: ACTION.into() };
     assert_eq!(refusal, in_use);
-    assert_eq!(
-        refusal.to_string(),
-        "calendar \"feasts\": the cron of \"scan\" names it, and so it stays"
-    );
+    assert_eq!(refusal.to_string(), "calendar \"feasts\": the cron of \"scan\" still uses it");
     let delete = DeclaredChange::DeleteCron { cron: ACTION.into(), undecided: None };
     declared(&mut cluster, vec![delete, remove(FEASTS), remove("workdays"), remove("none")]);
     assert_eq!(cluster.state.calendars().len(), 0);

@@ -67,7 +67,7 @@ fn a_retry_waits_for_the_same_worker_and_ends_with_it() {
     cluster.ok(cluster.expiry(1));
     runs(&mut cluster, 2, 0);
     let retry = cluster.state.jobs().next().unwrap().id;
-    assert!(cluster.why(retry).contains("for worker 000000000001 only"));
+    assert!(cluster.why(retry).contains("pinned to worker 000000000001"));
     cluster.ok(revoke(1));
     assert_eq!(cluster.state.live_count(), 0);
     cluster.check();

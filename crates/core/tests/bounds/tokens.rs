@@ -64,7 +64,7 @@ fn a_token_may_be_as_large_as_each_limit_and_no_larger() {
     let described = |bytes| NewToken { description: "a".repeat(bytes), ..new_token(1) };
     let (name, text) = (limits::NAME_BYTES_MAX, limits::DESCRIPTION_BYTES_MAX);
     for (what, fits, is_too_large) in [
-        ("name of the user", user(name), user(name + 1)),
+        ("user name", user(name), user(name + 1)),
         ("description", described(text), described(text + 1)),
     ] {
         let mut cluster = closed();

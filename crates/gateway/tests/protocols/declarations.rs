@@ -283,7 +283,7 @@ async fn a_cron_leaves_out_the_days_of_a_calendar_and_runs_next_on_another() {
     };
     let unknown = put(json!({"action": "noop", "schedule": "@daily", "only": ["open"]})).await;
     assert_eq!(unknown.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
-    assert!(unknown.json().to_string().contains("names the calendar \\\"open\\\""), "{unknown:?}");
+    assert!(unknown.json().to_string().contains("uses the calendar \\\"open\\\""), "{unknown:?}");
     let cron = put(json!({"action": "noop", "schedule": "@daily", "except": ["closed"]})).await;
     assert_eq!(cron.status, 202, "{cron:?}");
     let cron = cron.json();

@@ -127,7 +127,7 @@ mod tests {
         assert_eq!(told(&cron, 35, 65), Ok(Some((10, 60, 6))));
         assert_eq!(told(&cron, 35, 30 + AHEAD * 10), Ok(Some((10, 30 + AHEAD * 10, 3 + AHEAD))));
         let other = Err(Refusal::OtherTicks("scan".into()));
-        assert_eq!(told(&cron, 35, 40 + AHEAD * 10), other, "more than were named");
+        assert_eq!(told(&cron, 35, 40 + AHEAD * 10), other, "more ticks are due than were listed");
     }
 
     #[test]
@@ -135,8 +135,9 @@ mod tests {
         let before = cron("");
         let names = named(&before, 5);
         let after = Cron { next_run: Some(at(40)), last_tick: Some(at(30)), ..before.clone() };
-        let record = lost(&after, Some(&names), at(55), SkipReason::Replaced).expect("they hold");
-        let record = record.expect("some are due");
+        let record =
+            lost(&after, Some(&names), at(55), SkipReason::Replaced).expect("the ticks are valid");
+        let record = record.expect("some ticks are due");
         assert_eq!((record.first, record.last, record.count), (at(40), at(50), 2));
         // Ticks that are only counted cannot be split.
         let names = named(&before, 35);

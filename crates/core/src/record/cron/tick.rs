@@ -144,21 +144,21 @@ impl fmt::Display for Skip {
             (SkipReason::TooMany, _) => {
                 write!(f, "more than {} ticks were missed", limits::TICKS_CAUGHT_UP_MAX)
             }
-            (SkipReason::Overlap, Some(job)) => write!(f, "job {job} was not over"),
-            (SkipReason::Overlap, None) => f.write_str("a former job was not over"),
+            (SkipReason::Overlap, Some(job)) => write!(f, "job {job} had not finished"),
+            (SkipReason::Overlap, None) => f.write_str("a previous job had not finished"),
             (SkipReason::QueueFull, _) => f.write_str("the queue was full"),
             (SkipReason::NoSuchAction, _) => f.write_str("no worker offered the action"),
             (SkipReason::TooManyShapes, _) => {
-                f.write_str("the jobs of the action had too many different capacity maps")
+                f.write_str("the action's jobs had too many different capacity maps")
             }
             (SkipReason::TooManyParameters, _) => {
-                f.write_str("with those of its action config it had too many parameters")
+                f.write_str("it had too many parameters, counting those of its action config")
             }
             (SkipReason::BadParameters, _) => {
-                f.write_str("its action does not take its parameters as they are")
+                f.write_str("its parameters were not valid for the action")
             }
-            (SkipReason::Calendar, _) => f.write_str("its calendars leave the day out"),
-            (SkipReason::Replaced, _) => f.write_str("another cron took the place of this one"),
+            (SkipReason::Calendar, _) => f.write_str("its calendars exclude that day"),
+            (SkipReason::Replaced, _) => f.write_str("the cron was replaced"),
             (SkipReason::Deleted, _) => f.write_str("the cron was deleted"),
             (SkipReason::WorkerGone, _) => f.write_str("the worker was dead or stopped"),
             (SkipReason::WorkerDraining, _) => f.write_str("the worker was draining"),

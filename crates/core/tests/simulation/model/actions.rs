@@ -97,7 +97,7 @@ impl Model {
                 Some((0, name.to_owned(), format!("has {} bytes, more than {most}", value.len())))
             }
             None if declared.is_closed => {
-                Some((1, name.to_owned(), "is none that this action has".to_owned()))
+                Some((1, name.to_owned(), "is not declared by this action".to_owned()))
             }
             Some(_) | None => None,
         };
