@@ -1,4 +1,4 @@
-//! The files that pages load, within the program, and the version of them all.
+//! The static files of the web page, embedded in the program, and their version hash.
 
 use std::io::Write as _;
 use std::sync::{LazyLock, OnceLock};
@@ -7,11 +7,11 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use sha2::{Digest as _, Sha256};
 
-/// One file.
+/// One static file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Asset {
     name: &'static str,
-    /// What it says.
+    /// The file's contents.
     pub text: &'static str,
 }
 
@@ -21,7 +21,7 @@ macro_rules! assets {
     };
 }
 
-/// All of them.
+/// All static files.
 const ALL: &[Asset] = assets![
     "actions.js",
     "alarms.js",
@@ -53,8 +53,8 @@ const ALL: &[Asset] = assets![
     "workers.js",
 ];
 
-/// What stands for exactly these files in their addresses, so that browsers may keep them for ever and
-/// never mix those of two builds.
+/// A hash of all assets. It is part of their URLs, so browsers can cache them forever and never mix files
+/// from two builds.
 pub static VERSION: LazyLock<String> = LazyLock::new(|| {
     let mut hash = Sha256::new();
     for asset in ALL {
@@ -68,12 +68,12 @@ pub static VERSION: LazyLock<String> = LazyLock::new(|| {
 });
 
 impl Asset {
-    /// The file of this name.
+    /// Returns the asset with this file name.
     pub fn named(name: &str) -> Option<Self> {
         ALL.iter().copied().find(|asset| asset.name == name)
     }
 
-    /// Its text in gzip, which is made once, when it is first asked for.
+    /// Returns the gzipped contents, which are compressed on first use.
     pub fn gzipped(self) -> &'static [u8] {
         static MADE: [OnceLock<Vec<u8>>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
         let found = ALL.iter().zip(&MADE).find(|(asset, _)| asset.name == self.name);
@@ -85,7 +85,7 @@ impl Asset {
         })
     }
 
-    /// Its content type.
+    /// Returns the content type.
     pub fn kind(self) -> &'static str {
         match self.name.rsplit_once('.') {
             Some((_, "js")) => "text/javascript; charset=utf-8",
@@ -100,7 +100,7 @@ impl Asset {
 mod tests {
     use super::*;
 
-    /// What a browser loads for all pages together, before anything is compressed.
+    /// The budget for all assets together, uncompressed.
     const BYTES_MAX: usize = 200 * 1024;
 
     #[test]

@@ -1,73 +1,74 @@
-//! What the server itself draws: the frame around every page, and the pages without one.
+//! Server-rendered HTML: the frame around every page, the login page and the notice page.
 
 use askama::Template;
 
 use crate::asset::VERSION;
 use crate::page::Page;
 
-/// The frame of a page: who has signed in, where one can go. The page's module fills it.
+/// The frame of a page, with the navigation and the signed-in user. The page's JavaScript module fills in the
+/// content.
 #[derive(Debug, Template)]
 #[template(path = "frame.html")]
 pub struct Frame<'a> {
-    /// Which page it is.
+    /// The page to show.
     pub page: Page,
-    /// Who has signed in; empty in an open cluster.
+    /// The signed-in user. Empty in an open cluster.
     pub user: &'a str,
-    /// With which role.
+    /// The user's role.
     pub role: &'a str,
-    /// The operations that this user may do, by their names, with spaces between.
+    /// The names of the operations that the user may perform, separated by spaces.
     pub may: &'a str,
-    /// Whether anybody may do anything.
+    /// Whether the cluster needs no authentication.
     pub is_open: bool,
-    /// The replica that answers.
+    /// The ID of the serving replica.
     pub replica: &'a str,
-    /// The version of the program.
+    /// The program's version.
     pub version: &'a str,
 }
 
 impl Frame<'_> {
-    /// The pages of the navigation and their paths.
+    /// Returns the pages in the navigation with their paths.
     fn sections() -> impl Iterator<Item = (Page, &'static str)> {
         Page::ALL.into_iter().filter_map(|page| page.path().map(|path| (page, path)))
     }
 
-    /// The whole document.
+    /// Renders the document.
     pub fn html(&self) -> String {
         rendered(self)
     }
 }
 
-/// Where somebody signs in.
+/// The login page.
 #[derive(Debug, Template)]
 #[template(path = "login.html")]
 pub struct Login<'a> {
-    /// Why it did not work; empty at first.
+    /// Why the last attempt failed. Empty on the first visit.
     pub problem: &'a str,
-    /// The page that was asked for.
+    /// The path to redirect to after signing in.
     pub next: &'a str,
-    /// The replica that answers.
+    /// The ID of the serving replica.
     pub replica: &'a str,
 }
 
 impl Login<'_> {
-    /// The whole document.
+    /// Renders the document.
     pub fn html(&self) -> String {
         rendered(self)
     }
 }
 
-/// Something to say instead of a page; the browser asks again by itself.
+/// A message shown instead of a page. The browser reloads it automatically.
 #[derive(Debug, Template)]
 #[template(path = "notice.html")]
 pub struct Notice<'a> {
-    /// What it is.
+    /// The heading.
     pub title: &'a str,
-    /// More of it.
+    /// The explanation.
     pub text: &'a str,
 }
 
 impl Notice<'_> {
-    /// The whole document.
+    /// Renders the document.
     pub fn html(&self) -> String {
         rendered(self)
     }
@@ -77,7 +78,7 @@ fn rendered(template: &impl Template) -> String {
     template.render().expect("writing to memory does not fail")
 }
 
-/// The address of a file, for the templates.
+/// Returns an asset's URL, for use in templates.
 fn asset(name: &str) -> String {
     format!("/assets/{}/{name}", *VERSION)
 }

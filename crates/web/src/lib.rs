@@ -1,10 +1,10 @@
-//! The page of a replica: its frame, its modules, its style sheet, as they are served to browsers.
+//! The web page that replicas serve: its HTML frame, JavaScript modules and style sheet.
 //!
-//! It knows no cluster and no protocol. The gateway serves [`Asset`]s as they are, and puts into
-//! [`Frame`] who has signed in and what that user may do; all else the modules fetch themselves, from
-//! the same API that everybody has. So there is one place that says how a job looks, and no second API.
+//! This crate knows nothing about clusters or HTTP. The gateway serves each [`Asset`] unchanged and fills in
+//! a [`Frame`] with the signed-in user and their permissions. The modules fetch everything else from the
+//! public API, so the page needs no API of its own.
 //!
-//! Start at [`Page`], the table of pages; then `assets/frame.js`, which every page loads.
+//! Start at [`Page`], the list of pages, then read `assets/frame.js`, which every page loads.
 #![deny(missing_docs)]
 
 mod asset;

@@ -1,32 +1,32 @@
-//! The table of pages: where each is, what it is called, and which module draws it.
+//! The list of pages, with each one's path, title and JavaScript module.
 
-/// One page.
+/// A page of the web interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Page {
-    /// What needs somebody.
+    /// The items that need attention.
     Attention,
-    /// All jobs.
+    /// The job list.
     Jobs,
     /// One job with its output.
     Job,
-    /// All crons, and one of them.
+    /// The cron list, or one cron.
     Crons,
-    /// All actions, and one of them.
+    /// The action list, or one action.
     Actions,
-    /// The text of what is declared.
+    /// The editor for declarations.
     Declare,
     /// Notifiers and checks.
     Alarms,
-    /// All workers.
+    /// Workers and queues.
     Workers,
-    /// The members of the cluster, and what happened lately.
+    /// Cluster members and recent activity.
     Cluster,
     /// Retention, tokens and the audit log.
     Settings,
 }
 
 impl Page {
-    /// All of them, in the order of the navigation.
+    /// All pages, in navigation order.
     pub const ALL: [Self; 10] = [
         Self::Attention,
         Self::Jobs,
@@ -40,7 +40,7 @@ impl Page {
         Self::Settings,
     ];
 
-    /// The page at a path, if there is one.
+    /// Returns the page at a path, if there is one.
     pub fn at(path: &str) -> Option<Self> {
         let mut parts = path.strip_prefix('/')?.split('/');
         let page = match (parts.next()?, parts.next()) {
@@ -59,7 +59,7 @@ impl Page {
         parts.next().is_none().then_some(page)
     }
 
-    /// Where it is, if it is in the navigation.
+    /// Returns the page's path, if it is in the navigation.
     pub const fn path(self) -> Option<&'static str> {
         match self {
             Self::Attention => Some("/"),
@@ -74,7 +74,7 @@ impl Page {
         }
     }
 
-    /// Its name.
+    /// Returns the page's title.
     pub const fn title(self) -> &'static str {
         match self {
             Self::Attention => "What needs you",
@@ -90,7 +90,7 @@ impl Page {
         }
     }
 
-    /// The module that draws it.
+    /// Returns the JavaScript module that renders the page.
     pub const fn module(self) -> &'static str {
         match self {
             Self::Attention => "attention.js",
@@ -106,7 +106,7 @@ impl Page {
         }
     }
 
-    /// The one that the navigation shows as the current one.
+    /// Returns the navigation entry to highlight for this page.
     #[must_use]
     pub const fn section(self) -> Self {
         match self {

@@ -1,4 +1,4 @@
-//! `stint action check`: what a job would be started with, by the configuration of this machine.
+//! `stint action check`: previews how a job would be started under the local configuration.
 
 use std::fmt::Write as _;
 
@@ -28,11 +28,13 @@ pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
     let Some(action) = actions.get(&name) else {
         let names: Vec<_> = actions.keys().map(String::as_str).collect();
         let known = names.join(", ");
-        return Err(Usage(format!("{file} has no action \"{name}\"; it has {known}")).into());
+        return Err(
+            Usage(format!("{file} has no action \"{name}\"; available actions: {known}")).into()
+        );
     };
     let parameters = super::super::parameters(args.params)?;
     let preview = Preview::new(&name, action, parameters.into())
-        .map_err(|why| Usage(format!("{file}: action \"{name}\": there is no such job: {why}")))?;
+        .map_err(|why| Usage(format!("{file}: action \"{name}\": invalid job: {why}")))?;
     print::text(&match output {
         Output::Table => table(&preview),
         Output::Json => format!("{}\n", object(&preview)),
@@ -43,7 +45,7 @@ pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
 fn table(preview: &Preview) -> String {
     let mut text = String::new();
     let mut line = |what: &str, value: String| {
-        // Writing to a text cannot fail.
+        // Writing to a `String` cannot fail.
         writeln!(text, "{what:<13} {value}").ok();
     };
     if let Some(container) = &preview.container {
@@ -77,7 +79,7 @@ fn object(preview: &Preview) -> serde_json::Value {
     })
 }
 
-/// What the operator has said of whom it runs as, and how much it may use.
+/// Returns the configured user and resource limits as labelled values.
 fn confined(confinement: &Confinement) -> Vec<(&'static str, String)> {
     let Confinement {
         user,
