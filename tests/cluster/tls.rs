@@ -127,7 +127,7 @@ fn a_changed_certificate_is_served_without_a_restart_and_a_broken_one_is_not() {
 
     fs::write(&pem, "-----BEGIN CERTIFICATE-----\nbroken").expect("a file");
     cluster.hang_up(0);
-    wait_for_log(&cluster, 0, &["is of no use; the old one stays in use", "1-client.pem"]);
+    wait_for_log(&cluster, 0, &["is invalid; the old one stays in use", "1-client.pem"]);
     assert_eq!(shown().expect("a certificate"), first);
 
     let authority = cluster.authority().expect("an authority");
@@ -183,13 +183,13 @@ fn connections_that_an_authority_has_opened_end_when_it_is_not_believed_any_more
             });
         }
     };
-    reload(&["the authorities of the replicas have changed"], 1);
+    reload(&["the peer CAs have changed"], 1);
     for i in 0..3 {
         next.sign(&name(i), &dir.join(format!("{}-peer", i + 1)));
     }
-    reload(&["the certificate for peers was read again"], 2);
+    reload(&["the certificate for peers was reloaded"], 2);
     fs::write(&file, new).expect("a file");
-    reload(&["the authorities of the replicas have changed"], 2);
+    reload(&["the peer CAs have changed"], 2);
 
     let mut rest = Vec::new();
     // How it ends does not matter, as long as it does.
@@ -274,7 +274,7 @@ fn a_replica_without_a_certificate_cannot_join_and_both_sides_say_why() {
     fs::write(&cluster.replicas[2].config, text).expect("a file");
     third_comes_later(&mut cluster);
     wait_for_log(&cluster, 2, &["a peer cannot be reached", "this port speaks TLS only"]);
-    wait_for_log(&cluster, 0, &["plain text came where TLS is spoken"]);
+    wait_for_log(&cluster, 0, &["received plain text on a TLS port"]);
     assert_ne!(cluster.get(2, "/readyz").expect("an answer").status, 200);
 
     // Nor can anybody who speaks TLS, but shows none.
@@ -283,5 +283,5 @@ fn a_replica_without_a_certificate_cannot_join_and_both_sides_say_why() {
     let heard =
         talk.and_then(|mut talk| talk.read(&mut [0; 64]).map_err(|error| error.to_string()));
     assert!(heard.as_ref().is_err_and(|error| error.contains("CertificateRequired")), "{heard:?}");
-    wait_for_log(&cluster, 0, &["showed no certificate"]);
+    wait_for_log(&cluster, 0, &["presented no certificate"]);
 }

@@ -1,8 +1,8 @@
-//! Between the log and the workers: who hears what, who is offered a claim, and the stream that carries both
-//! to machines without a vote.
+//! Connects workers to the log. It routes updates to each worker, offers claims, and carries both over a
+//! stream to remote workers.
 //!
-//! It runs no job and decides nothing about who gets one. Start at [`Dispatcher`], which each replica has, then
-//! at [`connect`], which is the other end.
+//! This crate runs no jobs, and the state machine decides which worker gets one. Start at [`Dispatcher`],
+//! which runs in every replica, then read [`connect`], the remote worker's side.
 #![deny(missing_docs)]
 
 mod limits;

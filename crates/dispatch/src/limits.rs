@@ -1,108 +1,116 @@
-//! The bounds of this crate.
+//! The limits and timeouts of this crate.
 
 use std::time::Duration;
 
-/// News that wait for one worker: all that it can hold, claimed and canceled. Who is slower is told anew.
+/// The capacity of a worker's update queue: a claim and a cancellation for every job that it can hold. A
+/// worker that falls further behind is resynchronized.
 pub(crate) const NEWS_MAX: usize = 40_000;
 
-/// Streams of one worker to one replica: those that it has given up may linger.
+/// The maximum number of streams from one worker to one replica, since abandoned ones may linger.
 pub(crate) const SEATS_PER_WORKER_MAX: usize = 4;
 
-/// Offers of one replica that are open at once. More would only make claims smaller.
+/// The maximum number of open offers on one replica. More would only make each claim smaller.
 pub(crate) const OFFERS_MAX: usize = 4;
 
-/// After so long the jobs of an offer are offered to others, too: its worker may be frozen.
+/// How long an offer reserves its jobs. After that they are offered to others, since the worker may be
+/// frozen.
 pub(crate) const OFFER_PATIENCE: Duration = Duration::from_millis(100);
 
-/// How long a follower leaves a job to those who were faster last time: a few commits.
+/// How long a follower leaves a job to the replicas that won the last race for its action: a few commits.
 pub(crate) const CEDE_TIME: Duration = Duration::from_millis(10);
 
-/// Jobs that it leaves to them at once. Where more come, there are some for everybody.
+/// The maximum number of jobs left to other replicas at once. A larger burst has enough jobs for every
+/// replica.
 pub(crate) const CEDED_MAX: usize = 4;
 
-/// Actions of which it remembers that others were faster.
+/// The maximum number of actions for which a lost race is remembered.
 pub(crate) const LOST_ACTIONS_MAX: usize = 256;
 
-/// A worker's share of what waits is at least this, since an entry for each job is dear.
+/// The minimum number of jobs in an offer, because one log entry per job is expensive.
 pub(crate) const SHARE_MIN: usize = 8;
 
-/// How often a replica looks at what no event tells: its members, and the age of refusals.
+/// How often a replica refreshes what no event reports: member addresses, and the expiry of rejection
+/// warnings.
 pub(crate) const UPKEEP_PAUSE: Duration = Duration::from_secs(2);
 
-/// How often it looks at the feature level, while that is too low for profiles.
+/// How often a replica checks the feature level while it is too low for worker profiles.
 pub(crate) const LEVEL_PAUSE: Duration = Duration::from_millis(50);
 
-/// Renewals in one entry.
+/// The maximum number of lease renewals in one entry.
 pub(crate) const RENEWALS_MAX: usize = 1_024;
 
-/// A worker gives a silent replica this part of its lease: that leaves time to renew with another.
+/// A worker's stream timeout is its lease divided by this, which leaves time to renew through another
+/// replica.
 pub(crate) const PATIENCE_PART: u32 = 4;
 
-/// At least so long, or a busy machine would lose all its connections,
+/// The minimum stream timeout. A shorter one would make a busy worker drop all its connections.
 pub(crate) const PATIENCE_MIN: Duration = Duration::from_millis(500);
 
-/// and at most so long.
+/// The maximum stream timeout.
 pub(crate) const PATIENCE_MAX: Duration = Duration::from_millis(2_500);
 
-/// A replica speaks so long before its worker's patience ends, and not before half of it.
+/// How long before the stream timeout a replica sends a keepalive, but not earlier than halfway through it.
 pub(crate) const PULSE_LEAD: Duration = Duration::from_millis(700);
 
-/// After this part of that patience a pulse goes along with any answer: then it costs no packet of its own.
+/// Once the stream timeout divided by this has passed, a keepalive accompanies any answer and needs no packet
+/// of its own.
 pub(crate) const PULSE_ALONG_PART: u32 = 8;
 
-/// Unanswered calls of one worker. Renewals have as many places more.
+/// The maximum number of pending calls of one worker. Renewals may use twice as many.
 pub(crate) const CALLS_MAX: usize = 128;
 
-/// How long a worker waits for an answer, or for a stream to open.
+/// The timeout for a call, or for opening a stream.
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A replica that has not answered after so long is not waited for alone: the next is asked, too.
+/// How long a worker waits for one replica before it also tries the next.
 pub(crate) const HEAD_START: Duration = Duration::from_millis(400);
 
-/// The same where no lease is at stake.
+/// The delay before trying the next replica when no lease is at stake.
 pub(crate) const FIRST_HEAD_START: Duration = Duration::from_secs(2);
 
-/// How long a connection may take, without its handshake: to give that up would waste a busy replica's work.
+/// The connect timeout. It excludes the TLS handshake, because aborting that would waste a busy replica's
+/// work.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Streams in a row after which a worker's patience grows no more.
+/// The number of consecutive failed streams after which the stream timeout stops growing.
 pub(crate) const MISSES_MAX: u32 = 4;
 
-/// The pause before the same replica is asked again is this part of the search so far:
+/// The backoff before retrying a replica is the time spent searching divided by this.
 pub(crate) const PAUSE_PART: u32 = 4;
 
-/// at least
+/// The minimum backoff.
 pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(100);
 
-/// and at most.
+/// The maximum backoff.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// Bytes of a worker's message: no entry of its own is larger.
+/// The size limit of a worker's message. None of its log entries is larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Bytes of one worker's output on their way into the log. Its renewals queue behind them.
+/// The size limit of one worker's output in flight to the log. Its renewals queue behind that output.
 pub(crate) const OUTPUT_BYTES_PER_WORKER_MAX: usize = 256 * 1024;
 
-/// The same for all machines of one replica. Beyond it jobs wait at their pipes.
+/// The size limit of all remote workers' output in flight on one replica. Above it, jobs block on their
+/// pipes.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// What the smallest batch of lines counts as.
+/// The minimum size that a batch of lines counts as.
 pub(crate) const BATCH_BYTES_MIN: usize = 8 * 1024;
 
-/// Bytes of a page of declared actions. Pulses queue behind it.
+/// The size limit of a page of declared actions. Keepalives queue behind a page.
 pub(crate) const CATALOG_BYTES_MAX: usize = 256 * 1024;
 
-/// Lines of a job that a notification has,
+/// The number of a job's last output lines that a notification gets.
 pub(crate) const BACKGROUND_LINES_MAX: u8 = 50;
 
-/// and characters of each: more than any message shows.
+/// The length limit of each such line, which is more than any message shows.
 pub(crate) const BACKGROUND_LINE_CHARS_MAX: usize = 4_096;
 
-/// Refused workers that a replica warns of,
+/// The maximum number of rejected workers that a replica warns about.
 pub(crate) const REFUSALS_MAX: usize = 4;
 
-/// and for how long.
+/// How long a warning about a rejected worker stays.
 pub(crate) const REFUSAL_KEPT: Duration = Duration::from_mins(15);
 
-/// Bytes of the version that a worker names.
+/// The length limit of the version that a worker reports.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;

@@ -1,4 +1,4 @@
-//! What workers say and hear as the messages of `stint.work.v1`, and back.
+//! Converts worker calls and updates to and from `stint.work.v1` messages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,23 +13,23 @@ use tonic::metadata::MetadataMap;
 
 use crate::limits::{BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX, VERSION_BYTES_MAX};
 
-/// Marks a refusal that any replica would repeat. A proxy or an older replica may answer with the same code, and
-/// no worker is to end its jobs for that.
+/// A metadata key that marks a rejection as final for the whole cluster. A proxy or an older replica may
+/// return the same status code, and a worker must not kill its jobs for that.
 pub(crate) const VERDICT: &str = "stint-verdict";
 
-/// Who a machine is. It draws id and token itself, before it joins.
+/// A remote worker's credentials. It generates its own ID and token before joining.
 #[derive(Clone)]
 pub struct Identity {
-    /// Its id.
+    /// The worker ID.
     pub worker: WorkerId,
-    /// The cluster that has invited it.
+    /// The ID of the cluster that invited it.
     pub cluster: [u8; 16],
-    /// Its secret, of which the cluster keeps the hash.
+    /// The worker's secret. The cluster stores only its hash.
     pub token: String,
 }
 
 impl Identity {
-    /// A request in its name.
+    /// Wraps a message in a request that carries these credentials.
     pub(crate) fn sign<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         for (name, value) in [
@@ -38,7 +38,7 @@ impl Identity {
             ("stint-version", VERSION.to_owned()),
             ("authorization", format!("Bearer {}", self.token)),
         ] {
-            // The replica says what is missing.
+            // Omit an invalid value. The replica then reports it as missing.
             if let Ok(value) = value.parse() {
                 request.metadata_mut().insert(name, value);
             }
@@ -46,7 +46,7 @@ impl Identity {
         request
     }
 
-    /// Whom a request claims to be from, and the version that it runs.
+    /// Reads the claimed credentials and the version from a request's metadata.
     pub(crate) fn of(metadata: &MetadataMap) -> Option<(Self, &str)> {
         let text = |name: &str| metadata.get(name)?.to_str().ok();
         let identity = Self {
@@ -58,7 +58,7 @@ impl Identity {
     }
 }
 
-/// What a proposal of lines counts as against the bounds on output.
+/// Returns the size that an output proposal counts as towards the in-flight limits.
 pub(crate) fn weight(proposal: &[u8]) -> u32 {
     let bytes = proposal.len().clamp(BATCH_BYTES_MIN, OUTPUT_BYTES_PER_WORKER_MAX);
     u32::try_from(bytes).expect("the bound is small")
@@ -68,7 +68,7 @@ pub(crate) fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// `None` for what ends a stream, or is never told to a machine.
+/// Encodes an update. Returns `None` for one that ends the stream or is never sent to a remote worker.
 pub(crate) fn news(news: News) -> Option<Kind> {
     Some(match news {
         News::Anew { epoch, leases } => {
@@ -94,7 +94,7 @@ pub(crate) fn news(news: News) -> Option<Kind> {
     })
 }
 
-/// `None` for what is no news.
+/// Decodes an update. Returns `None` for other kinds of messages.
 pub(crate) fn news_of(kind: Kind) -> Option<News> {
     Some(match kind {
         Kind::Anew(pb::Anew { epoch, leases }) => {
@@ -112,7 +112,7 @@ pub(crate) fn news_of(kind: Kind) -> Option<News> {
         Kind::Offered(max) => News::Offered { max },
         Kind::Claimed(pb::Claimed { job, is_notification }) => match decode_job(&job) {
             Ok(job) => News::Claimed { job: Arc::new(job), is_notification },
-            // It would hold the job for ever, and never run it.
+            // Stop the worker, which would otherwise hold the job forever without running it.
             Err(why) => News::Stopped(Error::Refused(format!(
                 "version {VERSION} cannot read a job of this cluster ({why}): upgrade this worker"
             ))),

@@ -1,5 +1,5 @@
-//! What a test wants of which place: by the variable `FAILPOINTS` from the start on, and by a file
-//! that is read again whenever it changes.
+//! Configures failpoints from the `FAILPOINTS` variable at startup, and from a file that is reloaded when it
+//! changes.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -9,25 +9,25 @@ use std::{env, fs, io, process, thread};
 
 use crate::Injected;
 
-/// Names the file with what is wanted: a line `PLACE=ACTION` for each place, in the words of the crate
-/// `fail`; its `return` says `crash`, `error` or `pause`.
+/// The variable that names the configuration file. Each line is `NAME=ACTION` in the syntax of the `fail`
+/// crate, whose `return` value is `crash`, `error` or `pause`.
 const FILE: &str = "STINT_FAILPOINTS_FILE";
 
-/// How often it is looked at.
+/// How often the file is polled.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// How long a pause is: longer than most things take, shorter than what anybody gives up after.
+/// The length of a pause: longer than most operations, and shorter than the timeouts.
 const PAUSE: Duration = Duration::from_millis(800);
 
-/// A replica comes by this place. Says so on its standard error if it was waited for.
+/// Runs the configured action of a failpoint, if there is one, and reports that on standard error.
 ///
 /// # Errors
-/// What a test wants it to fail with.
+/// If the failpoint is configured to return an error.
 pub fn reached(place: &'static str) -> Result<(), Injected> {
     static BEGUN: Once = Once::new();
     BEGUN.call_once(begin);
     let Some(wanted) = wanted(place) else { return Ok(()) };
-    // Whoever waits for this line looks for nothing else; that it cannot be written is its failure.
+    // A test waits for this line, and fails by itself if it cannot be written.
     writeln!(io::stderr(), "failpoint {place}: {wanted}").ok();
     match wanted.as_str() {
         "crash" => process::abort(),
@@ -45,7 +45,7 @@ fn wanted(place: &str) -> Option<String> {
 }
 
 fn begin() {
-    // It ends with the process.
+    // The scenario lasts until the process exits.
     std::mem::forget(fail::FailScenario::setup());
     let Some(path) = env::var_os(FILE).map(PathBuf::from) else { return };
     let mut known = String::new();
@@ -57,10 +57,10 @@ fn begin() {
         }
     };
     let thread = thread::Builder::new().name("failpoints".into()).spawn(follow);
-    thread.expect("a build for tests needs a thread");
+    thread.expect("the failpoint thread starts");
 }
 
-/// Takes up what the file says, if that is not known yet.
+/// Applies the configuration file if it has changed.
 fn take_up(path: &PathBuf, known: &mut String) {
     let said = fs::read_to_string(path).unwrap_or_default();
     if said == *known {
@@ -71,7 +71,7 @@ fn take_up(path: &PathBuf, known: &mut String) {
     }
     for (place, action) in said.lines().filter_map(|line| line.split_once('=')) {
         if let Err(error) = fail::cfg(place, action) {
-            writeln!(io::stderr(), "failpoint {place}={action} means nothing: {error}").ok();
+            writeln!(io::stderr(), "failpoint {place}={action} is invalid: {error}").ok();
         }
     }
     *known = said;

@@ -1,9 +1,9 @@
-//! Places where a test has a replica crash, fail or stop for a while.
+//! Failpoints: named locations where a test can make a replica crash, fail or pause.
 //!
-//! A place is one line, `failpoint!("crate::step::moment")`, whose value is `Ok` unless a test wants
-//! an error there; what that means is up to the one who has the line. Without the feature
-//! `failpoints` a place is the constant `Ok(())`, and not even its name is in the program. Start at
-//! [`failpoint!`]; `tests/failpoints` has the list of all places, and reaches each of them.
+//! A failpoint is one expression, `failpoint!("crate::step::moment")`. It evaluates to `Ok` unless a test
+//! injects an error, which the surrounding code handles. Without the `failpoints` feature it is the constant
+//! `Ok(())`, and not even its name is in the binary. Start at [`failpoint!`]. `tests/failpoints` lists all
+//! failpoints and triggers each one.
 #![deny(missing_docs)]
 
 use std::fmt;
@@ -15,10 +15,10 @@ mod asked;
 #[cfg(feature = "failpoints")]
 pub use asked::reached;
 
-/// What an error of a place says: that it was wanted.
+/// An error that a test injected at a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Injected {
-    /// The place.
+    /// The name of the failpoint.
     pub place: &'static str,
 }
 
@@ -36,8 +36,8 @@ impl From<Injected> for io::Error {
     }
 }
 
-/// A place of this name: `Ok` unless a test wants an [`Injected`] error here. It may not return at
-/// all, or only after a while.
+/// Declares a failpoint. Evaluates to `Ok` unless a test injects an [`Injected`] error, and may also pause or
+/// abort the process.
 #[cfg(feature = "failpoints")]
 #[macro_export]
 macro_rules! failpoint {
@@ -46,7 +46,7 @@ macro_rules! failpoint {
     };
 }
 
-/// A place of this name: nothing, in a build without the feature `failpoints`.
+/// Declares a failpoint. Without the `failpoints` feature this is always `Ok`.
 #[cfg(not(feature = "failpoints"))]
 #[macro_export]
 macro_rules! failpoint {

@@ -1,20 +1,20 @@
-//! How often each value was seen, in steps that grow with the values.
+//! A histogram with logarithmic buckets, as a small replacement for the `base2histogram` crate.
 //!
-//! openraft keeps its statistics in histograms of the crate `base2histogram`, which makes tables for sixteen
-//! resolutions when it is first used: 26 MiB of each replica, for the one resolution that openraft takes. This
-//! crate has the same names and that resolution, and needs no table.
+//! openraft uses that crate for its statistics. On first use it builds lookup tables for sixteen resolutions,
+//! which costs each replica 26 MiB although openraft needs only one. This crate has the same names and that
+//! one resolution, and needs no tables.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Steps for each doubling of the values.
+/// The number of buckets for each power of two.
 const STEPS: usize = 4;
-/// The bits of a value that tell its step: the first one, and two for the four.
+/// The number of significant bits that select a bucket: the leading one, and two more for the four buckets.
 const BITS: u32 = 3;
-/// Enough for every value there is.
+/// Enough buckets for every `u64`.
 const BUCKETS: usize = STEPS * 63;
 
-/// How often each value was seen. `T` is only there because openraft names it.
+/// A histogram of `u64` values. `T` is unused, and exists because openraft names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     counts: Vec<u64>,
@@ -27,15 +27,15 @@ impl<T> Default for Histogram<T> {
     }
 }
 
-/// Where a value is counted. Those below 8 have a place each.
+/// Returns the bucket of a value. Each value below 8 has its own.
 fn bucket_of(value: u64) -> usize {
     let shift = (u64::BITS - value.leading_zeros()).saturating_sub(BITS);
-    // At most 7, as no more bits are left.
+    // At most 7, since only three bits remain.
     let first_bits = usize::try_from(value >> shift).unwrap_or(0);
     usize::try_from(shift).unwrap_or(0) * STEPS + first_bits
 }
 
-/// The smallest value that is counted there.
+/// Returns the smallest value in a bucket.
 fn least_of(bucket: usize) -> u64 {
     let shift = (bucket / STEPS).saturating_sub(1);
     let first_bits = u64::try_from(bucket - shift * STEPS).unwrap_or(0);
@@ -43,7 +43,7 @@ fn least_of(bucket: usize) -> u64 {
 }
 
 impl<T> Histogram<T> {
-    /// One that has seen nothing.
+    /// Creates an empty histogram.
     pub fn new() -> Self {
         Self::default()
     }
@@ -60,12 +60,12 @@ impl<T> Histogram<T> {
         }
     }
 
-    /// How many values were counted.
+    /// Returns the number of recorded values.
     pub fn total(&self) -> u64 {
         self.counts.iter().fold(0, |total, count| total.saturating_add(*count))
     }
 
-    /// The value, or the least that is counted with it, that so many of a thousand do not exceed.
+    /// Returns the lower bound of the bucket that contains the quantile `share / 1000`.
     fn per_mille(&self, share: u64) -> u64 {
         let wanted = (u128::from(self.total()) * u128::from(share)).div_ceil(1_000).max(1);
         let mut seen = 0;
@@ -76,7 +76,7 @@ impl<T> Histogram<T> {
         reached.map_or(0, least_of)
     }
 
-    /// The usual percentiles.
+    /// Returns the standard percentiles.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {
             samples: self.total(),
@@ -92,7 +92,7 @@ impl<T> Histogram<T> {
     }
 }
 
-/// Values that so many of a hundred do not exceed.
+/// The sample count and standard percentiles of a histogram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
     pub samples: u64,
@@ -117,25 +117,25 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// Several histograms, one below the other.
+/// A text summary of several histograms, one per line.
 #[derive(Debug, Clone, Default)]
 pub struct AsciiChart(Vec<(String, PercentileStats)>);
 
 impl AsciiChart {
-    /// One without a histogram.
+    /// Creates an empty chart.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The same with one more.
+    /// Adds a named histogram.
     #[must_use]
-    #[expect(clippy::needless_pass_by_value, reason = "openraft gives it away")]
+    #[expect(clippy::needless_pass_by_value, reason = "openraft passes it by value")]
     pub fn add(mut self, name: &str, histogram: Histogram) -> Self {
         self.0.push((name.to_owned(), histogram.percentile_stats()));
         self
     }
 
-    /// What is to be printed.
+    /// Returns the chart as text.
     pub fn detailed(&self) -> impl fmt::Display {
         let lines = self.0.iter().map(|(name, stats)| format!("{name}: {stats}\n"));
         lines.collect::<String>()
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_value_is_counted_at_the_last_step_that_is_not_above_it() {
+    fn each_value_falls_within_its_buckets_bounds() {
         let near = |bit: u32| [(1_u64 << bit) - 1, 1 << bit, (1 << bit) + 1, 3 << bit.min(62)];
         for value in (0..u64::BITS).flat_map(near).chain([u64::MAX]) {
             let bucket = bucket_of(value);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_values_that_were_seen() {
+    fn percentiles_match_the_recorded_values() {
         let mut histogram = Histogram::<()>::new();
         assert_eq!(histogram.percentile_stats().p50, 0);
         histogram.record_n(3, 98);

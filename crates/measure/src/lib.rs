@@ -1,14 +1,13 @@
-//! What a part of a replica counts while it works: numbers that many threads add to without
-//! waiting for each other, and that somebody reads now and then.
+//! Lock-free counters and latency histograms that many threads update and that are read occasionally.
 //!
-//! It knows neither what is counted nor how that is shown. Start at [`Times`].
+//! This crate does not know what is measured or how it is exported. Start at [`Times`].
 #![deny(missing_docs)]
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The bounds of all distributions, in microseconds: from a fast disk to a job of hours. One set for
-/// all keeps what is shown comparable, and bounded.
+/// The bucket bounds of all histograms in microseconds, from a fast disk write to an hour-long job. Sharing
+/// one set keeps the metrics comparable and their number bounded.
 const BOUNDS_US: [u64; 18] = [
     250,
     500,
@@ -30,44 +29,44 @@ const BOUNDS_US: [u64; 18] = [
     3_600_000_000,
 ];
 
-/// A number that only grows.
+/// A monotonic counter.
 #[derive(Debug, Default)]
 pub struct Count(AtomicU64);
 
 impl Count {
-    /// One more.
+    /// Increments the counter.
     pub fn add_one(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many there were.
+    /// Returns the current count.
     pub fn read(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-/// How long something took, each time.
+/// A histogram of durations.
 #[derive(Debug, Default)]
 pub struct Times {
-    /// One for each bound, and one for what is longer than all of them.
+    /// One bucket for each bound, and one for longer durations.
     counts: [AtomicU64; BOUNDS_US.len() + 1],
     sum_us: AtomicU64,
 }
 
-/// What [`Times`] had when it was read.
+/// A snapshot of a [`Times`] histogram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
-    /// How many took at most so many seconds, and longer than the bound before; the last bound is
+    /// Each bucket's inclusive upper bound in seconds, and its non-cumulative count. The last bound is
     /// infinite.
     pub buckets: Vec<(f64, u64)>,
-    /// How long all of them took, in seconds.
+    /// The sum of all durations, in seconds.
     pub sum: f64,
-    /// How many there were.
+    /// The number of recorded durations.
     pub count: u64,
 }
 
 impl Times {
-    /// It took so long.
+    /// Records a duration.
     pub fn note(&self, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let place = BOUNDS_US.partition_point(|bound| *bound < us);
@@ -77,7 +76,7 @@ impl Times {
         self.sum_us.fetch_add(us, Ordering::Relaxed);
     }
 
-    /// What there is. Notes that are made meanwhile are in it or not.
+    /// Returns a snapshot, which may or may not include concurrent updates.
     pub fn read(&self) -> Distribution {
         let bounds = BOUNDS_US.iter().map(|us| seconds(*us)).chain([f64::INFINITY]);
         let counts = self.counts.iter().map(|count| count.load(Ordering::Relaxed));
@@ -96,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_time_is_counted_once_in_the_bucket_whose_bound_it_does_not_exceed() {
+    fn bucket_upper_bounds_are_inclusive() {
         let times = Times::default();
         for us in [0, 250, 251, 1_000_000, 3_600_000_001] {
             times.note(Duration::from_micros(us));
@@ -109,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_lost_between_threads() {
+    fn concurrent_updates_are_not_lost() {
         let (times, count) = (Times::default(), Count::default());
         std::thread::scope(|scope| {
             for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! The beginning of a connection that came in.
+//! The server side of a TLS handshake.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,17 +12,17 @@ use tokio_rustls::server::TlsStream;
 use crate::plain_text::{self, HANDSHAKE_RECORD};
 use crate::words::explained;
 
-/// Why a connection was not accepted.
+/// The reason why a connection was rejected.
 #[derive(Debug, Error)]
 pub enum Refused {
-    /// It ended before it said anything, as those of probes do.
-    #[error("it was closed before a handshake")]
+    /// The connection closed without sending anything, as health probes do.
+    #[error("the connection closed before the handshake")]
     Closed,
-    /// It does not speak TLS. It has been told.
-    #[error("plain text came where TLS is spoken; the other side has to use TLS (https://)")]
+    /// The client sent plaintext, and was told to use TLS.
+    #[error("received plain text on a TLS port; the other side must use TLS (https://)")]
     PlainText,
     /// The handshake took too long.
-    #[error("the handshake was not over after {0:?}")]
+    #[error("the handshake timed out after {0:?}")]
     TooSlow(Duration),
     /// The handshake failed.
     #[error("{0}")]

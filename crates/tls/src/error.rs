@@ -1,10 +1,10 @@
-//! What can be wrong with the files of an operator.
+//! Errors in certificate and key files.
 
 use std::path::PathBuf;
 
 use thiserror::Error;
 
-/// Certificates that cannot be used.
+/// A certificate or key file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Error {
     /// A file cannot be read.
@@ -12,15 +12,15 @@ pub enum Error {
     Unreadable {
         /// The file.
         file: PathBuf,
-        /// What the operating system says.
+        /// The operating system's error.
         reason: String,
     },
-    /// A file is not what it should be.
+    /// A file has invalid contents or permissions.
     #[error("{}: {reason}", file.display())]
     Unusable {
         /// The file.
         file: PathBuf,
-        /// What is wrong with it, and what would be right.
+        /// The problem, and how to fix it.
         reason: String,
     },
 }

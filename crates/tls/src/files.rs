@@ -1,4 +1,4 @@
-//! The files of an operator: read within bounds, and parsed.
+//! Reads and parses certificate and key files, with a size limit.
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, RandomState};
@@ -13,34 +13,34 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use crate::error::Error;
 use crate::limits;
 
-/// What a replica shows to clients, in PEM.
+/// The paths of a certificate chain and its private key, in PEM.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Files {
-    /// Its certificate, followed by those between it and the authority that clients trust.
+    /// The certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// The key of the certificate.
+    /// The certificate's private key.
     pub key: PathBuf,
 }
 
-/// What a replica shows to its peers, and whom it believes, in PEM.
+/// The paths of the PEM files for connections between replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerFiles {
-    /// What it shows.
+    /// This replica's certificate and key.
     pub own: Files,
-    /// The certificates of the authorities that sign those of replicas; no others count.
+    /// The CAs that sign replica certificates. No other CA is trusted.
     pub ca: PathBuf,
 }
 
-/// The bits of a mode that are about everybody.
+/// The permission bits for users other than the owner and group.
 const OTHERS: u32 = 0o007;
 
-/// One file as it was read.
+/// The contents and mode of one PEM file.
 #[derive(Hash)]
 pub(crate) struct Pem {
     file: PathBuf,
-    /// Its sections, as parsers want them.
+    /// The PEM sections, normalized for the parser.
     text: String,
-    /// Who may read it, as the file system says.
+    /// The file's permission bits.
     mode: u32,
 }
 
@@ -57,7 +57,7 @@ impl Pem {
         let unusable = |reason| Error::Unusable { file: file.to_owned(), reason };
         if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > limits::FILE_BYTES_MAX {
             let reason =
-                format!("more than {} bytes, which no certificate has", limits::FILE_BYTES_MAX);
+                format!("more than {} bytes, too large for a certificate", limits::FILE_BYTES_MAX);
             return Err(unusable(reason));
         }
         let text = stint_text::pem(&bytes).map_err(|error| unusable(error.to_string()))?;
@@ -68,56 +68,58 @@ impl Pem {
         Error::Unusable { file: self.file.clone(), reason: reason.into() }
     }
 
-    /// All certificates of the file, at least one.
+    /// Parses all certificates in the file, and fails if there are none.
     pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         let found: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(self.text.as_bytes()).collect();
         match found {
             Ok(found) if !found.is_empty() => Ok(found),
             Ok(_) => Err(self.unusable(
-                "there is no certificate in it; it begins with -----BEGIN CERTIFICATE-----",
+                "no certificate found; a certificate begins with -----BEGIN CERTIFICATE-----",
             )),
-            Err(error) => Err(self.unusable(format!("no certificates in PEM: {error}"))),
+            Err(error) => {
+                Err(self.unusable(format!("no certificates found, invalid PEM: {error}")))
+            }
         }
     }
 
-    /// Where it was read.
+    /// Returns the path of the file.
     pub(crate) fn file(&self) -> &Path {
         &self.file
     }
 
-    /// The private key of the file. One that every user of the machine may read is none: jobs run here
-    /// as other users, and whoever has the key is this replica.
+    /// Parses the private key, and rejects one that all users can access. Jobs run on this machine as other
+    /// users, and anyone with the key can impersonate this replica.
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, Error> {
         let key = PrivateKeyDer::from_pem_slice(self.text.as_bytes()).map_err(|error| {
             self.unusable(format!(
-                "no private key in PEM: {error}; it begins with -----BEGIN PRIVATE KEY-----, and \
-                 is not encrypted"
+                "no private key found: {error}; a key begins with -----BEGIN PRIVATE KEY----- and must \
+                 not be encrypted"
             ))
         })?;
         if self.mode & OTHERS != 0 {
             return Err(self.unusable(format!(
-                "every user of this machine may use this key (its mode is {:04o}); take it from them: \
-                 chmod 600, or 640 for a group of the replica's own",
+                "every user of this machine can access this key (its mode is {:04o}); restrict it with \
+                 chmod 600, or 640 for a group that only the replica uses",
                 self.mode & 0o7777
             )));
         }
         Ok(key)
     }
 
-    /// The file as a list of authorities.
+    /// Parses the file as a list of trusted CAs.
     pub(crate) fn roots(&self) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates()? {
-            roots.add(certificate).map_err(|error| {
-                self.unusable(format!("no certificate of an authority: {error}"))
-            })?;
+            roots
+                .add(certificate)
+                .map_err(|error| self.unusable(format!("invalid CA certificate: {error}")))?;
         }
         Ok(roots)
     }
 }
 
-/// A number that tells contents apart. The keys of the hash are those of this process.
+/// Hashes the result of reading the files, to detect changes. The hash keys are local to this process.
 pub(crate) fn fingerprint(hasher: &RandomState, read: &Result<Vec<Pem>, Error>) -> u64 {
     match read {
         Ok(files) => hasher.hash_one(files),

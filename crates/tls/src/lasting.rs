@@ -1,4 +1,4 @@
-//! How long certificates last, and what to say before they do not.
+//! Warns about certificates that expire soon or have expired.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -9,29 +9,29 @@ use webpki::{EndEntityCert, Error, KeyUsage};
 use crate::files::Pem;
 use crate::limits::{EXPIRES_SOON, EXPIRES_VERY_SOON};
 
-/// Something that an operator should know before others find out.
+/// A certificate expiry warning for the operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notice {
-    /// How much time there is.
+    /// How soon the certificate expires.
     pub urgency: Urgency,
     /// The file.
     pub file: PathBuf,
-    /// What is to be known, in words.
+    /// The warning message.
     pub text: String,
 }
 
-/// How much time there is until a certificate is of no use.
+/// How soon a certificate expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// Less than 30 days.
     Soon,
     /// Less than 7 days.
     VerySoon,
-    /// None.
+    /// Already expired.
     Expired,
 }
 
-/// A file of certificates, and until when the first of them to expire lasts.
+/// A certificate file, and the earliest expiry time in it.
 #[derive(Debug, Clone)]
 pub(crate) struct Lasting {
     file: PathBuf,
@@ -39,14 +39,14 @@ pub(crate) struct Lasting {
 }
 
 impl Lasting {
-    /// `None` for a file without certificates, and for certificates that do not expire.
+    /// Reads the expiry of a file. Returns `None` if it has no certificate that expires.
     pub(crate) fn of(pem: &Pem) -> Option<Self> {
         let certificates = pem.certificates().ok()?;
         let not_after = certificates.iter().filter_map(not_after).min()?;
         Some(Self { file: pem.file().to_owned(), not_after })
     }
 
-    /// What is to be said at this instant.
+    /// Returns the warning that applies at `now`, if any.
     pub(crate) fn notice(&self, now: SystemTime) -> Option<Notice> {
         let now = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let left = self.not_after.saturating_sub(now);
@@ -60,28 +60,29 @@ impl Lasting {
         let text = match urgency {
             Urgency::Expired => {
                 let ago = length(now.saturating_sub(self.not_after));
-                format!("{file}: a certificate has expired {ago} ago; put a new one in its place")
+                format!("{file}: a certificate expired {ago} ago; replace it")
             }
             Urgency::VerySoon | Urgency::Soon => {
-                format!("{file}: a certificate expires in {left}; put a new one in its place")
+                format!("{file}: a certificate expires in {left}; replace it")
             }
         };
         Some(Notice { urgency, file: self.file.clone(), text })
     }
 }
 
-/// Whole days, or hours where there are few.
+/// Formats a duration as whole days, or as hours below two days.
 fn length(time: Duration) -> String {
     let (days, hours) = (time.as_secs() / 86_400, time.as_secs() / 3_600);
     if days >= 2 { format!("{days} days") } else { format!("{hours} hours") }
 }
 
-/// The end of a certificate, since 1970. It is what a check in the far future finds first.
+/// Returns a certificate's expiry since the Unix epoch, taken from the error of verifying it in the far
+/// future.
 fn not_after(certificate: &CertificateDer<'_>) -> Option<Duration> {
     let far = UnixTime::since_unix_epoch(Duration::from_secs(u64::from(u32::MAX) * 50));
     let read = EndEntityCert::try_from(certificate).ok()?;
     let checked = read.verify_for_usage(&[], &[], &[], far, KeyUsage::server_auth(), None, None);
-    // Without that end it lasts beyond all calendars.
+    // Any other result means that the certificate effectively never expires.
     let Err(Error::CertExpired { not_after, .. }) = checked else { return None };
     Some(Duration::from_secs(not_after.as_secs()))
 }
@@ -93,7 +94,7 @@ mod tests {
     const DAY: u64 = 86_400;
 
     #[test]
-    fn there_is_a_month_and_a_week_of_notice() {
+    fn warnings_start_a_month_and_a_week_before_expiry() {
         let lasting =
             Lasting { file: PathBuf::from("own.pem"), not_after: Duration::from_secs(100 * DAY) };
         let at = |seconds: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
@@ -105,8 +106,8 @@ mod tests {
             (93 * DAY, Urgency::Soon, "expires in 7 days"),
             (93 * DAY + 1, Urgency::VerySoon, "expires in 6 days"),
             (99 * DAY, Urgency::VerySoon, "expires in 24 hours"),
-            (100 * DAY, Urgency::Expired, "has expired 0 hours ago"),
-            (103 * DAY, Urgency::Expired, "has expired 3 days ago"),
+            (100 * DAY, Urgency::Expired, "expired 0 hours ago"),
+            (103 * DAY, Urgency::Expired, "expired 3 days ago"),
         ] {
             let (found, text) = said(seconds).unwrap();
             assert_eq!(found, urgency, "{text}");

@@ -1,9 +1,9 @@
-//! Encryption of connections: certificates, who may speak, and how a certificate is renewed.
+//! TLS for all connections: certificates, peer authentication and certificate reloading.
 //!
-//! It is a crate of its own because peers, the gateway and the tests of both need the same certificates,
-//! names and reload. It knows nothing of what is said on a connection. [`Server`] is the side towards
-//! clients and workers; [`Peers`] is both sides between replicas, who each show one. Both
-//! read their files again while they run. Start at [`Peers`]; the names in certificates are in `name.rs`.
+//! This is a separate crate because the peer service, the gateway and their tests share this code. It knows
+//! nothing about application protocols. [`Server`] accepts clients and workers, and [`Peers`] provides mutual
+//! TLS between replicas. Both reload their files at runtime. Start at [`Peers`]; `name.rs` defines the names
+//! in replica certificates.
 #![deny(missing_docs)]
 
 mod accept;
@@ -38,5 +38,5 @@ pub use server::Server;
 pub use trusted::Encrypted;
 pub use unverified::connect_to_anybody;
 
-/// A connection, plain or encrypted.
+/// A plaintext or TLS connection.
 pub type Stream = Either<TcpStream, Encrypted>;

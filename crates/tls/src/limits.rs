@@ -1,20 +1,21 @@
-//! Every bound of this crate, with its reason.
+//! The limits of this crate, each with its reason.
 
 use std::time::Duration;
 
-/// Bytes of one file of certificates or keys: a chain has a few kilobytes, a whole list of
-/// authorities a quarter of a megabyte.
+/// The size limit of a certificate or key file. A chain takes a few kilobytes, and a full CA bundle about 250
+/// KB.
 pub(crate) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// A certificate that lasts for less than this is told of: a month is enough to have one signed by hand.
+/// The remaining lifetime at which a certificate gets a warning. A month is enough to have one signed
+/// manually.
 pub(crate) const EXPIRES_SOON: Duration = Duration::from_hours(30 * 24);
 
-/// And for less than this more urgently: the last week with all its working days.
+/// The remaining lifetime at which the warning becomes urgent: one full working week.
 pub(crate) const EXPIRES_VERY_SOON: Duration = Duration::from_hours(7 * 24);
 
-/// Bytes that are read and thrown away after plain text was refused: a connection that is closed
-/// over unread bytes is reset, and the answer is lost with it.
+/// The most bytes discarded after rejecting a plaintext request. Closing a socket with unread data resets the
+/// connection, and the client would lose the error response.
 pub(crate) const PLAIN_TEXT_DRAINED_BYTES_MAX: usize = 64 * 1024;
 
-/// How long that may take.
+/// The timeout for discarding them.
 pub(crate) const PLAIN_TEXT_DRAIN_MAX: Duration = Duration::from_secs(1);

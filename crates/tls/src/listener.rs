@@ -1,4 +1,4 @@
-//! Where connections come in, and what carries them: TCP, or what a simulation has in its place.
+//! Listeners and sockets over TCP or a simulated network.
 
 use std::fmt::Debug;
 use std::io;
@@ -12,34 +12,34 @@ use tokio_util::either::Either;
 
 use crate::Stream;
 
-/// What bytes travel on where it is not TCP.
+/// A byte stream other than a plain TCP socket.
 pub trait Carrier: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Carrier for T {}
 
-/// A connection that has been accepted or made, encrypted or not, of whatever network.
+/// An accepted or dialed connection, with or without TLS, on any network.
 pub type Socket = Either<Stream, Box<dyn Carrier>>;
 
 type Opening<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-/// A network that is not the machine's. Nothing on it is encrypted.
+/// A simulated network. Its connections are never encrypted.
 pub trait Network: Debug + Send + Sync {
-    /// Where this listener is.
+    /// Returns the listener's address.
     fn local_addr(&self) -> SocketAddr;
 
-    /// The next connection to this listener.
+    /// Accepts the next connection.
     fn accept(&self) -> Opening<'_, (Box<dyn Carrier>, SocketAddr)>;
 
-    /// A new connection to `address`, as `host:port`.
+    /// Connects to `address`, given as `host:port`.
     fn connect<'a>(&'a self, address: &'a str) -> Opening<'a, Box<dyn Carrier>>;
 }
 
-/// Where connections come in: bound, and not listened to yet.
+/// A listener that is bound but not yet registered with a runtime.
 #[derive(Debug)]
 pub enum BoundListener {
-    /// The machine's own network.
+    /// A TCP socket.
     Tcp(std::net::TcpListener),
-    /// One that a test has made.
+    /// A simulated network.
     Simulated(Arc<dyn Network>),
 }
 
@@ -49,17 +49,17 @@ impl From<std::net::TcpListener> for BoundListener {
     }
 }
 
-/// Where connections come in, once it listens.
+/// A listener that is ready to accept connections.
 #[derive(Debug)]
 pub enum Listener {
-    /// The machine's own network.
+    /// A TCP socket.
     Tcp(TcpListener),
-    /// One that a test has made.
+    /// A simulated network.
     Simulated(Arc<dyn Network>),
 }
 
 impl BoundListener {
-    /// Begins to listen. Needs a runtime around it.
+    /// Starts listening. Must be called within a Tokio runtime.
     pub fn listen(self) -> io::Result<Listener> {
         Ok(match self {
             Self::Tcp(listener) => {
@@ -70,7 +70,7 @@ impl BoundListener {
         })
     }
 
-    /// The network of it, unless that is the machine's.
+    /// Returns the simulated network, or `None` for TCP.
     pub fn network(&self) -> Option<Arc<dyn Network>> {
         match self {
             Self::Tcp(_) => None,
@@ -80,7 +80,7 @@ impl BoundListener {
 }
 
 impl Listener {
-    /// Where it listens.
+    /// Returns the local address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Tcp(listener) => listener.local_addr(),
@@ -88,7 +88,7 @@ impl Listener {
         }
     }
 
-    /// The next connection. Nothing is lost if this is dropped.
+    /// Accepts the next connection. This method is cancel safe.
     pub async fn accept(&self) -> io::Result<(Either<TcpStream, Box<dyn Carrier>>, SocketAddr)> {
         match self {
             Self::Tcp(listener) => {

@@ -1,4 +1,4 @@
-//! What was made of some files, and is made anew when they change.
+//! A value that is built from files, and rebuilt when they change.
 
 use std::hash::RandomState;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::lasting::{Lasting, Notice};
 
 type Make<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 
-/// The value, and where it comes from.
+/// The current value and its source files.
 pub(crate) struct Live<T> {
     what: &'static str,
     files: Vec<PathBuf>,
@@ -19,19 +19,19 @@ pub(crate) struct Live<T> {
     hasher: RandomState,
     seen: Mutex<Seen>,
     current: RwLock<Arc<T>>,
-    /// How long what was read lasts.
+    /// The expiry times of the certificates in use.
     lasting: Mutex<Vec<Lasting>>,
 }
 
-/// What was read last.
+/// The outcome of the last read.
 struct Seen {
     fingerprint: u64,
-    /// What is of no use may be later: a certificate that is not valid yet.
+    /// Whether the files were usable. Unusable ones are retried, since a certificate may not be valid yet.
     is_of_use: bool,
 }
 
 impl<T> Live<T> {
-    /// Reads the files, which have to be in order.
+    /// Reads the files and builds the value. Fails if they are invalid.
     pub(crate) fn load(
         what: &'static str,
         files: Vec<PathBuf>,
@@ -53,19 +53,19 @@ impl<T> Live<T> {
         })
     }
 
-    /// What holds now.
+    /// Returns the current value.
     pub(crate) fn current(&self) -> Arc<T> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Which of the certificates end soon, or have ended.
+    /// Returns warnings for the certificates that expire soon or have expired.
     pub(crate) fn notices(&self, now: SystemTime) -> Vec<Notice> {
         let lasting = self.lasting.lock().unwrap_or_else(PoisonError::into_inner);
         lasting.iter().filter_map(|file| file.notice(now)).collect()
     }
 
-    /// Reads the files again. Contents that are of no use leave what holds as it is, and are told
-    /// once, or each time that somebody has asked for it. Must be allowed to block.
+    /// Reloads the files, and keeps the current value if they are invalid. That error is logged once for each
+    /// change, or on every explicitly requested reload. Blocks on the disk.
     pub(crate) fn reload(&self, is_asked: bool) {
         let read = read(&self.files);
         let found = fingerprint(&self.hasher, &read);
@@ -83,10 +83,10 @@ impl<T> Live<T> {
             Ok(made) => {
                 *self.lasting.lock().unwrap_or_else(PoisonError::into_inner) = lasting;
                 *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(made);
-                tracing::info!("{} was read again; new connections use it", self.what);
+                tracing::info!("{} was reloaded; new connections use it", self.what);
             }
             Err(error) if is_new => {
-                tracing::error!(%error, "{} is of no use; the old one stays in use", self.what);
+                tracing::error!(%error, "{} is invalid; the old one stays in use", self.what);
             }
             Err(_) => {}
         }
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_of_no_use_yet_is_used_as_soon_as_it_is() {
+    fn a_not_yet_valid_file_is_used_once_it_is_valid() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("own.pem");
         let section = |text: &str| format!("-----BEGIN TEXT-----\n{text}\n-----END TEXT-----\n");
@@ -122,10 +122,10 @@ mod tests {
         std::fs::write(&file, section("cmVuZXdlZA==")).unwrap();
         for _ in 0..2 {
             live.reload(false);
-            assert!(Arc::ptr_eq(&live.current(), &former), "the former stays in use");
+            assert!(Arc::ptr_eq(&live.current(), &former), "the old value stays in use");
         }
         is_valid.store(true, Ordering::Relaxed);
         live.reload(false);
-        assert!(!Arc::ptr_eq(&live.current(), &former), "nobody has touched the file since");
+        assert!(!Arc::ptr_eq(&live.current(), &former), "an unchanged file is retried");
     }
 }

@@ -1,4 +1,4 @@
-//! The name of a replica, as its certificate has it.
+//! The DNS name that identifies a replica in its certificate.
 
 use std::fmt;
 
@@ -6,27 +6,25 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use thiserror::Error;
 use webpki::EndEntityCert;
 
-/// What the names of replicas end with. It is no domain of the public name system, so that no
-/// public authority signs such a name.
+/// The last label of replica names. It is not a public domain, so no public CA signs such a name.
 const SUFFIX: &str = "stint";
 
-/// Whose certificate it is: `<replica>.<cluster>.stint`, both ids as they are written everywhere.
-/// The cluster is in the name, because one authority may sign for several clusters, whose replicas
-/// can have the same ids.
+/// A replica's certificate name, `<replica>.<cluster>.stint`, with both IDs in their usual hex form. It
+/// includes the cluster because one CA may sign for several clusters, whose replica IDs can collide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerName {
-    /// The replica's id: 48 bits.
+    /// The 48-bit replica ID.
     pub replica: u64,
-    /// The cluster's id.
+    /// The cluster ID.
     pub cluster: [u8; 16],
 }
 
-/// Why a certificate names no replica.
+/// The reason why a certificate does not identify one replica.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum Nameless {
-    #[error("it cannot be read: {0}")]
+    #[error("it cannot be parsed: {0}")]
     Garbled(String),
-    #[error("it has no name of a replica such as {0}; its DNS names are: {1}")]
+    #[error("it has no replica name such as {0}; its DNS names are: {1}")]
     None(PeerName, String),
     #[error("it has the names of two replicas, {0} and {1}; each replica needs its own")]
     Two(PeerName, PeerName),
@@ -40,7 +38,7 @@ impl fmt::Display for PeerName {
 }
 
 impl PeerName {
-    /// Reads a name, which has one spelling but for the case of letters.
+    /// Parses a name, ignoring case. No other variation is accepted.
     fn parse(text: &str) -> Option<Self> {
         let mut labels = text.split('.');
         let (replica, cluster, suffix) = (labels.next()?, labels.next()?, labels.next()?);
@@ -59,8 +57,8 @@ impl PeerName {
         Some(Self { replica, cluster })
     }
 
-    /// The one replica that a certificate names. Other names may stand beside it; a wildcard is the
-    /// name of nobody. `example` is shown if there is none.
+    /// Returns the one replica name in a certificate. Unrelated names are allowed, and wildcards never match.
+    /// `example` appears in the error if there is none.
     pub(crate) fn of(certificate: &CertificateDer<'_>, example: Self) -> Result<Self, Nameless> {
         let read = EndEntityCert::try_from(certificate)
             .map_err(|error| Nameless::Garbled(error.to_string()))?;
@@ -76,7 +74,7 @@ impl PeerName {
         }
     }
 
-    /// The name as it is asked for.
+    /// Returns the name to request in a handshake.
     pub(crate) fn server_name(self) -> ServerName<'static> {
         ServerName::try_from(self.to_string()).expect("hexadecimal labels are a DNS name")
     }
@@ -89,7 +87,7 @@ mod tests {
     const NAME: PeerName = PeerName { replica: 0x2a, cluster: [7; 16] };
 
     #[test]
-    fn a_name_reads_as_it_is_written() {
+    fn a_name_round_trips() {
         let text = NAME.to_string();
         assert_eq!(text, "00000000002a.07070707070707070707070707070707.stint");
         assert_eq!(PeerName::parse(&text), Some(NAME));
@@ -97,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_only_like_a_name_is_none() {
+    fn malformed_names_are_rejected() {
         let text = NAME.to_string();
         for other in [
             text.replacen("00000000002a", "*", 1),

@@ -1,5 +1,4 @@
-//! Connections to the servers of others, who are believed if the system's authorities sign for
-//! them, or those that an operator has named.
+//! TLS client connections, verified against the system's CAs or those that an operator configures.
 
 use std::fmt;
 use std::io;
@@ -18,10 +17,10 @@ use tokio_util::either::Either;
 use crate::error::Error;
 use crate::files::{Files, Pem};
 
-/// A connection to a server of others, plain or encrypted.
+/// An outbound plaintext or TLS connection.
 pub type Outward = Either<TcpStream, TlsStream<TcpStream>>;
 
-/// Makes connections to the servers of others. There is no way not to check their certificates.
+/// A TLS client. Certificate verification cannot be disabled.
 #[derive(Clone)]
 pub struct Outgoing(Arc<ClientConfig>);
 
@@ -32,11 +31,10 @@ impl fmt::Debug for Outgoing {
 }
 
 impl Outgoing {
-    /// Reads the authorities of the system, and those of `ca` beside them. A system that has none
-    /// believes nobody else.
+    /// Trusts the system's CAs and those in `ca`. On a system without CAs, only `ca` is trusted.
     ///
     /// # Errors
-    /// If `ca` is no file of certificates.
+    /// If `ca` is not a valid certificate file.
     pub fn load(ca: Option<&Path>) -> Result<Self, Error> {
         let mut roots = system_roots();
         if let Some(ca) = ca {
@@ -45,10 +43,11 @@ impl Outgoing {
         Ok(Self(Arc::new(believing(roots).with_no_client_auth())))
     }
 
-    /// The same for a worker that calls replicas: it believes `ca` alone if there is one, and shows `own`.
+    /// Creates a worker's client for replicas. It trusts only `ca` if given, and presents the certificate
+    /// `own`.
     ///
     /// # Errors
-    /// If a file is not what it should be.
+    /// If a file is unreadable or invalid.
     pub fn to_replicas(ca: Option<&Path>, own: Option<&Files>) -> Result<Self, Error> {
         let builder =
             believing(ca.map_or_else(|| Ok(system_roots()), |ca| Pem::read(ca)?.roots())?);
@@ -57,7 +56,7 @@ impl Outgoing {
                 let (chain, key) = (Pem::read(&own.certificate)?, Pem::read(&own.key)?);
                 let config = builder.with_client_auth_cert(chain.certificates()?, key.key()?);
                 config.map_err(|error| {
-                    key.unusable(format!("not the key of its certificate: {error}"))
+                    key.unusable(format!("the key does not match the certificate: {error}"))
                 })?
             }
             None => builder.with_no_client_auth(),
@@ -66,13 +65,13 @@ impl Outgoing {
         Ok(Self(Arc::new(config)))
     }
 
-    /// Does the handshake with the server called `host`, a name or an address.
+    /// Performs the handshake with `host`, which is a DNS name or an IP address.
     ///
     /// # Errors
-    /// If it is another, or cannot prove that it is not.
+    /// If the server's certificate is not valid for `host`.
     pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<Outward> {
         let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| io::Error::other("no certificate can have such a name"))?;
+            .map_err(|_| io::Error::other("the host is not a valid TLS server name"))?;
         let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?;
         Ok(Outward::Right(stream))
     }

@@ -1,4 +1,4 @@
-//! Both sides between replicas: each shows a certificate of the cluster's authority with its name.
+//! Mutual TLS between replicas. Each presents a certificate with its name, signed by the cluster's CA.
 
 use std::fmt;
 use std::io;
@@ -27,21 +27,21 @@ use crate::trusted::Encrypted;
 use crate::verify::Verifier;
 use crate::words::explained;
 
-/// All that peers say is gRPC.
+/// The ALPN protocol. Peers only use gRPC.
 const PROTOCOL: &[u8] = b"h2";
 
-/// Makes and accepts connections between replicas. Clones share the certificate.
+/// Dials and accepts connections between replicas. Clones share the certificate.
 #[derive(Clone)]
 pub struct Peers {
     me: PeerName,
     live: Arc<Live<Sides>>,
-    /// Canceled, and another one put in its place, when the authorities are others.
+    /// Canceled and replaced when the CAs change, which closes existing connections.
     trust: Arc<Mutex<CancellationToken>>,
 }
 
-/// The two sides, made of the same files.
+/// The server and client configurations, built from the same files.
 struct Sides {
-    /// The certificates of the authorities, as they stand in the file.
+    /// The CA certificates, in file order.
     authorities: Vec<CertificateDer<'static>>,
     listening: Arc<ServerConfig>,
     dialing: Arc<ClientConfig>,
@@ -54,7 +54,7 @@ impl fmt::Debug for Peers {
 }
 
 impl Peers {
-    /// Reads the files, whose certificate has to be the one of this replica.
+    /// Reads the files. The certificate must name this replica.
     pub fn load(me: PeerName, files: PeerFiles) -> Result<Self, Error> {
         let PeerFiles { own, ca } = files;
         let files = vec![own.certificate, own.key, ca];
@@ -62,18 +62,18 @@ impl Peers {
         Ok(Self { me, live: Arc::new(live), trust: Arc::default() })
     }
 
-    /// See [`crate::Server::reload`]. When the authorities are others than before, all connections
-    /// end that were made under those: both sides make new ones, and prove anew who they are.
+    /// See [`crate::Server::reload`]. If the CAs have changed, all existing connections are closed, so both
+    /// sides reconnect and authenticate again.
     pub fn reload(&self, is_asked: bool) {
         let before = self.live.current();
         self.live.reload(is_asked);
         if self.live.current().authorities == before.authorities {
             return;
         }
-        // In this order: whoever has the new trust has the new authorities too.
+        // Replace the token after the reload, so that a connection with the new token also has the new CAs.
         let former = std::mem::take(&mut *self.trust());
         former.cancel();
-        tracing::info!("the authorities of the replicas have changed: connections are made anew");
+        tracing::info!("the peer CAs have changed; reconnecting to all peers");
     }
 
     /// See [`crate::Server::notices`].
@@ -85,8 +85,8 @@ impl Peers {
         self.trust.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does the handshake of a connection that came in, within `timeout`, and says of which replica
-    /// it is. Whether that is a member is for the caller to know.
+    /// Performs the handshake of an inbound connection within `timeout`, and returns the peer's name. The
+    /// caller checks that it is a member.
     pub async fn accept(
         &self,
         stream: TcpStream,
@@ -102,7 +102,7 @@ impl Peers {
         Ok((Stream::Right(Encrypted::until(stream, trust)), name))
     }
 
-    /// Does the handshake of a connection that was made to the replica `to`, and to no other.
+    /// Performs the handshake of an outbound connection, and verifies that the peer is replica `to`.
     pub async fn connect(&self, stream: TcpStream, to: u64) -> io::Result<Stream> {
         let trust = self.trust().clone();
         let config = Arc::clone(&self.live.current().dialing);
@@ -112,8 +112,8 @@ impl Peers {
     }
 }
 
-/// Sessions are never resumed: each connection proves anew who is there, under the certificates and
-/// authorities that hold by then.
+/// Builds both configurations. Session resumption is disabled, so every connection is authenticated against
+/// the current certificates and CAs.
 fn sides(me: PeerName, files: &[Pem]) -> Result<Sides, Error> {
     let [certificate, key, ca] = files else { unreachable!("three files are read") };
     let provider = Arc::new(default_provider());
@@ -123,7 +123,7 @@ fn sides(me: PeerName, files: &[Pem]) -> Result<Sides, Error> {
     let chain = certificate.certificates()?;
     verifier.own(&chain).map_err(|why| certificate.unusable(why))?;
     let unfit = |error: rustls::Error| {
-        key.unusable(format!("it does not go with peer_certificate: {error}"))
+        key.unusable(format!("the key does not match peer_certificate: {error}"))
     };
     let mut listening = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&[&TLS13])

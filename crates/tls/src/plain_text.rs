@@ -1,25 +1,25 @@
-//! The answer to whoever speaks plain text to a port that speaks TLS: in his own language, so that
-//! he does not have to guess from a connection that just ends.
+//! Answers a plaintext request on a TLS port with an error in the client's own protocol, instead of just
+//! closing the connection.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::limits;
 
-/// The type of the record that begins a handshake: no text begins with it.
+/// The first byte of a TLS handshake record, which no text protocol starts with.
 pub(crate) const HANDSHAKE_RECORD: u8 = 0x16;
 
-/// What is said, in whatever way.
+/// The error message for both HTTP versions.
 const MESSAGE: &str = "this port speaks TLS only: use https:// instead of http://";
 
-/// The frame of empty settings, with which a server of HTTP/2 begins (RFC 9113, 3.4 and 6.5).
+/// The empty SETTINGS frame that starts an HTTP/2 server's connection (RFC 9113, sections 3.4 and 6.5).
 const SETTINGS: [u8; 9] = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 
-/// The type of the frame that says goodbye (6.8), and the reason `INADEQUATE_SECURITY` (7).
+/// The GOAWAY frame type (section 6.8), and the `INADEQUATE_SECURITY` error code (section 7).
 const GOAWAY: u8 = 7;
 const INADEQUATE_SECURITY: u8 = 12;
 
-/// What HTTP/1.1 is answered: an error in the shape of the API.
+/// Builds the HTTP/1.1 response, an error in the API's format.
 fn http1() -> Vec<u8> {
     let body = format!(
         "{{\"errors\":[{{\"code\":\"TLS_REQUIRED\",\"message\":\"{MESSAGE}\",\"detail\":null}}]}}\n"
@@ -29,22 +29,21 @@ fn http1() -> Vec<u8> {
     format!("{head}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}").into_bytes()
 }
 
-/// What HTTP/2 is answered.
+/// Builds the HTTP/2 response.
 fn http2() -> Vec<u8> {
-    let length = u8::try_from(8 + MESSAGE.len()).expect("the message is a line");
+    let length = u8::try_from(8 + MESSAGE.len()).expect("the message is short");
     let mut bytes = SETTINGS.to_vec();
     bytes.extend([0, 0, length, GOAWAY, 0, 0, 0, 0, 0]);
-    // No stream was looked at.
+    // The last stream ID is 0, because no stream was processed.
     bytes.extend([0, 0, 0, 0, 0, 0, 0, INADEQUATE_SECURITY]);
     bytes.extend(MESSAGE.as_bytes());
     bytes
 }
 
-/// Says that TLS is spoken here, and ends the connection.
+/// Tells the client to use TLS, and closes the connection.
 pub(crate) async fn refuse(mut stream: TcpStream, first: u8) {
     let answer = match first {
-        // Of all methods only the preface of HTTP/2, `PRI`, and rare ones that we do not serve
-        // have this first letter, but POST, PUT and PATCH.
+        // The HTTP/2 preface `PRI` shares its first letter with POST, PUT, PATCH and some rare methods.
         b'P' if is_http2(&stream).await => http2(),
         b'A'..=b'Z' => http1(),
         _ => Vec::new(),
@@ -61,13 +60,13 @@ pub(crate) async fn refuse(mut stream: TcpStream, first: u8) {
         }
         std::io::Result::Ok(())
     };
-    // Whether he hears it is his affair.
+    // Delivery is best effort.
     drop(tokio::time::timeout(limits::PLAIN_TEXT_DRAIN_MAX, say).await);
 }
 
 async fn is_http2(stream: &TcpStream) -> bool {
     let mut start = [0; 3];
-    // The three bytes are sent together; if they are not, HTTP/1.1 is as good an answer.
+    // The three bytes normally arrive together. If not, the HTTP/1.1 response is good enough.
     stream.peek(&mut start).await.is_ok_and(|_| &start == b"PRI")
 }
 
@@ -76,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn plain_http_is_answered_by_an_error_in_the_shape_of_the_api() {
+    fn the_http1_response_is_an_api_error() {
         let answer = String::from_utf8(http1()).unwrap();
         let (head, body) = answer.split_once("\r\n\r\n").unwrap();
         assert!(head.starts_with("HTTP/1.1 400 "), "{head}");

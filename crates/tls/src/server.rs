@@ -1,5 +1,5 @@
-//! The side towards clients: a certificate is shown. Workers may have to show one too; they share the port
-//! with those who have none, so the handshake only asks for it.
+//! The TLS server for clients and workers. Workers may need a client certificate, but they share the port
+//! with clients that have none, so the handshake requests one without requiring it.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -21,20 +21,20 @@ use crate::lasting::Notice;
 use crate::live::Live;
 use crate::trusted::Encrypted;
 
-/// HTTP/2 and HTTP/1.1, as clients ask for them in the handshake.
+/// The ALPN protocols: HTTP/2 and HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// Accepts connections of clients. Clones share the certificate.
+/// Accepts client connections. Clones share the certificate.
 #[derive(Clone)]
 pub struct Server {
     live: Arc<Live<Side>>,
-    /// Canceled, and another one put in its place, when the workers' authorities are others.
+    /// Canceled and replaced when the workers' CAs change, which closes their connections.
     trust: Arc<Mutex<CancellationToken>>,
 }
 
 struct Side {
     config: Arc<ServerConfig>,
-    /// Who signs for workers; empty if they need no certificate.
+    /// The CAs for worker certificates; empty if workers need none.
     authorities: Vec<CertificateDer<'static>>,
 }
 
@@ -45,35 +45,35 @@ impl fmt::Debug for Server {
 }
 
 impl Server {
-    /// Reads certificate and key.
+    /// Reads the certificate and key.
     pub fn load(files: Files) -> Result<Self, Error> {
         Self::load_with_workers(files, None)
     }
 
-    /// The same, and the authorities by which workers' certificates must be signed, if they need any.
+    /// Reads the certificate and key, and optionally the CAs that must sign worker certificates.
     pub fn load_with_workers(files: Files, workers_ca: Option<PathBuf>) -> Result<Self, Error> {
         let files = [files.certificate, files.key].into_iter().chain(workers_ca).collect();
         let live = Live::load("the certificate for clients", files, side)?;
         Ok(Self { live: Arc::new(live), trust: Arc::default() })
     }
 
-    /// Reads them again, and leaves those in use that are if the new ones are of no use, which is
-    /// logged: once, unless somebody has asked for it. Blocks on the disk.
+    /// Reloads the files, and keeps the current ones if the new ones are invalid. That error is logged once,
+    /// or on every explicitly requested reload. Blocks on the disk.
     pub fn reload(&self, is_asked: bool) {
         let before = self.live.current();
         self.live.reload(is_asked);
         if self.live.current().authorities != before.authorities {
             std::mem::take(&mut *self.trust()).cancel();
-            tracing::info!("the authorities of the workers have changed: they connect anew");
+            tracing::info!("the worker CAs have changed; workers must reconnect");
         }
     }
 
-    /// Which certificates end soon, or have ended.
+    /// Returns warnings for the certificates that expire soon or have expired.
     pub fn notices(&self, now: SystemTime) -> Vec<Notice> {
         self.live.notices(now)
     }
 
-    /// Does the handshake of a connection, within `timeout`.
+    /// Performs the handshake of a connection within `timeout`.
     pub async fn accept(&self, stream: TcpStream, timeout: Duration) -> Result<Stream, Refused> {
         let trust = self.trust().clone();
         let config = Arc::clone(&self.live.current().config);
@@ -85,7 +85,7 @@ impl Server {
         }))
     }
 
-    /// Whether workers need a certificate.
+    /// Returns whether workers need a certificate.
     pub fn certifies_workers(&self) -> bool {
         !self.live.current().authorities.is_empty()
     }
@@ -113,7 +113,9 @@ fn side(files: &[Pem]) -> Result<Side, Error> {
         .expect("ring has the ciphers of TLS 1.2 and 1.3")
         .with_client_cert_verifier(verifier)
         .with_single_cert(certificate.certificates()?, key.key()?)
-        .map_err(|error| key.unusable(format!("it does not go with the certificate: {error}")))?;
+        .map_err(|error| {
+            key.unusable(format!("the key does not match the certificate: {error}"))
+        })?;
     config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
     Ok(Side { config: Arc::new(config), authorities })
 }

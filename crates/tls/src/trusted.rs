@@ -1,4 +1,4 @@
-//! A connection that lasts for as long as the authorities do under which it was made.
+//! A TLS connection that closes when the CAs that authenticated it change.
 
 use std::io;
 use std::pin::Pin;
@@ -9,31 +9,31 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-/// An encrypted connection. It breaks when what it was trusted by is not trusted any more.
+/// A TLS connection that fails once its trusted CAs have changed.
 pub struct Encrypted {
     stream: TlsStream<TcpStream>,
     distrust: Option<Distrust>,
 }
 
-/// Wakes whoever reads when it is over.
+/// Wakes a pending read when the CAs change.
 struct Distrust {
     token: CancellationToken,
     wait: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
 impl Encrypted {
-    /// A connection whose other side has shown no certificate: there is nothing to distrust.
+    /// Wraps a connection without a peer certificate, which a CA change does not affect.
     pub(crate) fn lasting(stream: impl Into<TlsStream<TcpStream>>) -> Self {
         Self { stream: stream.into(), distrust: None }
     }
 
-    /// A connection that lasts until `token` is canceled.
+    /// Wraps a connection that fails once `token` is canceled.
     pub(crate) fn until(stream: impl Into<TlsStream<TcpStream>>, token: CancellationToken) -> Self {
         let wait = Box::pin(token.clone().cancelled_owned());
         Self { stream: stream.into(), distrust: Some(Distrust { token, wait }) }
     }
 
-    /// Whether the other side has shown a certificate, which the handshake has verified.
+    /// Returns whether the other side presented a certificate, which the handshake has verified.
     pub fn is_certified(&self) -> bool {
         self.stream.get_ref().1.peer_certificates().is_some()
     }
@@ -41,7 +41,7 @@ impl Encrypted {
     fn broken() -> io::Error {
         io::Error::new(
             io::ErrorKind::ConnectionAborted,
-            "the authorities under which the connection was made are not those of now",
+            "the trusted CAs have changed since the connection was made",
         )
     }
 
@@ -59,7 +59,7 @@ impl AsyncRead for Encrypted {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        // Somebody always reads: that is who hears of it on a connection where nothing happens.
+        // There is always a pending read, so this also closes an idle connection.
         if let Some(distrust) = &mut self.distrust
             && distrust.wait.as_mut().poll(cx).is_ready()
         {

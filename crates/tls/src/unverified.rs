@@ -1,4 +1,4 @@
-//! A connection to whoever is there.
+//! A TLS client that does not verify the server.
 
 use std::io;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Encrypts a connection without asking who is at its other end.
+/// Performs a TLS handshake without verifying the server's certificate.
 ///
-/// For a machine that asks one of its own ports how it is: nothing secret is said, and no certificate has to
-/// carry the name that this port has from inside. Nothing else may go this way.
+/// This is only for health checks of a local port. They send nothing secret, and the certificate need not
+/// include the port's internal name. Do not use it for anything else.
 ///
 /// # Errors
 /// If the other side does not speak TLS.
@@ -27,7 +27,7 @@ pub async fn connect_to_anybody(stream: TcpStream) -> io::Result<TlsStream<TcpSt
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
         .with_no_client_auth();
-    let name = ServerName::try_from("localhost").expect("it is a name");
+    let name = ServerName::try_from("localhost").expect("a valid DNS name");
     TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 

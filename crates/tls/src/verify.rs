@@ -1,7 +1,7 @@
-//! Who counts as a replica of the cluster: signed by its authority, and named as one.
+//! Verifies replica certificates: signed by the cluster's CA, and carrying a replica name.
 //!
-//! The chain, the times and the name are checked by the usual verifiers; what is added is that a
-//! certificate names exactly one replica, of this cluster, and without a wildcard.
+//! The standard verifiers check the chain, the validity period and the name. This module also requires
+//! exactly one replica name, which must belong to this cluster and must not be a wildcard.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use thiserror::Error;
 
 use crate::name::{Nameless, PeerName};
 
-/// Checks certificates of replicas, on either side of a connection.
+/// Verifies replica certificates, as both client and server.
 #[derive(Debug)]
 pub(crate) struct Verifier {
     me: PeerName,
@@ -27,16 +27,16 @@ pub(crate) struct Verifier {
     servers: Arc<WebPkiServerVerifier>,
 }
 
-/// Why a certificate that is signed by the authority is still not accepted.
+/// The reason for rejecting a certificate that the CA has signed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 enum Stranger {
-    #[error("the certificate is not that of a replica: {0}")]
+    #[error("the certificate does not identify a replica: {0}")]
     Nameless(#[from] Nameless),
-    #[error("the certificate is that of {0}, which is of another cluster; this one is of {1}")]
+    #[error("the certificate belongs to {0} of another cluster; this replica is {1}")]
     OtherCluster(PeerName, PeerName),
-    #[error("the certificate is that of {0}, which is this replica itself; each needs its own")]
+    #[error("the certificate belongs to {0}, which is this replica itself; each needs its own")]
     Myself(PeerName),
-    #[error("the certificate is that of {found}, and {expected} was to be reached")]
+    #[error("the certificate belongs to {found}, expected {expected}")]
     Another { found: PeerName, expected: String },
 }
 
@@ -47,7 +47,7 @@ impl From<Stranger> for Error {
 }
 
 impl Verifier {
-    /// Believes what `roots` have signed. The error says what is wrong with them.
+    /// Creates a verifier that trusts `roots`, or describes why they are invalid.
     pub(crate) fn new(
         me: PeerName,
         roots: RootCertStore,
@@ -64,15 +64,15 @@ impl Verifier {
         })
     }
 
-    /// Checks this replica's own certificate as its peers will.
+    /// Verifies this replica's own certificate as its peers will.
     pub(crate) fn own(&self, chain: &[CertificateDer<'static>]) -> Result<(), String> {
         let Some((own, between)) = chain.split_first() else {
-            return Err("it is empty".to_owned());
+            return Err("the certificate chain is empty".to_owned());
         };
         let name = PeerName::of(own, self.me).map_err(|error| error.to_string())?;
         if name != self.me {
             return Err(format!(
-                "it is the certificate of {name}, and this replica is {}",
+                "the certificate belongs to {name}, but this replica is {}",
                 self.me
             ));
         }
@@ -149,7 +149,7 @@ impl ServerCertVerifier for Verifier {
             ocsp_response,
             now,
         );
-        // A name that is another replica's is better told in our words.
+        // Replace a name mismatch with a clearer error that names both replicas.
         let is_misnamed = |error: &Error| {
             matches!(
                 error,

@@ -1,6 +1,6 @@
-//! Handshakes as replicas and clients do them, with certificates made for the test.
+//! Tests of replica and client handshakes, with generated certificates.
 
-#![allow(clippy::unwrap_used, reason = "what is not there fails the test")]
+#![allow(clippy::unwrap_used, reason = "test helpers should panic on any error")]
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
 const CLUSTER: [u8; 16] = [7; 16];
-/// Counts the authorities, so that each has a name of its own.
+/// A counter that gives each CA a unique name.
 static AUTHORITIES: AtomicU8 = AtomicU8::new(1);
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -29,7 +29,7 @@ fn name(replica: u64) -> PeerName {
     PeerName { replica, cluster: CLUSTER }
 }
 
-/// An authority, and where it puts what it signs.
+/// A test CA, and the directory for the files that it issues.
 struct Authority {
     dir: TempDir,
     issuer: CertifiedIssuer<'static, KeyPair>,
@@ -52,7 +52,7 @@ impl Authority {
         self.dir.path().join(file)
     }
 
-    /// Signs a certificate for these names, and writes it under `stem`.
+    /// Issues a certificate for these names, in files named after `stem`.
     fn sign(&self, stem: &str, names: &[&str]) -> Files {
         let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
         let key = KeyPair::generate().unwrap();
@@ -66,7 +66,7 @@ impl Authority {
         files
     }
 
-    /// Signs a certificate that lasts until then, in place of the one in these files.
+    /// Overwrites `files` with a certificate that expires at `end`.
     fn sign_until(&self, files: &Files, name: &str, end: SystemTime) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
@@ -85,7 +85,7 @@ impl Authority {
     }
 }
 
-/// A connection, from both ends.
+/// Returns both ends of a TCP connection.
 async fn pair() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -93,8 +93,8 @@ async fn pair() -> (TcpStream, TcpStream) {
     (one.unwrap(), other.unwrap().0)
 }
 
-/// What comes of `dialing` calling the replica `to` at `listening`: what the listener says, and what
-/// the dialer does, when it has read a greeting.
+/// Connects `dialing` to `listening`, expecting replica `to`. Returns the listener's result, and the dialer's
+/// result after reading a greeting.
 async fn meet(
     dialing: &Peers,
     to: u64,
@@ -117,7 +117,7 @@ async fn meet(
 }
 
 #[tokio::test]
-async fn two_replicas_of_one_authority_know_each_other() {
+async fn replicas_of_one_ca_authenticate_each_other() {
     let authority = Authority::new();
     let (one, two) = (authority.peers(1), authority.peers(2));
     assert_eq!(meet(&one, 2, &two).await, (Ok(name(1)), Ok(())));
@@ -125,14 +125,14 @@ async fn two_replicas_of_one_authority_know_each_other() {
 }
 
 #[tokio::test]
-async fn a_replica_of_another_authority_is_a_stranger_on_both_sides() {
+async fn a_replica_of_another_ca_is_rejected() {
     let (one, two) = (Authority::new().peers(1), Authority::new().peers(2));
     let (listened, dialed) = meet(&one, 2, &two).await;
     let dialed = dialed.unwrap_err();
     assert!(dialed.contains("not signed by an authority that is trusted here"), "{dialed}");
     assert!(listened.unwrap_err().contains("does not know the authority"));
 
-    // It believes the authority of the cluster, but is not signed by it.
+    // This replica trusts the cluster's CA, but is not signed by it.
     let ours = Authority::new();
     let stranger = Authority::new();
     let own = stranger.sign("own", &[&name(1).to_string()]);
@@ -146,7 +146,7 @@ async fn a_replica_of_another_authority_is_a_stranger_on_both_sides() {
 }
 
 #[tokio::test]
-async fn a_replica_is_not_taken_for_another() {
+async fn dialing_the_wrong_replica_fails() {
     let authority = Authority::new();
     let (listened, dialed) = meet(&authority.peers(1), 3, &authority.peers(2)).await;
     let dialed = dialed.unwrap_err();
@@ -157,16 +157,16 @@ async fn a_replica_is_not_taken_for_another() {
     assert!(dialed.unwrap_err().contains("this replica itself"), "a wrong address was not noticed");
 }
 
-/// So that a copy finds out that it is one.
+/// A copied replica needs this to detect the original.
 #[tokio::test]
-async fn a_replica_reaches_whoever_has_its_own_name() {
+async fn a_replica_can_dial_its_own_name() {
     let authority = Authority::new();
     let (listened, dialed) = meet(&authority.peers(1), 1, &authority.peers(1)).await;
     assert!(listened.is_ok() && dialed.is_ok(), "{listened:?} {dialed:?}");
 }
 
 #[tokio::test]
-async fn a_replica_of_another_cluster_of_the_same_authority_is_refused() {
+async fn another_cluster_of_the_same_ca_is_rejected() {
     let authority = Authority::new();
     let theirs = PeerName { replica: 1, cluster: [8; 16] };
     let files = authority.peer_files(&[&theirs.to_string()]);
@@ -175,7 +175,7 @@ async fn a_replica_of_another_cluster_of_the_same_authority_is_refused() {
     assert!(listened.is_err() && dialed.is_err(), "{listened:?} {dialed:?}");
 }
 
-/// What a replica says of someone who believes whatever the authority has signed, and shows this.
+/// Connects with a certificate for `names` and a standard verifier. Returns the listener's rejection.
 async fn shown(authority: &Authority, names: &[&str], listening: &Peers) -> String {
     let files = authority.sign("shown", names);
     let ca = CertificateDer::from_pem_file(authority.path("ca.pem")).unwrap();
@@ -202,15 +202,15 @@ async fn shown(authority: &Authority, names: &[&str], listening: &Peers) -> Stri
 }
 
 #[tokio::test]
-async fn whoever_calls_under_a_name_that_is_no_replicas_of_the_cluster_is_refused() {
+async fn a_client_without_a_valid_replica_name_is_rejected() {
     let authority = Authority::new();
     let two = authority.peers(2);
     let elsewhere = PeerName { replica: 1, cluster: [8; 16] }.to_string();
     let one = name(1).to_string();
     for (names, why) in [
         (vec![elsewhere.as_str()], "of another cluster"),
-        (vec!["db.example.com"], "not that of a replica"),
-        (vec![&one, &elsewhere], "not that of a replica"),
+        (vec!["db.example.com"], "does not identify a replica"),
+        (vec![&one, &elsewhere], "does not identify a replica"),
     ] {
         let said = shown(&authority, &names, &two).await;
         assert!(said.contains(why), "{names:?}: {said}");
@@ -218,13 +218,13 @@ async fn whoever_calls_under_a_name_that_is_no_replicas_of_the_cluster_is_refuse
 }
 
 #[test]
-fn a_certificate_that_peers_would_refuse_is_refused_at_once_with_its_file() {
+fn an_unusable_own_certificate_fails_at_load() {
     let authority = Authority::new();
     let (own, other) = (name(1).to_string(), name(2).to_string());
     let wildcard = own.replacen("000000000001", "*", 1);
     for (names, expected) in [
-        (vec![other.as_str()], "it is the certificate of 000000000002"),
-        (vec![wildcard.as_str()], "no name of a replica"),
+        (vec![other.as_str()], "the certificate belongs to 000000000002"),
+        (vec![wildcard.as_str()], "no replica name"),
         (vec!["example.org"], "example.org"),
         (vec![own.as_str(), other.as_str()], "two replicas"),
     ] {
@@ -247,7 +247,7 @@ fn server(files: &Files) -> Result<Server, String> {
 }
 
 #[test]
-fn files_that_are_no_certificate_or_key_are_named() {
+fn errors_name_the_invalid_file() {
     let authority = Authority::new();
     let good = authority.sign("good", &["localhost"]);
     let other = authority.sign("other", &["localhost"]);
@@ -256,7 +256,7 @@ fn files_that_are_no_certificate_or_key_are_named() {
     let keyless = Files { key: good.certificate.clone(), ..good.clone() };
     assert!(server(&keyless).unwrap_err().contains("no private key"));
     let foreign = Files { key: other.key, ..good.clone() };
-    assert!(server(&foreign).unwrap_err().contains("does not go with"));
+    assert!(server(&foreign).unwrap_err().contains("does not match"));
     let gone = Files { key: PathBuf::from("/nonexistent"), ..good.clone() };
     assert!(server(&gone).unwrap_err().starts_with("/nonexistent: cannot be read"));
     fs::write(authority.path("large"), vec![b'x'; 1024 * 1024 + 1]).unwrap();
@@ -265,7 +265,7 @@ fn files_that_are_no_certificate_or_key_are_named() {
 }
 
 #[tokio::test]
-async fn a_new_certificate_is_used_and_a_broken_one_is_not() {
+async fn reload_uses_valid_files_and_ignores_broken_ones() {
     let authority = Authority::new();
     let two = authority.peers(2);
     let files = authority.peer_files(&[&name(1).to_string()]);
@@ -276,7 +276,7 @@ async fn a_new_certificate_is_used_and_a_broken_one_is_not() {
     one.reload(false);
     assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())), "the old one stays in use");
 
-    // A new authority, and a certificate of it: what was accepted before is not any more.
+    // Switch to a new CA and certificate. Peers of the old CA are then rejected.
     let next = Authority::new();
     let fresh = next.sign("fresh", &[&name(1).to_string()]);
     for (from, to) in [
@@ -292,7 +292,7 @@ async fn a_new_certificate_is_used_and_a_broken_one_is_not() {
 }
 
 #[tokio::test]
-async fn a_connection_ends_when_the_authorities_are_others_and_not_when_a_certificate_is() {
+async fn only_a_ca_change_closes_connections() {
     let authority = Authority::new();
     let files = authority.peer_files(&[&name(1).to_string()]);
     let (one, two) = (Peers::load(name(1), files.clone()).unwrap(), authority.peers(2));
@@ -300,7 +300,7 @@ async fn a_connection_ends_when_the_authorities_are_others_and_not_when_a_certif
     let (listening, dialing) = tokio::join!(one.accept(into, PATIENCE), two.connect(out, 1));
     let ((mut inner, _), mut outer) = (listening.unwrap(), dialing.unwrap());
 
-    // Its own certificate is a new one: whom it believes has not changed.
+    // Only the replica's own certificate changes, not the trusted CAs.
     let fresh = authority.sign("fresh", &[&name(1).to_string()]);
     fs::copy(&fresh.certificate, &files.own.certificate).unwrap();
     fs::copy(&fresh.key, &files.own.key).unwrap();
@@ -310,7 +310,7 @@ async fn a_connection_ends_when_the_authorities_are_others_and_not_when_a_certif
 
     let next = fs::read(Authority::new().path("ca.pem")).unwrap();
     let both = [fs::read(&files.ca).unwrap(), next].concat();
-    // Whoever waits for the other side on a connection where nothing happens hears of it.
+    // A pending read on an idle connection is woken too.
     let waiting = inner.read_u8();
     fs::write(&files.ca, both).unwrap();
     let (waited, ()) = tokio::join!(waiting, async { one.reload(false) });
@@ -319,11 +319,11 @@ async fn a_connection_ends_when_the_authorities_are_others_and_not_when_a_certif
     assert!(inner.write_all(b"x").await.is_err());
     drop(inner);
     assert!(outer.read_u8().await.is_err(), "the other side sees the end");
-    assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())), "a new one is made");
+    assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())), "reconnecting works");
 }
 
 #[test]
-fn a_key_that_every_user_may_read_is_refused_and_the_mode_is_said() {
+fn a_world_accessible_key_is_rejected() {
     use std::os::unix::fs::PermissionsExt as _;
 
     let authority = Authority::new();
@@ -342,7 +342,7 @@ fn a_key_that_every_user_may_read_is_refused_and_the_mode_is_said() {
 }
 
 #[test]
-fn certificates_that_end_soon_are_told_of_until_they_are_renewed() {
+fn expiry_warnings_last_until_renewal() {
     let authority = Authority::new();
     let files = authority.peer_files(&[&name(1).to_string()]);
     let peers = Peers::load(name(1), files.clone()).unwrap();
@@ -361,7 +361,7 @@ fn certificates_that_end_soon_are_told_of_until_they_are_renewed() {
     assert_eq!(peers.notices(now), []);
 }
 
-/// What a server says to these bytes until it closes, and why it refused.
+/// Sends raw bytes to a server. Returns its response and its reason for rejecting the connection.
 async fn say(bytes: &[u8], timeout: Duration) -> (String, Refused) {
     let authority = Authority::new();
     let server = server(&authority.sign("own", &["localhost"])).unwrap();
@@ -374,11 +374,11 @@ async fn say(bytes: &[u8], timeout: Duration) -> (String, Refused) {
         String::from_utf8_lossy(&answer).into_owned()
     };
     let both = async { tokio::join!(ask, accept) };
-    tokio::time::timeout(PATIENCE, both).await.expect("it hangs")
+    tokio::time::timeout(PATIENCE, both).await.expect("the server closes the connection")
 }
 
 #[tokio::test]
-async fn plain_text_is_answered_in_its_own_language() {
+async fn plaintext_gets_an_error_in_its_own_protocol() {
     let (said, why) = say(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", PATIENCE).await;
     assert!(said.starts_with("HTTP/1.1 400 "), "{said}");
     assert!(said.contains("https://"), "{said}");
@@ -392,7 +392,7 @@ async fn plain_text_is_answered_in_its_own_language() {
 }
 
 #[tokio::test]
-async fn a_handshake_that_does_not_end_is_given_up() {
+async fn a_stalled_handshake_times_out() {
     let short = Duration::from_millis(100);
     for beginning in [&b""[..], b"\x16\x03\x01\x02\x00\x01"] {
         let (said, why) = say(beginning, short).await;
@@ -401,7 +401,7 @@ async fn a_handshake_that_does_not_end_is_given_up() {
     }
 }
 
-/// Writes a key for its owner alone: replicas take no other.
+/// Writes a key with mode 0600, since replicas reject keys that others can read.
 fn write_key(file: &Path, key: &KeyPair) {
     use std::os::unix::fs::PermissionsExt as _;
 

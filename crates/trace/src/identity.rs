@@ -1,29 +1,29 @@
-//! The ids of a job's spans, which everybody can work out.
+//! Derives span IDs from the job ID, so that every replica computes the same ones.
 
 use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState};
 use stint_core::JobId;
 
-/// The odd number next to 2^64 over the golden ratio: its multiples are far apart.
+/// The odd number closest to 2^64 divided by the golden ratio. Its multiples are well spread out.
 const APART: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Which of a job's spans.
+/// One of a job's spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Which {
-    /// From its creation to its end.
+    /// The root span, from the job's creation to its end.
     Whole,
-    /// Until this attempt was claimed.
+    /// The wait before this attempt was claimed.
     Wait(u32),
-    /// From its claim to its end.
+    /// This attempt's run, from its claim to its end.
     Run(u32),
 }
 
-/// The last eight bytes of a job's id, which are random in ids that we draw.
+/// Returns the last eight bytes of a job ID, which are random in generated IDs.
 fn low(job: JobId) -> u64 {
     let all = u128::from_be_bytes(job.to_bytes());
     u64::try_from(all & u128::from(u64::MAX)).unwrap_or_default()
 }
 
-/// The id of a span within the trace of its job. Zero is no id.
+/// Returns the ID of a span in the job's trace. It is never zero, which is invalid.
 pub(crate) fn span(job: JobId, which: Which) -> SpanId {
     let place = match which {
         Which::Whole => 0,
@@ -34,21 +34,21 @@ pub(crate) fn span(job: JobId, which: Which) -> SpanId {
     SpanId::from_bytes(if id == 0 { APART } else { id }.to_be_bytes())
 }
 
-/// The same with its trace.
+/// Returns the context of a span, with the job ID as its trace ID.
 pub(crate) fn context(job: JobId, which: Which) -> SpanContext {
     let trace = TraceId::from_bytes(job.to_bytes());
     let state = TraceState::default();
     SpanContext::new(trace, span(job, which), TraceFlags::SAMPLED, true, state)
 }
 
-/// Whether a job is among the share that is told, which all replicas decide alike.
+/// Returns whether a job is sampled. All replicas reach the same decision.
 pub(crate) fn is_told(job: JobId, share: f64) -> bool {
     is_among(low(job), share)
 }
 
-/// Whether a number that may be any is among a share of all.
+/// Returns whether an arbitrary number falls within the sampled fraction `share`.
 pub(crate) fn is_among(number: u64, share: f64) -> bool {
-    // The upper 32 bits of a product that mixes the lower ones in; each is a float exactly.
+    // Use the upper 32 bits of the product, which mix in the lower ones and convert to a float exactly.
     let place = u32::try_from(number.wrapping_mul(APART) >> 32).unwrap_or(u32::MAX);
     f64::from(place) < share * (f64::from(u32::MAX) + 1.0)
 }

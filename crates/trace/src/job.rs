@@ -1,4 +1,4 @@
-//! The spans of a job: the whole of it, and for each attempt how long it waited and how it ran.
+//! A job's spans: one for the whole job, and a wait and a run span for each attempt.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -22,7 +22,7 @@ pub(crate) fn tell(open: &Open, event: &Event) {
     }
 }
 
-/// From its creation to its end.
+/// Builds the root span, from the job's creation to its end.
 fn whole(job: &Job) -> Span {
     let mut attributes = vec![
         KeyValue::new("stint.job.id", job.id.to_string()),
@@ -37,7 +37,7 @@ fn whole(job: &Job) -> Span {
     if let Some(parent) = job.parent {
         attributes.push(KeyValue::new("stint.job.parent", parent.to_string()));
     }
-    // The run of the parent that has submitted it, or the job that it retries, is a trace of its own.
+    // Link to the separate trace of the parent job, or of the job that this one retries.
     let first = job.parent.or((job.retry_from != job.id).then_some(job.retry_from));
     Span {
         name: format!("job {}", job.spec.action),
@@ -49,7 +49,7 @@ fn whole(job: &Job) -> Span {
     }
 }
 
-/// From when it could be claimed to its claim.
+/// Builds the span from when the job became claimable to its claim.
 fn wait(job: &Job, attempt: &Attempt) -> Span {
     let lost = job.attempts.iter().rev().nth(1).and_then(|before| before.end.as_ref());
     let since = lost.map_or(job.scheduled_at.max(job.created_at), |(at, _)| *at);
@@ -60,7 +60,7 @@ fn wait(job: &Job, attempt: &Attempt) -> Span {
     }
 }
 
-/// From its claim to its end.
+/// Builds the span from an attempt's claim to its end.
 fn run(job: &Job, attempt: &Attempt, (at, end): &(Timestamp, AttemptEnd)) -> Span {
     let mut attributes = of_attempt(attempt);
     let failure = match end {
@@ -69,9 +69,9 @@ fn run(job: &Job, attempt: &Attempt, (at, end): &(Timestamp, AttemptEnd)) -> Spa
             (*code != 0).then(|| format!("exit code {code}"))
         }
         AttemptEnd::Signaled(signal) => Some(format!("ended by signal {signal}")),
-        AttemptEnd::DeadlineExceeded => Some("it ran longer than its deadline".to_owned()),
-        AttemptEnd::CouldNotStart(why) => Some(format!("it could not start: {why}")),
-        AttemptEnd::WorkerDead => Some("its worker died".to_owned()),
+        AttemptEnd::DeadlineExceeded => Some("deadline exceeded".to_owned()),
+        AttemptEnd::CouldNotStart(why) => Some(format!("could not start: {why}")),
+        AttemptEnd::WorkerDead => Some("the worker died".to_owned()),
         AttemptEnd::Canceled | AttemptEnd::WorkerShutdown => None,
     };
     Span {
@@ -90,7 +90,7 @@ fn of_attempt(attempt: &Attempt) -> Vec<KeyValue> {
     ]
 }
 
-/// A span below the job's own.
+/// Builds an unnamed child of the job's root span.
 fn of(job: &Job, which: Which, start: Timestamp, end: Timestamp) -> Span {
     Span {
         context: identity::context(job.id, which),

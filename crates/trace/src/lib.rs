@@ -1,11 +1,10 @@
-//! Traces for OpenTelemetry: the life of each job and the requests of clients, as spans that are
-//! sent to a collector by OTLP. Off unless an operator names one.
+//! Exports job lifecycles and client requests as OpenTelemetry spans over OTLP. Tracing is off unless a
+//! collector is configured.
 //!
-//! The trace of a job has the job's id, and its spans have ids that follow from it; so whoever leads
-//! when something happens can tell it, the replicas need not pass anything on, and a job is found in
-//! the traces by the id that everybody knows. Spans are told from the log as it is applied: their
-//! times are those of the record. Nothing waits for the collector: what it does not take in time is
-//! dropped.
+//! A job's trace ID is its job ID, and its span IDs are derived from that. Whichever replica leads can
+//! therefore emit a span without any handover, and users can search traces by job ID. Spans are emitted as
+//! the log is applied, with the times from the job record. Nothing waits for the collector; spans that it
+//! does not accept in time are dropped.
 
 mod identity;
 mod job;
@@ -29,21 +28,21 @@ use tonic_types::transport::{Certificate, ClientTlsConfig};
 
 pub use request::{Request, TraceParent};
 
-/// Where traces go.
+/// The trace export settings.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// The collector, as `http://host:port` or `https://host:port`; it speaks OTLP over gRPC.
+    /// The OTLP/gRPC collector, as `http://host:port` or `https://host:port`.
     pub endpoint: String,
-    /// Authorities, in PEM, by which an `https` collector is believed beside those of the system.
+    /// Extra CA certificates in PEM for an `https` collector, in addition to the system's.
     pub authorities: Option<Vec<u8>>,
-    /// The share of jobs, and of requests that come without a trace, that are told: 0 to 1. A job
-    /// is told as a whole or not at all.
+    /// The sampled fraction, from 0 to 1, of jobs and of requests without a parent trace. A job is sampled
+    /// completely or not at all.
     pub share: f64,
-    /// The replica that tells them.
+    /// The replica that exports the spans.
     pub replica: WorkerId,
 }
 
-/// Why no traces can be sent.
+/// The trace exporter could not be created.
 #[derive(Debug, Error)]
 #[error("traces cannot be sent to {endpoint}: {reason}")]
 pub struct Error {
@@ -51,11 +50,11 @@ pub struct Error {
     reason: String,
 }
 
-/// Where spans are told. Cheap to clone.
+/// A handle for emitting spans. It is cheap to clone.
 #[derive(Clone, Default)]
 pub struct Traces(Option<Arc<Open>>);
 
-/// The way to a collector.
+/// The exporter for one collector.
 struct Open {
     processor: BatchSpanProcessor,
     scope: InstrumentationScope,
@@ -69,11 +68,11 @@ impl fmt::Debug for Traces {
 }
 
 impl Traces {
-    /// Sends traces from now on. The collector is not looked for: it may come and go. To be called
-    /// within the runtime that is to carry its connection.
+    /// Starts exporting. This does not connect to the collector, which may be down at any time. Must be
+    /// called within the Tokio runtime that will run the connection.
     ///
     /// # Errors
-    /// [`struct@Error`] if the endpoint is none, or the authorities are no certificates.
+    /// [`struct@Error`] if the endpoint or the CA certificates are invalid.
     pub fn start(config: &Config) -> Result<Self, Error> {
         let failed = |reason: String| Error { endpoint: config.endpoint.clone(), reason };
         let mut exporter = SpanExporter::builder()
@@ -105,35 +104,35 @@ impl Traces {
         Ok(Self(Some(Arc::new(Open { processor, scope, share: config.share }))))
     }
 
-    /// Whether anything is told at all.
+    /// Returns whether tracing is enabled.
     pub fn is_on(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Tells what an entry of the log has made happen to a job. To be called by one replica.
+    /// Emits the spans for a job event. Only one replica should call this for each event.
     pub fn happened(&self, event: &Event) {
         if let Some(open) = &self.0 {
             job::tell(open, event);
         }
     }
 
-    /// Tells a request that has been answered.
+    /// Emits the span of an answered request.
     pub fn answered(&self, request: &Request<'_>) {
         if let Some(open) = &self.0 {
             request::tell(open, request);
         }
     }
 
-    /// Sends what waits, and ends. Blocks for as long as that may take, which is bounded.
+    /// Flushes pending spans and stops. Blocks up to a timeout.
     pub fn shutdown(&self) {
         if let Some(open) = &self.0 {
-            // What is not taken in this time is dropped, as it always is.
+            // Spans that are not exported in time are dropped, as usual.
             drop(open.processor.shutdown_with_timeout(limits::SHUTDOWN_TIMEOUT));
         }
     }
 }
 
-/// What happened, from when to when.
+/// A finished span.
 struct Span {
     context: SpanContext,
     parent: SpanId,

@@ -1,18 +1,18 @@
-//! What traces may take, so that a collector that is slow or away costs a replica nothing it needs.
+//! Limits on trace export, so that a slow or unreachable collector cannot affect a replica.
 
 use std::time::Duration;
 
-/// Spans that wait to be sent; those beyond are dropped. Some 2 MiB.
+/// The capacity of the span queue, about 2 MiB. Further spans are dropped.
 pub(crate) const SPANS_WAITING_MAX: usize = 4096;
 
-/// Spans of one message to the collector.
+/// The maximum number of spans in one export request.
 pub(crate) const SPANS_AT_ONCE_MAX: usize = 512;
 
-/// How long spans wait for others to go with.
+/// How long spans wait to be batched.
 pub(crate) const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long the collector has to take a message.
+/// The timeout of one export request.
 pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a replica that stops goes on telling.
+/// How long a shutdown waits for the final export.
 pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);

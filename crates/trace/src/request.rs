@@ -1,4 +1,4 @@
-//! The span of a request: within the trace of its client, if it brings one.
+//! The span of a client request, which joins the client's trace if it has one.
 
 use std::time::SystemTime;
 
@@ -10,28 +10,28 @@ use stint_core::JobId;
 use crate::identity::{self, Which};
 use crate::{Open, Span};
 
-/// A request that has been answered. Of an answer that goes on, its beginning counts.
+/// An answered request. For a streaming response, the span ends when the response starts.
 #[derive(Debug)]
 pub struct Request<'a> {
-    /// What it belongs to, as its client says.
+    /// The client's trace context.
     pub parent: Option<TraceParent>,
-    /// What it asked for, such as `Jobs.SubmitJob`.
+    /// The operation, such as `Jobs.SubmitJob`.
     pub operation: &'static str,
-    /// Its id in answers and logs.
+    /// The request ID shown in responses and logs.
     pub id: &'a str,
-    /// The status of HTTP, or the code of gRPC by its name.
+    /// The HTTP status, or the name of the gRPC code.
     pub code: String,
-    /// Whether that is this replica's fault.
+    /// Whether the request failed because of the server.
     pub is_failure: bool,
-    /// The job that it is about, where it is about one.
+    /// The job that the request refers to, if any.
     pub job: Option<JobId>,
-    /// When it came.
+    /// When the request arrived.
     pub start: SystemTime,
-    /// When its answer began.
+    /// When the response started.
     pub end: SystemTime,
 }
 
-/// Where a request stands in its client's trace: the header `traceparent` of W3C Trace Context.
+/// A client's trace context, from the W3C Trace Context `traceparent` header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TraceParent {
     trace: TraceId,
@@ -40,7 +40,7 @@ pub struct TraceParent {
 }
 
 impl TraceParent {
-    /// Reads the header. What is none is as good as absent, as that recommendation wants.
+    /// Parses the header. An invalid one is treated as absent, as the specification requires.
     pub fn parse(header: &str) -> Option<Self> {
         let mut parts = header.trim().split('-');
         let (version, trace, span, flags) =
@@ -48,7 +48,7 @@ impl TraceParent {
         let is_hex = |text: &str, length| {
             text.len() == length && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'))
         };
-        // Later versions may have more parts, and say more; what this one has stays where it is.
+        // Later versions may append fields, but the known ones keep their positions.
         let is_known = is_hex(version, 2) && version != "ff";
         let is_whole = version != "00" || parts.next().is_none();
         if !is_known || !is_whole || !is_hex(trace, 32) || !is_hex(span, 16) || !is_hex(flags, 2) {

@@ -1,4 +1,4 @@
-//! The ids of spans, what is told, and the header of W3C.
+//! Tests of span IDs, sampling and `traceparent` parsing.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ const JOB: [u8; 16] =
     [0x01, 0xa2, 0x17, 0xd3, 0xd9, 0xaf, 0x74, 0x06, 0x9b, 0xf8, 1, 2, 3, 4, 5, 6];
 
 #[test]
-fn the_trace_of_a_job_has_its_id_and_each_of_its_spans_an_id_of_its_own() {
+fn span_ids_are_unique_within_a_jobs_trace() {
     let job = JobId::from_bytes(JOB);
     let whole = context(job, Which::Whole);
     assert_eq!(whole.trace_id().to_string(), job.to_string().replace('-', ""));
@@ -23,7 +23,7 @@ fn the_trace_of_a_job_has_its_id_and_each_of_its_spans_an_id_of_its_own() {
 }
 
 #[test]
-fn a_share_of_all_is_told() {
+fn sampling_selects_the_configured_fraction() {
     let told = |share| (0..10_000_u64).filter(|n| is_among(n * n, share)).count();
     assert_eq!(told(0.0), 0);
     assert_eq!(told(1.0), 10_000);
@@ -32,10 +32,10 @@ fn a_share_of_all_is_told() {
 }
 
 #[test]
-fn only_a_traceparent_is_taken_for_one() {
+fn an_invalid_traceparent_is_ignored() {
     let good = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     assert!(TraceParent::parse(good).is_some());
-    assert!(TraceParent::parse(&good.replace("00-4", "cc-4")).is_some(), "of a later version");
+    assert!(TraceParent::parse(&good.replace("00-4", "cc-4")).is_some(), "a later version");
     assert!(TraceParent::parse(&format!("{}-more", good.replace("00-4", "cc-4"))).is_some());
     for bad in [
         "",

@@ -1,4 +1,4 @@
-//! What a worker hears.
+//! The updates that a worker receives from its cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,51 +8,52 @@ use stint_core::{Epoch, Job, LeaseId, WorkerStatus};
 
 use crate::Error;
 
-/// Something that concerns one worker. It may be told twice.
+/// An update for one worker. It may be delivered more than once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
-    /// It may have missed something, and what it wanted is forgotten. All that it holds is told again.
+    /// The worker may have missed updates, and its request for an offer was dropped. All its claims are sent
+    /// again.
     Anew {
-        /// Its current or last life.
+        /// The worker's current or last epoch.
         epoch: Epoch,
-        /// All leases of that life.
+        /// All leases of that epoch.
         leases: BTreeSet<LeaseId>,
     },
-    /// What the log says of it.
+    /// The worker's status according to the log.
     Standing(Standing),
-    /// A claim would get it something. To hear that again, it has to say again what it wants.
+    /// A claim would get at least one job. The worker must ask again for the next offer.
     Offered {
-        /// Its share of what waits.
+        /// The worker's share of the waiting jobs.
         max: u32,
     },
-    /// It holds a lease on this job.
+    /// The worker holds a lease on this job.
     Claimed {
         /// The job.
         job: Arc<Job>,
         /// Whether the job's parameters are a notification.
         is_notification: bool,
     },
-    /// The run under this lease is to end.
+    /// The run under this lease must be canceled.
     Canceled(LeaseId),
-    /// This lease is over.
+    /// This lease has ended.
     Lost(LeaseId),
     /// The declared actions have changed.
     Declared,
     /// The feature level has risen, so the cluster can keep more of the worker's offer.
     Upgraded,
-    /// By how many minutes its clock is ahead of the cluster's.
+    /// The number of minutes that the worker's clock is ahead of cluster time.
     ClockAhead(i64),
-    /// It cannot go on.
+    /// The worker cannot continue.
     Stopped(Error),
 }
 
-/// A worker as the log has it.
+/// A worker's status according to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Standing {
-    /// Its current or last life.
+    /// The worker's current or last epoch.
     pub epoch: Epoch,
-    /// Whether that goes on.
+    /// The status of that epoch.
     pub status: WorkerStatus,
-    /// What is left of the time to drain. No instant, since the worker's clock may be wrong.
+    /// The remaining drain time. This is a duration because the worker's clock may be wrong.
     pub stops_in: Option<Duration>,
 }

@@ -1,4 +1,4 @@
-//! The way from a machine to the replicas, and one connection over it.
+//! How a remote worker addresses and connects to replicas.
 
 use std::io;
 use std::path::PathBuf;
@@ -16,25 +16,25 @@ use crate::limits::CONNECT_TIMEOUT;
 
 pub(super) type Client = WorkClient<Channel>;
 
-/// How a machine gets to the replicas.
+/// A remote worker's connection settings.
 #[derive(Debug, Clone, Default)]
 pub struct Route {
-    /// Client addresses of some of them, as `host:port`. They tell of the others.
+    /// The client addresses of some replicas, as `host:port`. The others are discovered through them.
     pub addresses: Vec<String>,
-    /// Which of those others it may call; `None` is all.
+    /// A filter for discovered addresses; `None` allows all.
     pub may_learn: Option<fn(&str) -> bool>,
-    /// `None` is plain text.
+    /// The TLS settings; `None` means plaintext.
     pub tls: Option<Tls>,
-    /// What connections run over, unless that is TCP.
+    /// A simulated network, or `None` for TCP.
     pub network: Option<Arc<dyn Network>>,
 }
 
-/// The files of an encrypted connection. They are read for each, so that renewed ones are used.
+/// The TLS files. They are read for every connection, so renewed certificates take effect.
 #[derive(Debug, Clone, Default)]
 pub struct Tls {
-    /// The authority that signs for the replicas; `None` is those of the system.
+    /// The CA that signs the replicas' certificates; `None` uses the system's CAs.
     pub ca: Option<PathBuf>,
-    /// What the machine shows, where the cluster asks for it.
+    /// The worker's client certificate, if the cluster requires one.
     pub certificate: Option<Files>,
 }
 
@@ -47,9 +47,9 @@ impl Tls {
 
 impl Route {
     pub(super) async fn open(&self, address: &str) -> Result<Client, Status> {
-        // Encryption is the connector's, so that the scheme says nothing of it.
+        // The connector handles TLS, so the scheme is always `http`.
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|_| Status::failed_precondition("it is no address: write host:port"))?;
+            .map_err(|_| Status::failed_precondition("invalid address: use host:port"))?;
         let (route, address) = (self.clone(), address.to_owned());
         let connector = tower::service_fn(move |_| route.clone().dial(address.clone()));
         let channel = endpoint.connect_with_connector(connector).await;
@@ -70,7 +70,7 @@ impl Route {
     }
 }
 
-/// Why a call failed, without the layers that it came through.
+/// Returns the root cause of a failed call.
 pub(super) fn reason(status: &Status) -> String {
     std::error::Error::source(status).map_or_else(|| status.message().to_owned(), cause)
 }

@@ -1,9 +1,8 @@
-//! Finding a replica that takes a machine.
+//! Finds a replica that accepts a remote worker.
 //!
-//! Each address is tried by itself, again and again, so that one which never answers holds up no other: the
-//! worker's lease does not wait.
-//! But handshakes of all workers can keep busy replicas from ever electing a leader. So a connection is kept
-//! while its replica answers, and pauses grow with the search.
+//! Each address is retried independently, so that an unresponsive one cannot delay the others while the lease
+//! runs out. However, handshakes from all workers at once can keep busy replicas from electing a leader. A
+//! connection is therefore reused while its replica responds, and the backoff grows with the search time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,8 +16,8 @@ use tonic::{Code, Status};
 use super::route::{Client, Route, reason};
 use crate::limits::{CALL_TIMEOUT, PAUSE_MAX, PAUSE_MIN, PAUSE_PART};
 
-/// The first of `addresses` at which `call` succeeds. Goes on for `limit`, or for ever, unless the cluster
-/// refuses.
+/// Returns the first address at which `call` succeeds, with its result. Retries until `limit`, or forever
+/// without one, unless the cluster rejects the worker.
 pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
     route: &Route,
     addresses: &[String],
@@ -35,13 +34,18 @@ pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
                 None => route.open(&address).await?,
             };
             let outcome = call(client.clone()).await;
-            // Behind a load balancer the next connection may lead to a replica that is well.
+            // Reconnect at the maximum backoff: behind a load balancer, a new connection may reach a healthy
+            // replica.
             let is_answer = |status: &Status| std::error::Error::source(status).is_none();
             kept = (pause < PAUSE_MAX && outcome.as_ref().is_err_and(is_answer)).then_some(client);
             outcome
         });
         let outcome = timeout(CALL_TIMEOUT, calling).await;
-        (address, kept, outcome.unwrap_or_else(|_| Err(Status::unavailable("it does not answer"))))
+        (
+            address,
+            kept,
+            outcome.unwrap_or_else(|_| Err(Status::unavailable("the replica does not answer"))),
+        )
     };
     let began = Instant::now();
     let end = began + limit.unwrap_or_default();
@@ -68,13 +72,13 @@ pub(super) async fn first<T, Called: Future<Output = Result<T, Status>>>(
     Err(Error::Refused(failures.in_words()))
 }
 
-/// How each address has failed last, and whether that was a refusal.
+/// The last failure of each address, and whether it was a rejection.
 #[derive(Default)]
 struct Failures(BTreeMap<String, (String, bool)>);
 
 impl Failures {
-    /// An error is what the whole cluster would say.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others may pass")]
+    /// Records a failure. Returns an error if every replica would give the same rejection.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other codes may be temporary")]
     fn note(&mut self, address: &str, status: &Status) -> Result<(), Error> {
         let is_ours = status.metadata().contains_key(crate::wire::VERDICT);
         let failure = match status.code() {
@@ -82,7 +86,7 @@ impl Failures {
             Code::InvalidArgument if is_ours => return Err(Error::Refused(reason(status))),
             Code::FailedPrecondition | Code::PermissionDenied => (reason(status), true),
             Code::Unauthenticated | Code::Unimplemented => {
-                ("it is no replica, or of a version that takes no workers".to_owned(), true)
+                ("not a replica, or too old to accept remote workers".to_owned(), true)
             }
             _ => (reason(status), false),
         };
@@ -116,7 +120,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_replica_without_a_leader_is_asked_less_and_less_often_over_one_connection() {
+    async fn retries_back_off_and_reuse_one_connection() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = [listener.local_addr().unwrap().to_string()];
         let calls = Cell::new(0);
@@ -127,7 +131,7 @@ mod tests {
         let limit = Some(PAUSE_MIN * 20);
         let error = first(&Route::default(), &addresses, PAUSE_MIN, limit, call).await.unwrap_err();
         assert!(error.to_string().ends_with("no leader"), "{error}");
-        assert!(calls.get() <= 13, "{} calls, where even pauses make 20", calls.get());
+        assert!(calls.get() <= 13, "{} calls, and a constant backoff would make 20", calls.get());
         listener.set_nonblocking(true).unwrap();
         assert_eq!(listener.incoming().map_while(Result::ok).count(), 1);
     }

@@ -1,7 +1,7 @@
-//! A machine's one stream, and the next when that is gone.
+//! Maintains a remote worker's stream to one replica, and fails over when it breaks.
 //!
-//! A replica is left when it is silent, and also when it speaks but gets no renewal into the log: it may be cut
-//! off from the others, or only one direction of the connection may work.
+//! The worker leaves a replica that is silent, and also one that responds but cannot commit its renewals.
+//! That replica may be partitioned from the others, or the connection may work in only one direction.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -18,37 +18,38 @@ use super::search;
 use crate::limits::{FIRST_HEAD_START, HEAD_START, MISSES_MAX, NEWS_MAX, PATIENCE_MAX, PAUSE_MIN};
 use crate::wire::{self, Identity};
 
-/// A call that waits to be sent.
+/// A queued call.
 pub(super) struct Asked {
     pub(super) kind: from_worker::Kind,
-    /// The worker's lease depends on it.
+    /// Whether the worker's lease depends on this call.
     pub(super) is_vital: bool,
     pub(super) answer: oneshot::Sender<to_worker::Kind>,
 }
 
-/// What outlasts streams.
+/// The connection state that outlives individual streams.
 pub(super) struct Carrier {
     pub(super) route: Route,
     pub(super) identity: Identity,
     pub(super) asked: mpsc::Receiver<Asked>,
     pub(super) wanted: watch::Receiver<Want>,
     pub(super) tell: mpsc::Sender<News>,
-    /// All addresses, with that of the stream first.
+    /// All known addresses, with the current replica first.
     pub(super) learned: watch::Sender<Vec<String>>,
-    /// In minutes, as the worker was told last.
+    /// The clock skew last reported to the worker, in minutes.
     pub(super) clock_ahead: i64,
-    /// Streams that were left since a renewal was answered in time. The next has longer: all replicas may be slow.
+    /// The number of streams abandoned since the last timely renewal. It extends the timeout, because all
+    /// replicas may be slow.
     pub(super) misses: u32,
 }
 
-/// One stream. Who waits for an answer when it is dropped hears that there is none.
+/// One stream to a replica. Dropping it fails its pending calls.
 struct Stream {
     address: String,
     up: mpsc::Sender<pb::FromWorker>,
     down: Streaming<pb::ToWorker>,
     last_call: u64,
     waiting: BTreeMap<u64, oneshot::Sender<to_worker::Kind>>,
-    /// When those of them were sent that the lease depends on.
+    /// The send times of the pending calls that the lease depends on.
     vital: BTreeMap<u64, Instant>,
     heard_at: Instant,
     patience: Duration,
@@ -69,7 +70,11 @@ impl Carrier {
                     break why;
                 }
             };
-            tracing::warn!(address = stream.address, why, "the worker leaves its replica");
+            tracing::warn!(
+                address = stream.address,
+                why,
+                "the worker is disconnecting from its replica"
+            );
             self.misses = (self.misses + 1).min(MISSES_MAX);
             left = Some(stream.address.clone());
             drop(stream);
@@ -77,7 +82,8 @@ impl Carrier {
         }
     }
 
-    /// Workers begin at different replicas, and come back last to the one that they have left.
+    /// Opens a stream. Workers start at different replicas to spread the load, and try the one that they just
+    /// left last.
     async fn attach(&self, left: Option<&str>) -> Result<Stream, stint_work::Error> {
         let mut addresses = self.learned.borrow().clone();
         addresses.retain(|address| Some(address.as_str()) != left);
@@ -105,7 +111,7 @@ impl Carrier {
         })
     }
 
-    /// Carries one message, or says why the stream is of no more use.
+    /// Handles one message in either direction. Fails with the reason if the stream is no longer usable.
     async fn carry(&mut self, stream: &mut Stream) -> Result<(), String> {
         let patience = stream.patience * (self.misses + 1);
         let since = stream.vital.values().copied().fold(stream.heard_at, Instant::min);
@@ -118,9 +124,9 @@ impl Carrier {
             }
             heard = stream.down.message() => {
                 let message = heard.map_err(|status| reason(&status))?;
-                self.hear(stream, message.ok_or("it has ended the stream")?).await
+                self.hear(stream, message.ok_or("the replica closed the stream")?).await
             }
-            () = sleep_until(since + patience) => Err("it does not answer in time".to_owned()),
+            () = sleep_until(since + patience) => Err("the replica timed out".to_owned()),
         }
     }
 
@@ -144,7 +150,8 @@ impl Carrier {
         Ok(())
     }
 
-    /// The addresses that it was given stay: those by which replicas know each other may not lead there from here.
+    /// Updates the known addresses. The configured ones are kept, since the advertised ones may be
+    /// unreachable from here.
     fn learn(&self, current: &str, members: &[String]) {
         if members.is_empty() {
             return;
@@ -160,7 +167,8 @@ impl Carrier {
         self.learned.send_replace(all);
     }
 
-    /// A difference near the edge of a minute is not told again and again.
+    /// Reports a change in clock skew, with hysteresis so that a skew near a minute boundary is not reported
+    /// repeatedly.
     fn compare_clocks(&mut self, cluster_ms: u64) -> Option<News> {
         let own_ms = wire::ms(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default());
         let seconds = own_ms.checked_signed_diff(cluster_ms)? / 1_000;
@@ -171,7 +179,7 @@ impl Carrier {
     }
 
     async fn tell(&self, news: News) {
-        // A worker that has stopped listening may still say goodbye.
+        // A worker that has stopped reading updates may still send its final calls.
         self.tell.send(news).await.ok();
     }
 }
@@ -191,13 +199,13 @@ impl Stream {
 
     fn send(&self, call: u64, kind: from_worker::Kind) -> Result<(), String> {
         let message = pb::FromWorker { call, kind: Some(kind) };
-        self.up.try_send(message).map_err(|_| "it takes no more messages".to_owned())
+        self.up.try_send(message).map_err(|_| "the replica accepts no more messages".to_owned())
     }
 
     fn answered(&mut self, call: u64, kind: Option<to_worker::Kind>) -> Result<(), String> {
         match (self.vital.remove(&call), self.waiting.remove(&call), kind) {
             (Some(_), _, Some(to_worker::Kind::Unavailable(why))) => return Err(why),
-            // Whoever asked may have given up.
+            // The caller may have timed out.
             (_, Some(waiting), Some(kind)) => drop(waiting.send(kind)),
             _ => {}
         }

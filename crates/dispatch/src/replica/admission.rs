@@ -1,4 +1,4 @@
-//! Which machines a replica takes, and how operators hear of those that it does not.
+//! Authenticates remote workers, and warns operators about rejected ones.
 
 use std::collections::VecDeque;
 
@@ -9,18 +9,19 @@ use tokio::time::Instant;
 
 use crate::limits::{REFUSAL_KEPT, REFUSALS_MAX};
 
-/// What the cluster keeps of a secret.
+/// Returns the hash that the cluster stores for a secret.
 pub(super) fn hash(secret: &str) -> TokenHash {
     TokenHash(Sha256::digest(secret).into())
 }
 
-/// Whether this is the token of that machine. How long it takes to compare hashes tells nothing of a secret.
+/// Returns whether `token` belongs to this remote worker. Comparing hashes leaks nothing about the secret
+/// through timing.
 pub(super) fn is_known(state: &State, worker: WorkerId, token: TokenHash) -> bool {
     let machine = state.worker(worker).and_then(|worker| worker.machine.as_ref());
     machine.is_some_and(|machine| machine.token == token)
 }
 
-/// A worker may be one minor version older or newer than its replica.
+/// Checks that the worker's version is within one minor version of the replica's.
 pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
     let numbers = |version: &str| {
         let mut parts = version.split('.').map(|part| part.parse::<u32>().ok());
@@ -32,12 +33,12 @@ pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
         _ => ("new", "upgrade the replicas first"),
     };
     Err(format!(
-        "the worker's version {worker} is too {age} for a replica of version {replica}, which takes workers one \
-         minor version apart: {remedy}"
+        "the worker's version {worker} is too {age} for a replica of version {replica}, which accepts workers \
+         within one minor version: {remedy}"
     ))
 }
 
-/// The machines that were turned away lately. Strangers can cause these, so they are not in the log.
+/// The recently rejected workers. Unauthenticated callers can cause these, so they are kept out of the log.
 #[derive(Default)]
 pub(super) struct Refusals(VecDeque<(WorkerId, Instant, String)>);
 
@@ -50,7 +51,7 @@ impl Refusals {
         self.show(replica, now);
     }
 
-    /// The machine has joined after all.
+    /// Clears the warnings about a worker that has since been accepted.
     pub(super) fn forget(&mut self, worker: WorkerId) {
         self.0.retain(|(former, ..)| *former != worker);
     }
@@ -68,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_worker_may_be_one_minor_version_apart_and_any_other_is_told_both_versions() {
+    fn only_adjacent_minor_versions_are_accepted() {
         for version in ["1.9.7", "1.10.0", "1.11.0-rc.1"] {
             assert_eq!(check_version(version, "1.10.2"), Ok(()));
         }

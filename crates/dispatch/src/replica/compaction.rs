@@ -1,4 +1,4 @@
-//! One step of a job that compacts history. The worker sets the pace; what goes is chosen where history lies.
+//! Runs one step of a history compaction job. The worker sets the pace, and the replica selects the records.
 
 use stint_consensus::Replica;
 use stint_core::limits::COMPACTED_PER_ENTRY_MAX;
@@ -18,7 +18,7 @@ pub(super) async fn step(
     });
     let Some((epoch, lease, rule)) = held else {
         return Err(Error::Refused(format!(
-            "job {job} is no compaction that worker {worker} holds"
+            "job {job} is not a compaction job held by worker {worker}"
         )));
     };
     let Some(by) = rule else { return Ok(Compacted::default()) };

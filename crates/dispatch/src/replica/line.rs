@@ -1,8 +1,8 @@
-//! The workers that wait for an offer, longest first.
+//! The queue of workers that wait for an offer, longest waiting first.
 //!
-//! Were all of them told that a job is due, a thousand claims would enter the log for it. So a claim is offered to
-//! a worker that would get something which is not on offer to another. An offer is a hint: the log decides, and
-//! the replica never claims for a worker, which may be frozen.
+//! Notifying all workers of a due job would put a thousand claims into the log. Instead a claim is offered to
+//! one worker that would get a job not already offered to another. An offer is only a hint: the log decides,
+//! and the replica never claims on behalf of a worker, which may be frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,14 +14,14 @@ use tokio::time::Instant;
 use super::races::Races;
 use crate::limits::{OFFER_PATIENCE, OFFERS_MAX, SHARE_MIN};
 
-/// One attachment of a worker to a replica.
+/// Identifies one session of a worker on a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SeatId {
     pub(super) worker: WorkerId,
     pub(super) number: u64,
 }
 
-/// A place in the line.
+/// A position in the queue.
 type Ticket = u64;
 
 #[derive(Default)]
@@ -29,9 +29,9 @@ pub(super) struct Lineup {
     waiting: BTreeMap<Ticket, (SeatId, Want)>,
     tickets: BTreeMap<SeatId, Ticket>,
     last_ticket: Ticket,
-    /// Those of whom something has changed since it was seen that there is nothing for them.
+    /// The waiting workers whose state has changed since a check last found no job for them.
     stirred: BTreeSet<Ticket>,
-    /// Actions whose jobs may be for anybody in the line.
+    /// The actions whose jobs may be available to any waiting worker.
     open: BTreeSet<String>,
     is_all_open: bool,
     offers: BTreeMap<SeatId, Offer>,
@@ -43,20 +43,20 @@ struct Offer {
     jobs: Vec<JobId>,
 }
 
-/// One look at the line.
+/// One pass over the queue.
 struct Round<'a> {
     state: &'a State,
-    /// How many jobs an offer is for; `None` where there is nobody to share with.
+    /// The number of jobs per offer, or `None` if there is only one worker.
     share: Option<usize>,
-    /// Jobs on offer, or left to other replicas, that still wait.
+    /// The waiting jobs that are already offered or left to other replicas.
     promised: BTreeSet<JobId>,
-    /// How many more workers may be found that would get something.
+    /// How many more eligible workers this pass may find.
     finds: usize,
     chosen: BTreeMap<SeatId, Vec<JobId>>,
 }
 
 impl Lineup {
-    /// Its last offer is dealt with.
+    /// Adds a worker to the end of the queue, and closes its previous offer.
     pub(super) fn join(&mut self, seat: SeatId, want: Want) {
         self.remove(seat);
         self.last_ticket += 1;
@@ -95,8 +95,8 @@ impl Lineup {
         self.offers.values().map(|offer| offer.lapse_at).chain(self.races.lapse_at()).min()
     }
 
-    /// Who is offered how many jobs. Nobody is forgotten: a worker stays stirred, and an action open, until a look
-    /// has found nothing.
+    /// Returns the workers to make offers to, each with its job limit. A changed worker or open action is
+    /// checked again until a pass finds nothing, so no wakeup is lost.
     pub(super) fn offer(
         &mut self,
         state: &State,
@@ -160,7 +160,7 @@ impl Round<'_> {
         self.finds == 0 || self.promised.len() >= self.state.due_count()
     }
 
-    /// Whether the worker would get something. It is chosen unless all of that is on offer to others.
+    /// Returns whether the worker would get a job. Selects it unless all those jobs are offered to others.
     fn look(&mut self, (seat, want): (SeatId, Want), is_ready: impl Fn(SeatId) -> bool) -> bool {
         if self.chosen.contains_key(&seat) {
             return true;

@@ -1,4 +1,4 @@
-//! The cluster as a replica's own worker reaches it: by a call.
+//! The local worker's access to the cluster, through direct calls to its replica.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -67,15 +67,15 @@ impl Host for Local {
     }
 }
 
-/// Leaves out what the log cannot hold during an upgrade.
-#[expect(clippy::wildcard_enum_match_arm, reason = "all others are as old as workers")]
+/// Removes the fields that the log cannot hold below feature level 5.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other commands have no newer fields")]
 fn for_older_replicas(command: &mut Command) {
     match command {
         Command::Register(new) => without_labels(&mut new.profile, &mut new.actions),
         Command::Offer(new) => without_labels(&mut new.profile, &mut new.actions),
         Command::Finish { runs, .. } => {
             for run in runs.iter_mut().filter(|run| run.result.is_some()) {
-                tracing::warn!(job = %run.job, "a result is not kept until all replicas are upgraded");
+                tracing::warn!(job = %run.job, "dropping a job result until all replicas are upgraded");
                 run.result = None;
             }
         }
@@ -83,7 +83,8 @@ fn for_older_replicas(command: &mut Command) {
     }
 }
 
-/// An action's `where` holds all the same: a worker that it leaves out does not offer it.
+/// Removes labels and placement. An action's `where` still applies, because an excluded worker does not offer
+/// it.
 fn without_labels(profile: &mut Option<Arc<Profile>>, actions: &mut BTreeMap<String, ActionOffer>) {
     let profile = profile.take().unwrap_or_default();
     actions.retain(|_, offer| {

@@ -1,8 +1,8 @@
-//! Jobs that a follower leaves to the workers of other replicas, for a moment.
+//! Lets a follower briefly leave jobs to the workers of other replicas.
 //!
-//! Each replica offers a job to a worker of its own, and the leader's hears of it first. The other claims get
-//! nothing, but are entries all the same, and the one that wins waits for their syncs. So a replica that has lost the
-//! race for an action's job sits out the next ones, until one of them is left lying.
+//! Every replica offers a due job to one of its workers, and the leader's worker gets its offer first. The
+//! other claims get nothing, but they are still log entries, and the winner waits for their syncs. A replica
+//! that lost the race for an action's job therefore skips the next races, until a job goes unclaimed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +13,9 @@ use crate::limits::{CEDE_TIME, CEDED_MAX, LOST_ACTIONS_MAX};
 
 #[derive(Default)]
 pub(super) struct Races {
-    /// Actions of which a job on offer here went to a worker elsewhere.
+    /// The actions for which a job offered here went to another replica's worker.
     lost: BTreeSet<String>,
-    /// Until when each is left to others, and its action.
+    /// The jobs left to other replicas, each with its deadline and action.
     ceded: BTreeMap<JobId, (Instant, String)>,
 }
 
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_lost_a_job_cedes_those_of_its_action_until_one_is_left_lying() {
+    fn a_loser_cedes_jobs_until_one_goes_unclaimed() {
         let (mut races, now) = (Races::default(), Instant::now());
         races.lose("scan");
         races.due(job(1), "scan", now);
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_for_the_workers_of_all_replicas() {
+    fn only_a_few_jobs_of_a_burst_are_ceded() {
         let mut races = Races::default();
         races.lose("scan");
         (0..100).for_each(|number| races.due(job(number), "scan", Instant::now()));

@@ -1,6 +1,7 @@
-//! The renewals of all machines of one replica ride in one entry for each interval.
+//! Batches the lease renewals of a replica's remote workers into one entry per interval.
 //!
-//! To wait is safe: a worker counts its lease from before it asked, and the leader from when it sees the entry.
+//! The delay is safe: a worker counts its lease from before it sent the renewal, and the leader from when it
+//! sees the entry.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ pub(super) struct Renewals(mpsc::Sender<Renewal>);
 
 struct Renewal {
     life: (WorkerId, Epoch),
-    /// It waits for others no longer.
+    /// The latest time at which the batch must be proposed.
     by: Instant,
     answer: oneshot::Sender<Answer>,
 }
@@ -32,7 +33,7 @@ impl Renewals {
         Self(renewals)
     }
 
-    /// Answers as a heartbeat would be answered.
+    /// Renews a lease, and returns the same answer as a heartbeat would.
     pub(super) async fn renew(&self, life: (WorkerId, Epoch), lease: Duration) -> Answer {
         let (answer, answered) = oneshot::channel();
         let by = Instant::now() + renewal_wait(lease);
@@ -41,7 +42,7 @@ impl Renewals {
     }
 }
 
-/// An entry that hangs at a dead leader does not hold up the next.
+/// Proposes batches concurrently, so that one stuck at a dead leader does not delay the next.
 async fn gather(replica: Replica, mut asked: mpsc::Receiver<Renewal>) {
     let mut entries = JoinSet::new();
     while let Some(first) = asked.recv().await {
@@ -63,14 +64,16 @@ async fn propose(replica: Replica, all: Vec<Renewal>) {
         Ok(Ok(Reply::Renewed(each))) => {
             each.into_iter().map(|one| Ok(one.map(|()| Reply::Ok))).collect()
         }
-        Ok(other) => vec![
-            Err(Error::Unavailable(format!("renewals were answered with {other:?}")));
-            all.len()
-        ],
+        Ok(other) => {
+            vec![
+                Err(Error::Unavailable(format!("unexpected answer to renewals: {other:?}")));
+                all.len()
+            ]
+        }
         Err(error) => vec![Err(failed(error)); all.len()],
     };
     for (renewal, answer) in all.into_iter().zip(answers) {
-        // Its stream may have ended.
+        // The worker's stream may have ended.
         drop(renewal.answer.send(answer));
     }
 }

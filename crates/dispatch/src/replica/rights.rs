@@ -1,9 +1,9 @@
-//! What a machine may propose: the commands of a worker, in its own name. That the leases in them are its own is
-//! checked where they are applied.
+//! Authorizes a remote worker's proposals: only worker commands, and only under its own ID. The state machine
+//! checks that it holds the leases that they name.
 
 use stint_core::{Command, Disconnect, WorkerId};
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "a new command is forbidden until it is named")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "commands are denied unless listed")]
 pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
     let named = match command {
         Command::Register(new)
@@ -22,8 +22,8 @@ pub(super) fn check(me: WorkerId, command: &Command) -> Result<(), String> {
         | Command::Finish { worker, .. }
         | Command::Leave { worker, .. } => *worker,
         _ => {
-            return Err(format!("worker {me} may do the work of its own leases, and nothing else"));
+            return Err(format!("worker {me} may only send commands for its own leases"));
         }
     };
-    if named == me { Ok(()) } else { Err(format!("worker {me} may not speak for worker {named}")) }
+    if named == me { Ok(()) } else { Err(format!("worker {me} may not act as worker {named}")) }
 }

@@ -1,7 +1,7 @@
-//! The workers that are attached to one replica, and what each of them is told.
+//! Tracks the workers attached to one replica, and routes updates to them.
 //!
-//! A worker may have several seats: a stream that it has given up can linger, and a copy of its identity must not
-//! push it out. The log tells their lives apart.
+//! A worker may have several sessions. An abandoned stream can linger, and a copy of the worker's identity
+//! must not evict the original. Epochs in the log tell them apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::limits::SEATS_PER_WORKER_MAX;
 pub(super) struct Seats {
     listeners: BTreeMap<SeatId, Listener>,
     last_number: u64,
-    /// Those that have missed something. They hear nothing until they can be told all anew.
+    /// The sessions that missed an update. They get nothing until they are resynchronized.
     behind: BTreeSet<SeatId>,
     line: Lineup,
     is_closed: bool,
@@ -31,7 +31,7 @@ pub(super) struct Seats {
 
 struct Listener {
     news: mpsc::Sender<News>,
-    /// The latest lease that it was told of.
+    /// The highest lease sent to this session.
     told: LeaseId,
 }
 
@@ -61,7 +61,7 @@ impl Seats {
         self.line.remove(seat);
     }
 
-    /// Ends the news of all, now and to come.
+    /// Closes all current sessions, and rejects future ones.
     pub(super) fn close(&mut self) {
         *self = Self { is_closed: true, ..Self::default() };
     }
@@ -72,14 +72,14 @@ impl Seats {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "all others are nothing to workers")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect workers")]
     pub(super) fn hear(&mut self, state: &State, time: Timestamp, event: &Event) {
         match event {
             Event::Claimed(job) => {
                 self.tell_holder(job, |_| claimed(state, job));
                 self.end_race(job);
                 if has_preference(state, job) {
-                    // The next one may prefer another worker now.
+                    // The action's next job may now prefer a different worker.
                     self.line.open(&job.spec.action);
                 }
             }
@@ -94,7 +94,7 @@ impl Seats {
                 }
             }
             Event::WorkerRemoved(worker) if worker.machine.is_some() => {
-                // Their streams end, and they are told why when they come again.
+                // Close its streams. The worker learns the reason when it reconnects.
                 self.of(worker.id).into_iter().for_each(|seat| self.detach(seat));
             }
             Event::Due(job) => {
@@ -120,17 +120,17 @@ impl Seats {
         }
     }
 
-    /// The leader cedes no job: its workers have the shortest way.
+    /// Stops ceding jobs. The leader never cedes, because its workers have the lowest latency.
     pub(super) fn go_first(&mut self) {
         self.line.races = Races::default();
     }
 
-    /// The replica has missed events.
+    /// Marks all sessions for resynchronization, after the replica has missed events.
     pub(super) fn fall_behind(&mut self) {
         self.behind.extend(self.listeners.keys());
     }
 
-    /// Tells all anew to those that are behind, once they have read most of what waited for them.
+    /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
     pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
         for seat in self.behind.clone() {
             let has_room =
@@ -142,9 +142,10 @@ impl Seats {
         }
     }
 
-    /// Offers claims to workers that would get something. Returns when the first open offer lapses.
+    /// Offers claims to workers that would get a job. Returns when the first open offer expires.
     pub(super) fn offer(&mut self, state: &State, now: Instant) -> Option<Instant> {
-        // A worker counts its room by the jobs that it has heard of.
+        // A worker computes its free capacity from the claims that it has been sent, so wait until it has
+        // all.
         let is_ready = |seat: SeatId| {
             let both = self.listeners.get(&seat).zip(state.worker(seat.worker));
             both.is_some_and(|(listener, worker)| {
@@ -185,11 +186,11 @@ impl Seats {
         if has_outdated_offer(state, worker) {
             self.send(seat, News::Upgraded);
         }
-        // The oldest has to come first: a worker takes no lease below the last that it has heard of.
+        // Send the oldest lease first, because a worker ignores leases below the last one that it received.
         let runs: BTreeMap<_, _> = worker.runs.iter().map(|(job, lease)| (*lease, *job)).collect();
         self.send(seat, News::Anew { epoch: worker.epoch, leases: runs.keys().copied().collect() });
         for (lease, job) in runs {
-            let job = state.job(job).expect("what a worker runs is not over");
+            let job = state.job(job).expect("a running job is in the state");
             self.send(seat, claimed(state, job));
             if job.status == Status::CancelRequest {
                 self.send(seat, News::Canceled(lease));
@@ -197,7 +198,7 @@ impl Seats {
         }
     }
 
-    /// Whatever concerns a worker may also change what it would get.
+    /// Queues an update. Any update may change which jobs the worker would get, so it is checked again.
     fn send(&mut self, seat: SeatId, news: News) {
         let Some(listener) = self.listeners.get_mut(&seat) else { return };
         if let News::Claimed { job, .. } = &news {
@@ -231,7 +232,8 @@ fn standing(worker: &Worker, time: Timestamp) -> News {
     News::Standing(Standing { epoch: worker.epoch, status: worker.status, stops_in })
 }
 
-/// Checks whether the worker's offer may have been cut down for a lower level. An older worker ignores the news.
+/// Returns whether the worker's offer may have been downgraded for a lower level. An older worker ignores the
+/// update.
 fn has_outdated_offer(state: &State, worker: &Worker) -> bool {
     state.level() >= Level::SIXTH
         && worker.status == WorkerStatus::Running

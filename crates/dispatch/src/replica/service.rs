@@ -1,4 +1,4 @@
-//! The two calls of a machine: to join, and to attach.
+//! The gRPC service for remote workers, with its two calls: join and attach.
 
 use std::net::SocketAddr;
 
@@ -33,7 +33,7 @@ impl Work for Service {
         let invitation = admission::hash(&request.get_ref().invitation);
         let refused = |why: Refusal| verdict(Status::invalid_argument(caller.refuse(hub, &why)));
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
-        // A stranger gets nothing into the log.
+        // Check first, so that an invalid invitation puts nothing into the log.
         let now = hub.replica.now();
         hub.replica
             .with_state(|state| state.may_admit(invitation, worker, token, now))
@@ -54,7 +54,8 @@ impl Work for Service {
         request: Request<Streaming<pb::FromWorker>>,
     ) -> Result<Response<Self::AttachStream>, Status> {
         let (hub, caller) = (&self.0.hub, self.caller(&request)?);
-        // What this replica tells must not be older than what the last one told: the worker would end its runs.
+        // This replica's state must not be older than the previous replica's, or the worker would kill its
+        // runs.
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         if caller.is_known(hub) {
             return Ok(Response::new(Session::serve(&self.0, caller, request.into_inner())));
@@ -69,11 +70,11 @@ impl Work for Service {
 }
 
 impl Service {
-    /// Who a request claims to be from, if this replica can speak with it.
+    /// Returns the caller's claimed identity, after checking its cluster and version.
     fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
         let hub = &self.0.hub;
         let (identity, version) = Identity::of(request.metadata()).ok_or_else(|| {
-            Status::failed_precondition("a worker has to name its id, cluster, version and token")
+            Status::failed_precondition("a worker must send its id, cluster, version and token")
         })?;
         let address = request.extensions().get::<SocketAddr>().map(SocketAddr::ip);
         let caller =
@@ -81,7 +82,7 @@ impl Service {
         let fits = if identity.cluster == hub.replica.cluster() {
             admission::check_version(version, VERSION)
         } else {
-            Err("the worker was invited by another cluster: check its addresses, or give it an invitation of this one".to_owned())
+            Err("the worker was invited by another cluster: check its addresses, or invite it to this one".to_owned())
         };
         fits.map(|()| caller).map_err(|why| Status::failed_precondition(caller.refuse(hub, &why)))
     }
