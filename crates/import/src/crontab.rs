@@ -1,7 +1,7 @@
-//! Crontabs, of users and of systems.
+//! Imports user and system crontabs.
 //!
-//! A comment right above an entry describes it, variables hold for the entries below them, and several entries
-//! of one command are several schedules of one action.
+//! A comment directly above an entry becomes its description. Variables apply to the entries below them.
+//! Entries with the same command become schedules of one action.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,13 +24,13 @@ use line::{Entry, Parsed};
 use table::Table;
 use variables::Variables;
 
-/// How late a run may still start. Cron makes up for the same time when it wakes up late.
+/// How late a run may still start. Cron catches up on the same amount of time when it wakes up late.
 const MISSED_WINDOW: &str = "5m";
 
-/// Reads crontabs.
+/// Parses crontabs into a plan.
 ///
 /// # Errors
-/// All lines that no cron would take.
+/// Returns a message for every invalid line.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let (mut tables, mut problems) = (Vec::new(), Vec::new());
     for source in sources {
@@ -74,11 +74,11 @@ struct Reader<'a> {
     has_local_times: bool,
 }
 
-/// One entry with what holds for it.
+/// A crontab entry with its context.
 struct Job<'a> {
     schedule: &'a str,
     place: String,
-    /// The comment right above it, if it is about this entry alone.
+    /// The comment directly above the entry, unless it covers several entries.
     comment: Vec<String>,
     user: Option<&'a str>,
     command: &'a str,
@@ -91,7 +91,7 @@ impl Reader<'_> {
         self.names.set_scope(table.scope.as_deref());
         self.actions.clear();
         let mut variables = Variables::new(self.cron, &self.options.host_variables);
-        // Comments that wait for what comes below them.
+        // Comments that are not yet attached to an entry.
         let mut comments: Vec<(usize, String)> = Vec::new();
         for (at, line) in lines.iter().enumerate() {
             let place = source.lines(at + 1, at + 1);
@@ -112,7 +112,7 @@ impl Reader<'_> {
                 }
                 Parsed::Wrong(what) => self.problems.push(format!("{place}: {what}")),
                 Parsed::Entry(Entry { schedule, rest }) => {
-                    // What stands above several entries is about all of them.
+                    // A comment above a block of entries belongs to the block, not to its first entry.
                     if matches!(lines.get(at + 1), Some(Parsed::Entry(_))) {
                         self.comments(source, &mut comments);
                     }
@@ -133,7 +133,7 @@ impl Reader<'_> {
         self.plan.parts.extend(variables.unused().map(Part::Remark));
     }
 
-    /// Comments that belong to no entry.
+    /// Adds the pending comments to the plan as a standalone comment.
     fn comments(&mut self, source: &Source, comments: &mut Vec<(usize, String)>) {
         let texts = self.without_templates(source, std::mem::take(comments));
         if texts.iter().any(|text| !text.trim_matches(['#', ' ']).is_empty()) {
@@ -141,7 +141,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Comments without those that came with the crontab and say how one is written.
+    /// Drops the boilerplate comments that explain crontab syntax.
     fn without_templates(
         &mut self,
         source: &Source,
@@ -245,8 +245,9 @@ impl Reader<'_> {
 
     fn finish(mut self) -> Result<Plan, Vec<String>> {
         if self.plan.parts.is_empty() && self.problems.is_empty() {
-            self.problems
-                .push("there is no entry in it; `crontab -l` prints those of a user".to_owned());
+            self.problems.push(
+                "the input has no crontab entries; `crontab -l` prints a user's crontab".to_owned(),
+            );
         }
         if !self.problems.is_empty() {
             return Err(self.problems);

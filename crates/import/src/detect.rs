@@ -1,13 +1,13 @@
-//! Whose text it is, by what stands in it.
+//! Detects input that belongs to a different scheduler.
 
 use stint_declare::foreign;
 
 use crate::options::Tool;
 
-/// What a text is, if it is certainly not for `tool`, and which command reads it.
+/// Describes the input and the command that imports it, if it is clearly not for `tool`.
 pub(crate) fn other_than(tool: Tool, text: &str) -> Option<&'static str> {
     if text.lines().any(|line| line.starts_with("[actions.") || line.starts_with("[[actions.")) {
-        return Some("a file of stint's own, which needs no import");
+        return Some("already a stint declarations file");
     }
     let found = foreign(text)?;
     (found.import != Some(tool.name())).then_some(found.words)

@@ -1,4 +1,4 @@
-//! Jobs of Dkron, as its API has them: one, a list, or one a line.
+//! Imports Dkron jobs in the JSON format of its API: one object, an array, or one object per line.
 
 use crate::names::Names;
 use crate::node::{self, Node};
@@ -15,14 +15,14 @@ mod zone;
 struct ServerZone {
     /// `None` is UTC.
     name: Option<String>,
-    /// Whether it is only the offset that the jobs' next runs show.
+    /// Whether the zone is just an offset inferred from the jobs' next runs.
     is_inferred: bool,
 }
 
-/// Reads jobs.
+/// Parses jobs into a plan.
 ///
 /// # Errors
-/// All that is wrong with them.
+/// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
@@ -52,8 +52,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         }
     }
     if plan.parts.is_empty() && problems.is_empty() {
-        problems
-            .push("there is no job in it; `curl DKRON:8080/v1/jobs` prints all of them".to_owned());
+        problems.push("the input has no jobs; `curl DKRON:8080/v1/jobs` prints them".to_owned());
     }
     plan.scope = options.input_name.as_deref().or(plan.only_action()).map(str::to_owned);
     plan.notes.push(timing::zone_note(&Options { time_zone: server.name, ..Options::default() }));
@@ -65,7 +64,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
 
-/// What is said of a job that a plugin of Dkron does.
+/// Returns a warning if the job uses an executor plugin that stint does not support.
 fn without_equal(job: &Node, source: &Source) -> Option<String> {
     let executor = job.text_of("executor")?;
     if ["", "shell", "http"].contains(&executor) {
@@ -74,8 +73,7 @@ fn without_equal(job: &Node, source: &Source) -> Option<String> {
     let name = job.text_of("name").unwrap_or_default();
     let place = source.lines(job.first, job.last);
     Some(format!(
-        "{place}: the job {name} has the executor {executor}, which is not supported: write what it does as \
-         a command."
+        "{place}: the job {name} has the executor {executor}, which is not supported; rewrite it as a command."
     ))
 }
 
@@ -88,7 +86,7 @@ fn action(
     let place = source.lines(job.first, job.last);
     let sample = zone::Sample::of(&job);
     let (id, _) =
-        job.take_text("name").ok_or_else(|| format!("{place}: a job without a \"name\""))?;
+        job.take_text("name").ok_or_else(|| format!("{place}: the job has no \"name\""))?;
     let mut action = Action { name: names.keep(&id), ..Action::default() };
     let mut left = LeftOut::default();
     if let Some((text, _)) = job.take_text("displayname").filter(|(text, _)| !text.is_empty()) {
@@ -121,21 +119,21 @@ fn action(
     Ok(action)
 }
 
-/// What is left of a job, and why it has no equal.
+/// Records a field that was not imported, with the reason.
 fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut LeftOut) {
     let why = match name {
         "id" | "status" | "next" | "success_count" | "error_count" | "last_success"
         | "last_error" => {
-            // It says what has happened, and nothing of what is to.
+            // These fields are run history, not configuration.
             return;
         }
-        "owner" | "owner_email" => "only a mail address in owner_email is told of failures",
-        "tags" => "give workers labels, and the action a `where`",
-        "metadata" => "an action has a description and no other marks",
-        "processors" => "output is kept, and `stint job logs` prints it",
-        "dependent_jobs" => "the last command of this one can submit them, by `stint job submit`",
+        "owner" | "owner_email" => "failure mail needs a full address in owner_email",
+        "tags" => "label the workers and set `where` on the action",
+        "metadata" => "actions have no metadata other than `description`",
+        "processors" => "output is always stored; read it with `stint job logs`",
+        "dependent_jobs" => "submit them with `stint job submit` at the end of this job",
         "ephemeral" | "starts_at" | "expires_at" => {
-            "a schedule begins when it is there, and ends when it is removed"
+            "a schedule is active from when it is applied until it is removed"
         }
         _ => "not supported; the job runs without it",
     };
@@ -159,7 +157,7 @@ fn schedule(
     if let Some((parent, _)) = job.take_text("parent_job").filter(|(parent, _)| !parent.is_empty())
     {
         action.remarks.push(format!(
-            "It ran after {parent} and not by its schedule {text} ({place}): have that one end with `stint job \
+            "It ran after {parent}, not on its schedule {text} ({place}); end that job with `stint job \
              submit {}`.",
             action.name
         ));
@@ -168,7 +166,7 @@ fn schedule(
     let text = with_hash(&text, id);
     if text == "@manually" || text.starts_with("@at ") {
         action.remarks.push(format!(
-            "{text} ({place}): it has no schedule; `stint job submit {}` runs it, with `--at` at some time.",
+            "{text} ({place}): it has no schedule; run it with `stint job submit {}`, and add `--at` to pick a time.",
             action.name
         ));
         return Ok(());
@@ -198,8 +196,8 @@ fn schedule(
     Ok(())
 }
 
-/// Where it runs: on all nodes with its tags, or with `VALUE:COUNT` on so many of them. Every node matches a
-/// job without tags.
+/// Translates the job's tags. Dkron runs it on all nodes that match, or on `COUNT` of them with
+/// `VALUE:COUNT`. A job without tags matches every node.
 fn tags(job: &mut Node, action: &mut Action) {
     let has_tags = job.get_mut("tags").is_some_and(|tags| tags.is_something());
     let mut counts = Vec::new();
@@ -233,7 +231,7 @@ fn tags(job: &mut Node, action: &mut Action) {
     }
 }
 
-/// Whether it may run at all, and twice at a time.
+/// Translates `concurrency` and `disabled`.
 fn restrain(job: &mut Node, action: &mut Action, source: &Source) {
     if job.take_text("concurrency").is_some_and(|(text, _)| text == "forbid") {
         match action.schedules.first_mut() {
@@ -246,13 +244,13 @@ fn restrain(job: &mut Node, action: &mut Action, source: &Source) {
         match action.schedules.first_mut() {
             Some(schedule) => schedule.keys.set("paused", Value::True),
             None => action.remarks.push(format!(
-                "disabled: true ({place}): `stint queue pause` holds its jobs back."
+                "disabled: true ({place}): use `stint queue pause` to keep its jobs from running."
             )),
         }
     }
 }
 
-/// Dkron puts a number in the place of `~` that is made from the name of the job: the same one is written.
+/// Replaces `~` with the number that Dkron derives from the job's name.
 fn with_hash(schedule: &str, name: &str) -> String {
     if schedule.contains('@') || !schedule.contains('~') {
         return schedule.to_owned();

@@ -1,9 +1,9 @@
-//! Lengths of time, as other tools write them and as stint does.
+//! Parses the durations of other tools and formats them for stint.
 
-/// Seconds of each unit that stint writes, the largest first.
+/// The units that stint writes, in seconds, largest first.
 const UNITS: [(u64, &str); 3] = [(3_600, "h"), (60, "m"), (1, "s")];
 
-/// A length of time as people write it: `1h30m`.
+/// Formats a duration like `1h30m`.
 pub(crate) fn written(seconds: u64) -> String {
     let mut rest = seconds;
     let mut text = String::new();
@@ -16,7 +16,7 @@ pub(crate) fn written(seconds: u64) -> String {
     if text.is_empty() { "0s".to_owned() } else { text }
 }
 
-/// Reads the duration of `timeout` and `sleep`: a number, and perhaps `s`, `m`, `h` or `d`.
+/// Parses a duration of `timeout` or `sleep`: a number with an optional suffix `s`, `m`, `h` or `d`.
 pub(crate) fn of_coreutils(text: &str) -> Option<u64> {
     let (number, unit) = match text.char_indices().last()? {
         (_, c) if c.is_ascii_digit() => (text, 1),
@@ -29,8 +29,8 @@ pub(crate) fn of_coreutils(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(unit)
 }
 
-/// Reads a time span of systemd, such as `1h 30min` or `90`, which is seconds. Parts of a second count as a
-/// whole one; `infinity` is none.
+/// Parses a systemd time span such as `1h 30min` or `90` into seconds, rounding up. Returns `None` for
+/// `infinity`.
 pub(crate) fn of_systemd(text: &str) -> Option<u64> {
     let mut micros: u64 = 0;
     let mut rest = text.trim();

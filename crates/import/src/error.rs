@@ -1,21 +1,21 @@
-//! Why a text cannot be imported.
+//! The error type of this crate.
 
 use thiserror::Error;
 
 use crate::options::Tool;
 
-/// Why a text cannot be imported.
+/// An error that prevents an import.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Error {
-    /// It is of another tool than was said.
-    #[error("this is not for `stint import {tool}`: it is {found}")]
+    /// The input belongs to a different scheduler.
+    #[error("`stint import {tool}` cannot read this input: it is {found}")]
     Other {
-        /// What was said.
+        /// The scheduler that the user named.
         tool: Tool,
-        /// What it is, and what reads it.
+        /// A description of the input and of the command that imports it.
         found: &'static str,
     },
-    /// All that is wrong with it, each with its line and what to do.
+    /// The input is invalid. Each message names a line and suggests a fix.
     #[error("{}", .0.join("\n"))]
     Wrong(Vec<String>),
 }

@@ -1,4 +1,4 @@
-//! Manifests of Kubernetes: cron jobs, alone or in lists, among whatever else is in the file.
+//! Imports the `CronJob` objects in Kubernetes manifests, including those inside lists.
 
 use crate::node::{self, Comments, Node};
 use crate::options::{Options, Source};
@@ -9,20 +9,20 @@ use crate::{duration, names::Names};
 mod container;
 mod expansion;
 
-/// What holds for all of them.
+/// The note for the top of the output.
 const CONTAINERS: &str = "These jobs run in containers: workers need `[worker.containers]` in their configuration, with `bridge` \
-     among its `networks`. Where a program is on the workers themselves, leave `container` out.";
+     among its `networks`. Remove `container` if the program is installed on the workers.";
 
-/// What Kubernetes does where a job does not say how often it is tried again.
+/// The default `backoffLimit` of Kubernetes.
 const RETRIES_DEFAULT: i64 = 6;
 
-/// The longest window that a schedule can have: a day.
+/// The maximum `missed_window` in seconds.
 const WINDOW_MAX: u64 = 24 * 60 * 60;
 
-/// Reads manifests.
+/// Parses manifests into a plan.
 ///
 /// # Errors
-/// All that is wrong with them.
+/// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
@@ -32,7 +32,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
             Err((line, what)) => {
                 let place = source.lines(line, line);
                 let advice = if source.text.contains("{{") {
-                    "; it looks like a template: import what `helm template` makes of it"
+                    "; this looks like a Helm template: import the output of `helm template`"
                 } else {
                     ""
                 };
@@ -65,7 +65,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         let parts: Vec<_> = plan.scope.as_deref().into_iter().chain(input).collect();
         plan.scope = Some(parts.join("-"));
     } else if problems.is_empty() {
-        problems.push("there is no cron job in it: an object of `kind: CronJob`".to_owned());
+        problems.push("the input has no object with `kind: CronJob`".to_owned());
     }
     if problems.is_empty() { Ok(plan) } else { Err(problems) }
 }
@@ -80,7 +80,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// One object; comments from the line `from` on are its own.
+    /// Imports one object. Comments from line `from` onwards belong to it.
     fn object(&mut self, mut object: Node, from: usize) {
         let (first, last) = (object.first, object.last);
         if !object.is_something() {
@@ -88,7 +88,7 @@ impl Reader<'_> {
         }
         let place = self.source.lines(first, last);
         let Some((kind, _)) = object.take_text("kind") else {
-            self.problems.push(format!("{place}: it does not say its `kind`, such as CronJob"));
+            self.problems.push(format!("{place}: the object has no `kind`, such as CronJob"));
             return;
         };
         if kind.ends_with("List") {
@@ -113,7 +113,7 @@ impl Reader<'_> {
         }
         let name = object.take("metadata").and_then(|mut data| data.take_text("name"));
         let name = name.map(|(name, _)| format!(" {name}")).unwrap_or_default();
-        let what = format!("{kind}{name} ({place}): it is no cron job, and is left out.");
+        let what = format!("{kind}{name} ({place}): not imported, because it is not a CronJob.");
         self.plan.parts.push(Part::Remark(what));
     }
 
@@ -143,11 +143,10 @@ impl Reader<'_> {
             .take("spec")
             .ok_or_else(|| self.lacks(first, last, "spec.jobTemplate.spec"))?;
         self.limits(&mut job, &mut action)?;
-        let mut pod = job
-            .take("template")
-            .ok_or_else(|| self.lacks(first, last, "the template of its pod"))?;
+        let mut pod =
+            job.take("template").ok_or_else(|| self.lacks(first, last, "pod template"))?;
         let mut pod_spec =
-            pod.take("spec").ok_or_else(|| self.lacks(first, last, "the template of its pod"))?;
+            pod.take("spec").ok_or_else(|| self.lacks(first, last, "pod template"))?;
         self.pod(&mut pod_spec, &mut action, &mut left)?;
         for rest in [object, metadata, spec, template, job, pod, pod_spec] {
             self.left_out(rest, &mut left);
@@ -192,14 +191,14 @@ impl Reader<'_> {
         if let Some((seconds, line)) = spec.take_text("startingDeadlineSeconds") {
             let place = self.source.lines(line, line);
             let seconds: u64 = seconds.parse().map_err(|_| {
-                format!("{place}: startingDeadlineSeconds: \"{seconds}\" is no number")
+                format!("{place}: startingDeadlineSeconds: \"{seconds}\" is not a number")
             })?;
             keys.set("missed", "skip");
             keys.set("missed_window", duration::written(seconds.min(WINDOW_MAX)));
             self.comments.move_to(keys, "missed_window", line);
             if seconds > WINDOW_MAX {
                 let what = format!(
-                    "startingDeadlineSeconds: {seconds} ({place}): a window has a day at most."
+                    "startingDeadlineSeconds: {seconds} ({place}): `missed_window` is at most a day."
                 );
                 schedule.remarks.push(what);
             }
@@ -213,13 +212,13 @@ impl Reader<'_> {
         Ok(schedule)
     }
 
-    /// How often a job is tried, and how long it may take.
+    /// Translates the job's retry limit and deadline.
     fn limits(&mut self, job: &mut Node, action: &mut Action) -> Result<(), String> {
         let number = |source: &Source, name: &str, (text, line): (String, usize)| {
             let place = source.lines(line, line);
             let number = text
                 .parse::<u64>()
-                .map_err(|_| format!("{place}: {name}: \"{text}\" is no number"));
+                .map_err(|_| format!("{place}: {name}: \"{text}\" is not a number"));
             number.map(|number| (number, line))
         };
         let retries =
@@ -251,7 +250,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// What nobody has taken out, with the reason why it has no equal.
+    /// Records the fields that were not imported, each with the reason.
     fn left_out(&mut self, rest: Node, left: &mut LeftOut) {
         for (name, value) in rest.into_pairs() {
             if !value.is_something() {
@@ -259,7 +258,7 @@ impl Reader<'_> {
             }
             let place = self.source.lines(name.line, value.last);
             let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
-            // What is said of it goes with it, if it has more than a line.
+            // Drop the comments inside a multi-line value along with it.
             if value.last > name.line {
                 self.comments.take(name.line, value.last);
             }
@@ -271,21 +270,21 @@ impl Reader<'_> {
 fn reason(name: &str) -> &'static str {
     match name {
         "successfulJobsHistoryLimit" | "failedJobsHistoryLimit" | "ttlSecondsAfterFinished" => {
-            "how long finished jobs are kept is a setting of the cluster"
+            "the retention of finished jobs is a cluster setting"
         }
-        "volumes" | "volumeMounts" => "put what it needs of them into `container.volumes`",
+        "volumes" | "volumeMounts" => "add the volumes it needs to `container.volumes`",
         "imagePullPolicy" | "imagePullSecrets" => {
             "see `container.pull` and `container.credentials`"
         }
-        "resources" => "limits are `memory`, `pids` and `capacity`",
-        "securityContext" => "only runAsUser, and runAsGroup beside it, are supported",
-        "initContainers" => "they ran before it: begin its command with what they did",
-        "parallelism" | "completions" | "completionMode" => "a job is one run",
+        "resources" => "use `memory`, `pids` and `capacity`",
+        "securityContext" => "only runAsUser, optionally with runAsGroup, is supported",
+        "initContainers" => "add their steps to the start of the command",
+        "parallelism" | "completions" | "completionMode" => "a job always runs a single container",
         "nodeSelector" | "affinity" | "tolerations" | "topologySpreadConstraints" => {
-            "give workers labels, and the action a `where`"
+            "label the workers and set `where` on the action"
         }
         "namespace" | "labels" | "annotations" | "serviceAccountName" | "serviceAccount" => {
-            "these are for Kubernetes alone"
+            "only relevant to Kubernetes"
         }
         _ => "not supported; the job runs without it",
     }

@@ -1,4 +1,4 @@
-//! Names of actions: made from what they do, one for each, and the same each time.
+//! Generates unique, deterministic action names from commands and descriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use stint_core::{BUILT_IN_ACTIONS, limits};
 use crate::options::{Options, Tool};
 use crate::shell::{self, Token};
 
-/// The names that are taken.
+/// Allocates unique names.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     taken: BTreeSet<String>,
@@ -19,13 +19,13 @@ pub(crate) struct Names {
     scope: Option<String>,
 }
 
-/// Longer names are no help.
+/// The maximum length of a generated name.
 const CHARS_MAX: usize = 40;
 
 /// The longest name of a set, limit or notifier.
 const LABEL_BYTES_MAX: usize = 64;
 
-/// Room for the number that makes a name unique.
+/// Space reserved for the number that makes a name unique.
 const NUMBER_BYTES: usize = 8;
 
 /// The words of a command that may become part of its name.
@@ -34,7 +34,7 @@ const WORDS_MAX: usize = 8;
 /// Shell keywords that are followed by a command.
 const KEYWORDS: &[&str] = &["if", "then", "elif", "else", "while", "until", "do", "{"];
 
-/// What starts another program, whose name says more.
+/// Programs that start another program, whose name is more descriptive.
 const WRAPPERS: &[&str] = &[
     "sudo",
     "env",
@@ -66,13 +66,13 @@ const WRAPPERS: &[&str] = &[
     "systemd-cat",
 ];
 
-/// What prepares a command, and is none.
+/// Setup commands that make poor names.
 const PREPARATIONS: &[&str] = &[
     "cd", "test", "[", "[[", "sleep", ".", "source", "export", "set", "umask", "echo", "mkdir",
     "exit", "true", ":", "which", "type", "fi", "for", "done", "case", "esac", "}",
 ];
 
-/// What scripts are called by, which says nothing.
+/// File extensions that are dropped from names.
 const ENDINGS: &[&str] =
     &["sh", "bash", "py", "pl", "rb", "php", "js", "ts", "jar", "bat", "exe", "timer", "service"];
 
@@ -87,7 +87,7 @@ impl Names {
         self.scope = scope.map(slug).filter(|scope| !scope.is_empty());
     }
 
-    /// The name itself if nobody has it, or else with a number.
+    /// Allocates `name`, with a number appended if it is taken.
     pub(crate) fn keep(&mut self, name: &str) -> String {
         let is_odd = |c: char| c.is_whitespace() || c.is_control();
         let name =
@@ -99,7 +99,7 @@ impl Names {
         self.numbered(self.qualified(if name.is_empty() { "job" } else { &name }))
     }
 
-    /// A name made of the first of these words, and of as many as it takes to be another than the others.
+    /// Allocates a name made of the shortest prefix of `words` that is still free.
     pub(crate) fn of_words(&mut self, words: &[String]) -> String {
         let words: Vec<_> =
             words.iter().map(|word| slug(word)).filter(|word| !word.is_empty()).collect();
@@ -171,7 +171,7 @@ pub(crate) fn hash(text: &str) -> u32 {
     text.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
 }
 
-/// Text as a name: small letters and digits of ASCII with hyphens between them.
+/// Converts text to a name of lowercase ASCII letters and digits separated by hyphens.
 pub(crate) fn slug(text: &str) -> String {
     let cut: String = whole_slug(text).chars().take(CHARS_MAX).collect();
     cut.trim_matches(['-', '_']).to_owned()
@@ -189,8 +189,7 @@ fn whole_slug(text: &str) -> String {
     slug.trim_matches(['-', '_']).to_owned()
 }
 
-/// The words by which a command can be called: its program with what it is told to do, and then each of its
-/// arguments.
+/// Returns the words to name a command by: the program with its subcommand, followed by the arguments.
 pub(crate) fn of_command(line: &str) -> Vec<String> {
     let mut words = of_line(line, true).unwrap_or_default();
     words.truncate(WORDS_MAX);
@@ -216,13 +215,13 @@ fn of_line(line: &str, is_outer: bool) -> Option<Vec<String>> {
     commands.find_map(|command| of_one(command, is_outer))
 }
 
-/// The words of one command, its program first; none if it only prepares another.
+/// Returns the words of one command, starting with the program, or `None` for a setup command.
 fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut wrapper = None;
     // Whether the next word is the lock file of `flock` or the user of `sudo -u`.
     let mut is_operand = false;
-    // What follows an operator is a file for its output.
+    // The words after an operator are redirection targets.
     for token in command.iter().take_while(|token| !token.is_operator) {
         let text = token.text.trim_matches(['"', '\'']);
         let base = shell::base_name(text);

@@ -1,5 +1,4 @@
-//! Documents of YAML, and of JSON, which is a part of it: values with their lines, and the comments between
-//! them.
+//! Parses YAML and JSON into values that keep their line numbers and comments.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +10,7 @@ use crate::limits::{ALIAS_BYTES_MAX, DEPTH_MAX, NODES_MAX};
 mod comments;
 pub(crate) use comments::Comments;
 
-/// A value, and the lines that it stands in.
+/// A value and the lines that it spans.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) first: usize,
@@ -21,7 +20,7 @@ pub(crate) struct Node {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Content {
-    /// Nothing: `null`, `~`, or no value at all.
+    /// `null`, `~` or a missing value.
     #[default]
     None,
     Text(String),
@@ -29,7 +28,7 @@ pub(crate) enum Content {
     Map(Vec<(Name, Node)>),
 }
 
-/// The name of a value, and its line.
+/// A map key and its line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Name {
     pub(crate) text: String,
@@ -37,7 +36,7 @@ pub(crate) struct Name {
 }
 
 impl Node {
-    /// Takes a value out, so that in the end those are left that nobody knows.
+    /// Removes and returns a field. The fields that remain at the end are the unsupported ones.
     pub(crate) fn take(&mut self, name: &str) -> Option<Self> {
         let Content::Map(all) = &mut self.content else { return None };
         let at = all.iter().position(|(found, _)| found.text == name)?;
@@ -46,7 +45,7 @@ impl Node {
         Some(node).filter(|node| node.content != Content::None)
     }
 
-    /// Takes a text out. What is no text stays where it is.
+    /// Removes a scalar field and returns it with its line. Lists and maps stay in place.
     pub(crate) fn take_text(&mut self, name: &str) -> Option<(String, usize)> {
         let Content::Map(all) = &self.content else { return None };
         let (_, node) = all.iter().find(|(found, _)| found.text == name)?;
@@ -58,19 +57,19 @@ impl Node {
         node.into_text().map(|text| (text, line))
     }
 
-    /// Returns the text of this name without taking it out.
+    /// Returns a scalar field without removing it.
     pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
         let Content::Map(all) = &self.content else { return None };
         all.iter().find(|(found, _)| found.text == name)?.1.as_text()
     }
 
-    /// Returns the value of this name without taking it out.
+    /// Returns a field without removing it.
     pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut Self> {
         let Content::Map(all) = &mut self.content else { return None };
         all.iter_mut().find(|(found, _)| found.text == name).map(|(_, node)| node)
     }
 
-    /// The table of this name, which stays where it is, if all its values are texts.
+    /// Returns the entries of a map field without removing it, if all its values are scalars.
     pub(crate) fn texts_of(&self, name: &str) -> Option<Vec<(&str, &str)>> {
         let Content::Map(all) = &self.content else { return None };
         let (_, table) = all.iter().find(|(found, _)| found.text == name)?;
@@ -100,7 +99,7 @@ impl Node {
         }
     }
 
-    /// The texts of a list, or the one text that stands in its place.
+    /// Returns the scalars of a list. A single scalar counts as a list of one.
     pub(crate) fn into_texts(self) -> Vec<String> {
         self.into_list().into_iter().filter_map(Self::into_text).collect()
     }
@@ -112,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Whether it says something: no `null`, and nothing empty.
+    /// Returns whether the value is neither `null` nor empty.
     pub(crate) fn is_something(&self) -> bool {
         match &self.content {
             Content::None => false,
@@ -122,7 +121,7 @@ impl Node {
         }
     }
 
-    /// It in one short line, for remarks.
+    /// Returns the value for use in a warning, if it fits on one short line.
     pub(crate) fn shown(&self) -> Option<String> {
         const CHARS_MAX: usize = 60;
         let text = self.as_text()?;
@@ -148,17 +147,17 @@ impl Node {
     }
 }
 
-/// A value that is being read.
+/// A list or map that is still being parsed.
 struct Open {
     node: Node,
     anchor: usize,
-    /// The name of the value that comes next.
+    /// The key of the next value.
     name: Option<Name>,
-    /// It ends with a bracket of its own, and not with its last value.
+    /// Whether it uses flow style, and so ends at a bracket instead of at its last value.
     is_flow: bool,
 }
 
-/// What has been read so far.
+/// The parser state.
 #[derive(Default)]
 struct Reading {
     documents: Vec<Node>,
@@ -167,16 +166,16 @@ struct Reading {
     count: usize,
     /// The memory of all copies made for anchors and aliases.
     alias_bytes: usize,
-    /// Lines that came before this text.
+    /// The number of lines before the text being parsed.
     before: usize,
-    /// Lines in which a `#` is no comment.
+    /// The line ranges of multi-line scalars, in which `#` does not start a comment.
     texts: Vec<(usize, usize)>,
 }
 
-/// All documents of a text, with its comments. Objects of JSON may follow each other, as `jq -c` prints them.
+/// Parses all documents and comments in `text`. Accepts concatenated JSON objects, as `jq -c` prints them.
 ///
 /// # Errors
-/// A line, and what is wrong there.
+/// Returns the line and the error message.
 pub(crate) fn documents(text: &str) -> Result<(Vec<Node>, Comments), (usize, String)> {
     let is_json = text.trim_start().starts_with(['{', '[']);
     let plain = if is_json { whole_characters(text) } else { Cow::Borrowed(text) };
@@ -202,7 +201,7 @@ pub(crate) fn documents(text: &str) -> Result<(Vec<Node>, Comments), (usize, Str
 }
 
 impl Reading {
-    /// Reads a text. An error has the character at which it ends, beside the line and the words.
+    /// Parses `text`. An error holds the character offset, the line and the message.
     fn read(&mut self, text: &str) -> Result<(), (usize, (usize, String))> {
         let mut parser = Parser::new_from_str(text);
         while let Some(event) = parser.next_event() {
@@ -260,14 +259,15 @@ impl Reading {
         }
     }
 
-    /// The last line of a text, which is marked as one in which a `#` says nothing.
+    /// Returns the last line of a scalar, and records its lines so that a `#` in them is not taken for a
+    /// comment.
     fn last_line(&mut self, text: &str, style: ScalarStyle, span: Span) -> usize {
         let first = self.before + span.start.line();
         let last = match style {
             ScalarStyle::Literal => first + text.lines().count().max(1),
-            // It ends where something else begins.
+            // The span ends where the next value begins.
             ScalarStyle::Folded => (self.before + span.end.line() - 1).max(first + 1),
-            // Blanks and comments behind quotes are in the span.
+            // The span includes whitespace and comments after the closing quote.
             ScalarStyle::Plain | ScalarStyle::SingleQuoted | ScalarStyle::DoubleQuoted => {
                 self.before + span.end.line()
             }
@@ -332,7 +332,7 @@ fn too_deep() -> String {
     format!("values are nested deeper than the limit of {DEPTH_MAX} levels, counting aliases")
 }
 
-/// `<<: *defaults` stands for all values of another map that this one lacks.
+/// Resolves a merge key: `<<: *defaults` adds the entries of another map that this one lacks.
 fn merge(node: &mut Node) {
     let Some(merged) = node.take("<<") else { return };
     let Content::Map(all) = &mut node.content else { return };
@@ -344,7 +344,7 @@ fn merge(node: &mut Node) {
     }
 }
 
-/// JSON writes some characters in two halves, which YAML does not know.
+/// Decodes JSON surrogate pairs, which YAML does not support.
 fn whole_characters(json: &str) -> Cow<'_, str> {
     if !json.contains("\\ud") && !json.contains("\\uD") {
         return Cow::Borrowed(json);

@@ -1,22 +1,22 @@
-//! What is read, and what the text does not say itself.
+//! The inputs and options of an import.
 
 use std::fmt;
 
-/// Whose text it is.
+/// The scheduler to import from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {
-    /// Crontabs of users and of systems.
+    /// User and system crontabs.
     Crontab,
     /// Timers with their services.
     Systemd,
-    /// Manifests with cron jobs.
+    /// Manifests with `CronJob` objects.
     Kubernetes,
-    /// Jobs as Dkron's API has them.
+    /// Jobs in the format of Dkron's API.
     Dkron,
 }
 
 impl Tool {
-    /// What its import is called.
+    /// Returns the name of the `stint import` subcommand.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Crontab => "crontab",
@@ -33,20 +33,20 @@ impl fmt::Display for Tool {
     }
 }
 
-/// One text, and what it is called in remarks if there are several.
+/// One input file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Source {
-    /// The name of its file.
+    /// The file name to use in warnings, if there are several files.
     pub name: Option<String>,
-    /// The absolute path of its file. It can tell the form of a crontab, or the user of a unit.
+    /// The absolute path, which can reveal the form of a crontab or the user of a unit.
     pub path: Option<String>,
-    /// What stands in it.
+    /// The contents.
     pub text: String,
 }
 
 impl Source {
-    /// The same with blanks in place of what only looks like some. Each line is taken alone, since an apostrophe
-    /// of one would be a quote to those below.
+    /// Replaces Unicode lookalikes of spaces with plain spaces. Works line by line, because an apostrophe
+    /// would otherwise quote the lines below it.
     pub(crate) fn with_plain_blanks(&self) -> Self {
         if stint_text::odd_blank(&self.text).is_none() {
             return self.clone();
@@ -56,7 +56,7 @@ impl Source {
         Self { name: self.name.clone(), path: self.path.clone(), text: lines.join("\n") }
     }
 
-    /// A place in it, in words.
+    /// Formats a line range for a message.
     pub(crate) fn lines(&self, first: usize, last: usize) -> String {
         let lines =
             if first == last { format!("line {first}") } else { format!("lines {first}-{last}") };
@@ -67,12 +67,12 @@ impl Source {
     }
 }
 
-/// What a text means where it does not say it itself.
+/// Settings that the input does not contain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Which form a crontab has; found out by what is in it if nobody says.
+    /// The form of a crontab. With `None` it is detected.
     pub form: Option<Form>,
-    /// The time zone of schedules that name none; UTC if nobody says.
+    /// The time zone of schedules that have none. Defaults to UTC.
     pub time_zone: Option<String>,
     /// The SMTP server, with its port. Without it notifiers are written as comments.
     pub mail_server: Option<String>,
@@ -102,8 +102,8 @@ pub enum Cron {
 /// The two forms of crontabs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Form {
-    /// As `crontab -e` has it. It belongs to this user, if one is named.
+    /// The form of `crontab -e`, with the owner if known.
     User(Option<String>),
-    /// As in `/etc/crontab` and `/etc/cron.d`, with a user before each command.
+    /// The form of `/etc/crontab` and `/etc/cron.d`, with a user before each command.
     System,
 }

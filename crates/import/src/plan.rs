@@ -1,26 +1,26 @@
-//! What all readers make: actions in the order of the input, with what was said beside them.
+//! The intermediate form that all readers produce: actions in input order, with their comments and warnings.
 
 use std::collections::BTreeMap;
 
 use crate::shared::Mail;
 use crate::shell;
 
-/// A whole file of declarations.
+/// The contents of a declarations file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Plan {
-    /// What holds for all of it, in whole sentences.
+    /// Notes about the whole file, as full sentences.
     pub(crate) notes: Vec<String>,
     pub(crate) parts: Vec<Part>,
     /// What distinguishes this input from others of the same tool and host: a user, namespace or job.
     pub(crate) scope: Option<String>,
 }
 
-/// What stands in a file, from top to bottom.
+/// A top-level item of the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Lines of a comment that belongs to no action, as their owner has written them.
+    /// A standalone comment, copied from the input.
     Comment(Vec<String>),
-    /// What is to be said of lines that became nothing.
+    /// A warning about input that was not imported.
     Remark(String),
     Action(Box<Action>),
 }
@@ -29,15 +29,14 @@ pub(crate) enum Part {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Action {
     pub(crate) name: String,
-    /// Comments of its owner.
+    /// Comments copied from the input.
     pub(crate) above: Vec<String>,
     pub(crate) keys: Keys,
-    /// What of it has no equal, and why.
+    /// Warnings about settings that have no equivalent.
     pub(crate) remarks: Vec<String>,
     pub(crate) schedules: Vec<Schedule>,
 }
 
-/// When it runs by itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Schedule {
     pub(crate) above: Vec<String>,
@@ -53,12 +52,11 @@ pub(crate) struct Keys(pub(crate) Vec<Key>);
 pub(crate) struct Key {
     pub(crate) name: &'static str,
     pub(crate) value: Value,
-    /// Comments that stood above it, and behind it.
+    /// The comments above the key. `beside` is the comment at the end of its line.
     pub(crate) above: Vec<String>,
     pub(crate) beside: Option<String>,
 }
 
-/// The values that keys have.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Value {
     Text(String),
@@ -67,9 +65,9 @@ pub(crate) enum Value {
     True,
     False,
     Pairs(Vec<(String, String)>),
-    /// Who is told of failures.
+    /// The recipients of failure mail.
     Mail(Mail),
-    /// The limit that stands for the lock on this file.
+    /// The shared limit that replaces a lock on this file.
     Lock(String),
 }
 
@@ -92,7 +90,7 @@ impl From<String> for Value {
 }
 
 impl Keys {
-    /// Sets a key, in place of what it was.
+    /// Sets a key, replacing any previous value.
     pub(crate) fn set(&mut self, name: &'static str, value: impl Into<Value>) {
         self.remove(name);
         self.0.push(Key { name, value: value.into(), above: Vec::new(), beside: None });
@@ -111,8 +109,8 @@ impl Keys {
         }
     }
 
-    /// Sets what runs: as a script if that reads better, or if it has braces, which are placeholders in a
-    /// command.
+    /// Sets the command. Uses `shell` if that is more readable or if the words contain braces, which are
+    /// placeholders in `command`.
     pub(crate) fn run(&mut self, words: Vec<String>) {
         if let [shell, flag, script] = words.as_slice()
             && flag == "-c"
@@ -137,16 +135,16 @@ impl Keys {
         self.0.iter_mut().find(|key| key.name == name).map(|key| &mut key.value)
     }
 
-    /// The text of a key, if it has one.
+    /// Returns the value of a key if it is a string.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
         if let Value::Text(text) = self.get(name)? { Some(text) } else { None }
     }
 }
 
-/// What reads a script of which nothing else is said.
+/// The default interpreter of `shell`.
 pub(crate) const USUAL_SHELL: &str = "/bin/sh";
 
-/// The shell that a name means, if it is one.
+/// Returns the `interpreter` value for a program if it is a known shell.
 pub(crate) fn interpreter(shell: &str) -> Option<&str> {
     match (shell, shell::base_name(shell)) {
         (_, "sh") => Some(USUAL_SHELL),
@@ -156,10 +154,10 @@ pub(crate) fn interpreter(shell: &str) -> Option<&str> {
     }
 }
 
-/// What was left out, by the reasons for it.
+/// The settings that were not imported, grouped by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct LeftOut {
-    /// The settings of each reason, after the position at which the reason first occurred.
+    /// For each reason, the position of its first occurrence and its settings.
     reasons: BTreeMap<String, (usize, Vec<String>)>,
     /// Whether the job must not run before the user has edited it.
     pub(crate) needs_pause: bool,
@@ -181,7 +179,7 @@ impl LeftOut {
         self.add(what, &format!("{why}. The schedules are paused until you remove `paused`"));
     }
 
-    /// One remark for each reason.
+    /// Returns one warning per reason.
     pub(crate) fn into_remarks(self) -> impl Iterator<Item = String> {
         let mut reasons: Vec<_> = self.reasons.into_iter().collect();
         reasons.sort_by_key(|(_, (position, _))| *position);

@@ -1,8 +1,8 @@
-//! The labels that another scheduler asks of a machine, as `where`.
+//! Translates node labels into a `where` selector.
 
 use stint_core::Selector;
 
-/// The condition that all these labels have these values; `None` if `where` cannot say it.
+/// Returns a selector that requires all these labels, or `None` if `where` cannot express it.
 pub(crate) fn all_of(labels: &[(&str, &str)]) -> Option<String> {
     let is_word = |text: &str| {
         !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/".contains(c))

@@ -1,4 +1,4 @@
-//! What several actions share, and so has a table of its own: who gets mail, and locks.
+//! Notifiers and limits that several actions share, and that therefore get their own tables.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use stint_declare::toml_string;
 use crate::names::{Names, label, slug};
 use crate::plan::{Plan, Value};
 
-/// Who got mail of a job.
+/// The recipients and sender of a job's mail.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Mail {
     to: Vec<String>,
@@ -15,7 +15,8 @@ pub(crate) struct Mail {
 }
 
 impl Mail {
-    /// `None` unless all receivers are whole addresses: a user's name means something on one machine only.
+    /// Returns `None` unless all recipients are full addresses. A bare user name only has meaning on one
+    /// host.
     pub(crate) fn new(to: &str, from: Option<&str>) -> Option<Self> {
         let to = to.split([',', ';', ' ', '\t']).filter(|one| !one.is_empty());
         let to: Vec<_> = to.map(str::to_owned).collect();
@@ -25,7 +26,7 @@ impl Mail {
         to.iter().all(|one| one.contains('@')).then_some(Self { to, from })
     }
 
-    /// The lines of its notifier.
+    /// Returns the lines of the notifier's table.
     pub(crate) fn table(&self, name: &str, server: &str) -> Vec<String> {
         let to: Vec<_> = self.to.iter().map(|one| toml_string(one)).collect();
         let mut lines = vec![
@@ -34,7 +35,7 @@ impl Mail {
             format!("mail.from = {}", toml_string(&self.from)),
             format!("mail.server = {}", toml_string(server)),
         ];
-        // The machine's own server, to which cron has handed its mail, has no certificate for this name.
+        // The local mail server, which cron used, has no certificate for this name.
         if matches!(server.split(':').next(), Some("localhost" | "127.0.0.1")) {
             lines.push("mail.tls = \"none\"".to_owned());
         }
@@ -42,11 +43,12 @@ impl Mail {
     }
 }
 
-/// The names of the tables. They follow from addresses and files, so that two imports agree on them.
+/// The names of the shared tables. They derive from addresses and paths, so that separate imports agree on
+/// them.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) notifiers: BTreeMap<Mail, String>,
-    /// By the files that were locked.
+    /// Limit names by lock file.
     pub(crate) limits: BTreeMap<String, String>,
 }
 

@@ -1,21 +1,21 @@
-//! What a shell would make of a command line: its words and operators, as far as an import has to know.
+//! Splits and quotes shell command lines, as far as an import needs to.
 
-/// A word or an operator, with its place.
+/// A word or an operator, with its offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Token<'a> {
-    /// As it was written, quotes included.
+    /// The source text, including quotes.
     pub(crate) text: &'a str,
     pub(crate) start: usize,
     pub(crate) is_operator: bool,
 }
 
-/// Operators, the longer ones first.
+/// Shell operators, longest first.
 const OPERATORS: [&str; 19] = [
     "&>>", "<<<", "<<-", "&>", "&&", "||", ">>", ">&", "<<", "<&", ">|", ";;", ";", "&", "|", "(",
     ")", "<", ">",
 ];
 
-/// Splits a command line. What is quoted or substituted stays in its word.
+/// Splits a command line into tokens. Quoted text and substitutions stay within their word.
 pub(crate) fn tokens(line: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
     let mut start = 0;
@@ -23,7 +23,7 @@ pub(crate) fn tokens(line: &str) -> Vec<Token<'_>> {
         let blank = rest.len() - rest.trim_start_matches([' ', '\t']).len();
         start += blank;
         let Some(rest) = line.get(start..).filter(|rest| !rest.is_empty()) else { break };
-        // What is commented is no command.
+        // The rest of the line is a comment.
         if rest.starts_with('#') {
             break;
         }
@@ -41,7 +41,7 @@ pub(crate) fn tokens(line: &str) -> Vec<Token<'_>> {
     tokens
 }
 
-/// The bytes of the word that a text begins with.
+/// Returns the length in bytes of the first word.
 fn word_length(text: &str) -> usize {
     let mut quote = None;
     let mut depth = 0_usize;
@@ -68,7 +68,7 @@ fn word_length(text: &str) -> usize {
     text.len()
 }
 
-/// What a word means if the shell has nothing to put into it.
+/// Returns the value of a word, or `None` if the shell would expand part of it.
 pub(crate) fn plain(word: &str) -> Option<String> {
     let mut quote = None;
     let mut before = ' ';
@@ -88,7 +88,7 @@ pub(crate) fn plain(word: &str) -> Option<String> {
     quote.is_none().then(|| unquoted(word))
 }
 
-/// A word without its quotes, as programs read it that split lines and put nothing into them.
+/// Removes quotes and escapes from a word without expanding anything.
 pub(crate) fn unquoted(word: &str) -> String {
     let mut text = String::new();
     let mut quote = None;
@@ -146,7 +146,7 @@ fn split_until<'a>(line: &'a str, operators: &[char]) -> (Vec<String>, &'a str) 
     (words, rest)
 }
 
-/// A word that the shell reads as this text.
+/// Quotes `text` as a single shell word.
 pub fn quoted(text: &str) -> String {
     let is_safe = |c: char| c.is_alphanumeric() || "-_./:=@%+,".contains(c);
     if !text.is_empty() && text.chars().all(is_safe) {
@@ -155,7 +155,7 @@ pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-/// The words as one command line.
+/// Quotes the words and joins them into a command line.
 pub(crate) fn joined(words: &[String]) -> String {
     words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
 }
@@ -166,7 +166,7 @@ pub(crate) fn is_name(text: &str) -> bool {
         && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 
-/// The name of a program, without its directories.
+/// Returns the last component of a path.
 pub(crate) fn base_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }

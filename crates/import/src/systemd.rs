@@ -1,4 +1,4 @@
-//! Timers of systemd, each with the service that it starts.
+//! Imports systemd timers together with the services that they start.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ use drop_ins::DropIns;
 use manager::Manager;
 use unit::{Entry, Unit};
 
-/// Reads units: each in a text of its own, or one after the other, as `systemctl cat` prints them.
+/// Parses units into a plan. A source holds one unit, or several as `systemctl cat` prints them.
 ///
 /// # Errors
-/// All that is wrong with them.
+/// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
     let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
@@ -72,7 +72,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
     plan.parts.extend(services.unused().chain(drop_ins.unused()).map(Part::Remark));
     if plan.actions().next().is_none() && problems.is_empty() {
         problems.push(
-            "there is no timer with its service in it; `systemctl cat NAME.timer NAME.service` prints both"
+            "the input has no timer with a matching service; `systemctl cat NAME.timer NAME.service` prints both"
                 .to_owned(),
         );
     }
@@ -105,7 +105,7 @@ fn notes(options: &Options) -> Vec<String> {
 struct Services {
     all: Vec<Unit>,
     by_name: BTreeMap<String, usize>,
-    /// All services before these positions are started: of those without a name, and of all.
+    /// Search cursors, for unnamed services and for all services. Those before a cursor are already used.
     next_unnamed: usize,
     next: usize,
 }
@@ -117,8 +117,8 @@ impl Services {
         Self { by_name: named.collect(), all, next_unnamed: 0, next: 0 }
     }
 
-    /// Returns the service of this name, or its template. Where timer or service have no name, it is the first
-    /// that is left.
+    /// Returns the service with this name, or its template. If the timer or the service has no name, returns
+    /// the first unused service.
     fn start(&mut self, wanted: Option<&str>) -> Option<Unit> {
         let template = wanted.and_then(|name| name.split_once('@'));
         let template = template.map(|(stem, _)| format!("{stem}@.service"));
@@ -148,7 +148,7 @@ impl Services {
     }
 }
 
-/// Returns the name of the service that a timer starts: the one it names, or else that of its own name.
+/// Returns the name of the service that a timer starts: its `Unit=`, or else the timer's own name.
 fn service_name(timer: &mut Unit, options: &Options) -> Option<String> {
     let Some(entry) = timer.last("Timer", "Unit") else {
         return Some(format!("{}.service", timer.name.as_deref()?.strip_suffix(".timer")?));
@@ -183,14 +183,14 @@ fn add_timer(mut timer: Unit, action: &mut Action, mut left: LeftOut, options: &
         ));
     }
     if action.schedules.len() > 1 {
-        // A service that runs is not started again by another schedule either.
+        // systemd does not start a running service again, whichever schedule fires.
         action.keys.set("max_running", 1);
     }
     leave_rest(&timer, &mut left);
     action.remarks.extend(left.into_remarks());
 }
 
-/// Returns the action of a service, without schedules, and the settings that it lacks.
+/// Returns the action for a service, without schedules, and the settings that were not imported.
 fn action(
     timer: &mut Unit,
     service: &mut Unit,
@@ -220,7 +220,7 @@ fn action(
     Ok((action, left))
 }
 
-/// Tells of all that nobody has taken out of a unit.
+/// Records the remaining settings of a unit as not imported.
 fn leave_rest(unit: &Unit, left: &mut LeftOut) {
     for entry in unit.entries.iter().filter(|entry| !entry.is_understood()) {
         if ["RootDirectory", "RootImage"].contains(&entry.key.as_str()) && !entry.value.is_empty() {
@@ -233,19 +233,19 @@ fn leave_rest(unit: &Unit, left: &mut LeftOut) {
 
 fn reason(entry: &Entry) -> &'static str {
     match (entry.section.as_str(), entry.key.as_str()) {
-        ("Install", _) => "a schedule runs as soon as it is there",
-        ("Timer", "AccuracySec") => "a schedule is exact",
+        ("Install", _) => "a schedule is active as soon as it is applied",
+        ("Timer", "AccuracySec") => "schedules always fire at the exact time",
         ("Unit", key) if key.starts_with("Condition") || key.starts_with("Assert") => {
             "the job runs without this condition; a `shell` can test it"
         }
-        ("Unit", "OnFailure") => "`notify` says who is told of a failure",
-        ("Unit", _) => "this is for systemd alone",
+        ("Unit", "OnFailure") => "use `notify` to report failures",
+        ("Unit", _) => "only relevant to systemd",
         (_, "StandardOutput" | "StandardError" | "SyslogIdentifier") => {
-            "output is kept, and `stint job logs` prints it"
+            "output is always stored; read it with `stint job logs`"
         }
-        (_, "Restart" | "RestartSec") => "a job is tried again as `retries` says",
+        (_, "Restart" | "RestartSec") => "use `retries` to retry a failed job",
         (_, "ExecStop" | "ExecStopPost" | "ExecReload") => {
-            "an action has one command; a `shell` can do it by `trap`"
+            "an action has one command; use `trap` in a `shell` script"
         }
         _ => "not supported; the job runs without it",
     }
@@ -260,7 +260,7 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
         if let Some(entry) = service.last("Service", theirs) {
             match entry.value.parse() {
                 Ok(number) => keys.set(ours, Value::Number(number)),
-                Err(_) => left.add(entry.shown(), "it is no plain number"),
+                Err(_) => left.add(entry.shown(), "not a plain number"),
             }
         }
     }
@@ -274,10 +274,10 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
     }
 }
 
-/// Sets when a run ends.
+/// Sets the keys that control when a run ends.
 fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
     let keys = &mut action.keys;
-    // The start of a service that runs once is all of its run.
+    // For a oneshot service, the start timeout covers the whole run.
     let kind = service.last("Service", "Type");
     let is_once = kind.as_ref().is_some_and(|entry| entry.value == "oneshot");
     let spares_others = |entry: Entry| entry.value == "process" || entry.value == "none";
@@ -298,7 +298,7 @@ fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
         if let Some(entry) = service.last("Service", theirs) {
             match duration::of_systemd(&entry.value) {
                 Some(1..) if ours == "deadline" && keys.get(ours).is_some() => {
-                    left.add(entry.shown(), "the other one holds");
+                    left.add(entry.shown(), "another timeout already sets `deadline`");
                 }
                 Some(seconds @ 1..) => keys.set(ours, duration::written(seconds)),
                 None if entry.value != "infinity" => {
@@ -310,7 +310,7 @@ fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
     }
 }
 
-/// When the timer elapses. A service that runs is not started a second time.
+/// Translates the timer's triggers. Ticks are skipped while a job runs, as under systemd.
 fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options: &Options) {
     let is_persistent = timer.last("Timer", "Persistent").is_some_and(|entry| entry.is_true());
     let delay = timer.last("Timer", "RandomizedDelaySec");
@@ -366,9 +366,10 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
 /// Calls `add` with a schedule for each interval of the timer.
 fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) {
     let mut is_repeated = false;
-    for (key, why) in
-        [("OnUnitActiveSec", ""), ("OnUnitInactiveSec", "it is counted from start to start here")]
-    {
+    for (key, why) in [
+        ("OnUnitActiveSec", ""),
+        ("OnUnitInactiveSec", "the interval is now measured from start to start"),
+    ] {
         for entry in timer.all("Timer", key) {
             let every = duration::of_systemd(&entry.value).filter(|seconds| *seconds > 0);
             let text = every.map(|seconds| format!("@every {}", duration::written(seconds)));
@@ -381,7 +382,7 @@ fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) 
                     }
                 }
                 Some(Err(why)) => left.add(entry.shown(), &why),
-                None => left.add(entry.shown(), "this is no length of time"),
+                None => left.add(entry.shown(), "not a valid duration"),
             }
         }
     }
@@ -390,7 +391,7 @@ fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) 
             let why = if is_repeated {
                 "the first run comes one interval after `stint apply`"
             } else {
-                "a cluster has no such moment, since some of its replicas always go on"
+                "a cluster has no boot or activation time to count from"
             };
             left.add(entry.shown(), why);
         }

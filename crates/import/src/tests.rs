@@ -1,4 +1,4 @@
-//! Whole files, and whether each line of them is accounted for.
+//! Imports whole files and checks that every input line is accounted for.
 
 use std::fmt::Write as _;
 
@@ -17,7 +17,7 @@ fn imported(tool: Tool, text: &str) -> Imported {
 
 fn refused(tool: Tool, text: &str) -> String {
     let source = Source { text: text.to_owned(), ..Source::default() };
-    import(tool, &[source], &Options::default()).expect_err("it is wrong").to_string()
+    import(tool, &[source], &Options::default()).expect_err("the import should fail").to_string()
 }
 
 /// An import as `stint apply` reads it.
@@ -102,7 +102,7 @@ fn a_text_of_another_tool_is_named() {
         (Tool::Kubernetes, crontab, "stint import crontab"),
         (Tool::Kubernetes, jobs, "stint import dkron"),
         (Tool::Dkron, manifest, "stint import kubernetes"),
-        (Tool::Crontab, "[actions.a]\ncommand = [\"a\"]\n", "stint's own"),
+        (Tool::Crontab, "[actions.a]\ncommand = [\"a\"]\n", "already a stint"),
     ] {
         let error = refused(tool, text);
         assert!(error.contains(words), "{error}");
@@ -172,7 +172,7 @@ fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
     }
 }
 
-/// What `stint export` would print of an import.
+/// Returns what `stint export` would print after the import is applied.
 fn declared(tool: Tool, text: &str, mail_server: Option<&str>) -> String {
     let options = Options { mail_server: mail_server.map(str::to_owned), ..Options::default() };
     let file =
@@ -235,9 +235,9 @@ fn locks_become_limits() {
     assert_eq!(keys.map(|key| file.matches(key).count()), [2, 2, 2], "{file}");
 }
 
-/// Whether some remark names the line: `line 3`, or `lines 2-5`.
+/// Returns whether a warning mentions the line, as in `line 3` or `lines 2-5`.
 fn names_line(text: &str, line: usize) -> bool {
-    // A remark goes on in the next line.
+    // Unwrap warnings that span several lines.
     let text = text.replace("\n# ", " ");
     text.split("line").skip(1).any(|after| {
         let after = after.trim_start_matches('s').trim_start();
@@ -248,8 +248,8 @@ fn names_line(text: &str, line: usize) -> bool {
     })
 }
 
-/// Each line has a mark of its own, which is in the file, or the line is named there. And `stint apply` takes
-/// the file.
+/// Asserts that `stint apply` accepts the output, and that the output contains either the unique marker or
+/// the number of each input line.
 fn assert_all_accounted_for(tool: Tool, text: &str, schedules: usize) {
     let file = imported(tool, text);
     let read = stint_declare::read(&[stint_declare::Source::of_text("", &file.text)]);
@@ -263,10 +263,10 @@ fn assert_all_accounted_for(tool: Tool, text: &str, schedules: usize) {
         let is_there = file.text.contains(&mark) || names_line(&file.text, number);
         assert!(is_there, "line {number}, {line}, is lost:\n{text}\nbecame\n{}", file.text);
     }
-    assert_eq!(imported(tool, text), file, "the same each time");
+    assert_eq!(imported(tool, text), file, "the import is deterministic");
 }
 
-/// Lines of crontabs, in which `§` is the number of the line.
+/// Crontab lines. `§` is replaced with the line number.
 const CRONTAB: &[&str] = &[
     "",
     "# about mark§x",
@@ -281,7 +281,7 @@ const CRONTAB: &[&str] = &[
     "@reboot /bin/mark§x",
 ];
 
-/// Those that become a schedule.
+/// Crontab lines that become a schedule.
 const ENTRIES: &[&str] = &[
     "*/5 * * * * /bin/mark§x --all",
     "0 3 * * MON /bin/same; echo mark§x",
@@ -291,7 +291,7 @@ const ENTRIES: &[&str] = &[
     "0 0 1,15 */2 * ./mark§x.sh '''a''' {b}",
 ];
 
-/// Lines of units and manifests that nobody needs, and some that are known.
+/// Supported and unsupported lines of units and manifests.
 const UNIT: &[&str] = &[
     "Mark§=mark§x",
     "Environment=A§=mark§x",

@@ -1,39 +1,38 @@
-//! Schedules of cron and of Go's cron library, in the words of stint's own.
+//! Translates the schedules of cron and of Go's cron library into stint's syntax.
 //!
-//! All three write `30 2 * * *` and mean it alike. They part where a step stands in the place of a day, and where
-//! it is longer than its field. What stint would read in another way is written
-//! anew, so that it means what it has meant.
+//! All three agree on `30 2 * * *`. They differ on steps in the day fields and on steps that exceed the range
+//! of their field. Such expressions are rewritten to keep their meaning.
 
 use stint_schedule::Schedule;
 
 use crate::options::Options;
 
-/// Who has read the schedule so far.
+/// The parser that interpreted the schedule until now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Dialect {
-    /// vixie-cron and its heirs.
+    /// vixie-cron and its descendants.
     Cron,
-    /// The library of Kubernetes and Dkron.
+    /// The library that Kubernetes and Dkron use.
     Go,
 }
 
-/// A schedule as stint reads it.
+/// A schedule in stint's syntax.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Timing {
     pub(crate) text: String,
-    /// The time zone that stood in front of it, or else the one that was given.
+    /// The time zone from a `CRON_TZ=` or `TZ=` prefix, or else the default.
     pub(crate) time_zone: Option<String>,
-    /// What its owner should know.
+    /// A warning for the user.
     pub(crate) remark: Option<String>,
 }
 
-/// The first and the last value of each field, with seconds in front.
+/// The range of each field, starting with seconds.
 const BOUNDS: [(u32, u32); 6] = [(0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 6)];
 
-/// Reads a schedule: five fields, six with seconds in front, or a name such as `@daily`.
+/// Translates a schedule: five fields, six with leading seconds, or a name such as `@daily`.
 ///
 /// # Errors
-/// Why it is none, in words.
+/// Returns the reason why the schedule is invalid.
 pub(crate) fn of(text: &str, dialect: Dialect, time_zone: Option<&str>) -> Result<Timing, String> {
     let mut words: Vec<_> = text.split_whitespace().collect();
     let first = words.first().copied().unwrap_or_default();
@@ -70,8 +69,8 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
         let items: Vec<_> = word.split(',').map(|item| short_step(item, *bounds)).collect();
         if dialect == Dialect::Cron && items.iter().any(|item| is_open_step(item)) {
             timing.remark = Some(format!(
-                "`{word}` begins at its number and has no end: some crons refuse it, some take the number \
-                 alone; here it goes on to the end of the field"
+                "`{word}` has a step but no end. Some crons reject this and some use only the first \
+                 number; stint steps to the end of the field"
             ));
         }
         fields.push(items.join(","));
@@ -86,7 +85,8 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
     timing
 }
 
-/// A step that is longer than its field takes the first value alone, and nothing warns of it.
+/// Reduces an item to its first value if its step exceeds the field's range, as the other parsers silently
+/// do.
 fn short_step(item: &str, (first, last): (u32, u32)) -> String {
     let Some((range, step)) = item.split_once('/') else { return item.to_owned() };
     let is_longer = step.parse::<u32>().is_ok_and(|step| step > last - first + 1);
@@ -98,13 +98,13 @@ fn short_step(item: &str, (first, last): (u32, u32)) -> String {
     if is_longer { start } else { item.to_owned() }
 }
 
-/// Whether it is a number with a step, which has no end.
+/// Returns whether the item is a number with a step and no end, such as `5/10`.
 fn is_open_step(item: &str) -> bool {
     item.split_once('/').is_some_and(|(start, _)| start.parse::<u32>().is_ok())
 }
 
-/// Go's library lets either day be enough unless one of them is a plain `*`; cron and stint look at the first
-/// character, so that `*/2` is a plain one for them.
+/// Rewrites the day fields for Go's rule, where either day may match unless one is a plain `*`. Cron and
+/// stint check only the first character, so they treat `*/2` like `*`.
 fn as_go_reads(fields: &mut [String]) {
     let count = fields.len();
     let is_all = |item: &str| matches!(item, "*" | "?" | "*/1" | "?/1");
@@ -123,7 +123,7 @@ fn as_go_reads(fields: &mut [String]) {
             *field = field.replace('?', "*");
         }
     }
-    // Where only one day is restricted both readings are the same, and the shorter one is the one to read.
+    // If only one day field is restricted, both rules agree, so use the shorter form.
     let (days, weekdays) = (count.saturating_sub(3), count.saturating_sub(1));
     for (at, other, range) in [(days, weekdays, "1-31/"), (weekdays, days, "0-6/")] {
         if fields.get(other).is_some_and(|field| field == "*")
@@ -138,7 +138,7 @@ fn as_go_reads(fields: &mut [String]) {
     }
 }
 
-/// A time zone to write beside a schedule: none for UTC, which holds where none is written.
+/// Returns the value for `time_zone`, or `None` for UTC, which is the default.
 fn zone_to_write(name: &str) -> Option<&str> {
     let is_utc = [
         "",

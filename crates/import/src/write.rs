@@ -1,4 +1,4 @@
-//! The text of a file of declarations.
+//! Formats a plan as a declarations file.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::plan::{Action, Key, Keys, Part, Plan, Schedule, Value};
 use crate::shared::Shared;
 use crate::{Imported, Warning};
 
-/// In which order keys stand, whatever order the input had: what runs first, then as whom, then its limits.
+/// The order of keys in the output: the command first, then the user, then the limits.
 const ORDER: &[&str] = &[
     "description",
     "name",
@@ -45,7 +45,7 @@ const ORDER: &[&str] = &[
     "paused",
 ];
 
-/// Characters of a line that people read without turning their heads.
+/// The width at which lines are wrapped.
 const WIDTH: usize = 100;
 
 pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
@@ -91,21 +91,21 @@ struct File {
     /// The position of each text in `warnings`.
     positions: BTreeMap<String, usize>,
     shared: Shared,
-    /// The mail server is known.
+    /// Whether the mail server is known.
     sends_mail: bool,
 }
 
 impl File {
-    /// Writes the tables that actions name.
+    /// Writes the notifiers and limits that actions refer to.
     fn share(&mut self, shared: Shared, mail_server: Option<&str>) {
         if !shared.notifiers.is_empty() {
             self.gap();
             self.remark(None, if self.sends_mail {
-                "Mail tells of failures and recoveries, not of every run or of all output: add `success` to \
+                "Mail is sent for failures and recoveries, not for every run with output; add `success` to \
                  `notify` for more. A server with a login needs `mail.password`."
             } else {
-                "Nobody gets mail yet, since the mail server is not known. Import with --mail-server HOST:PORT, \
-                 or name it below and take the # off the notifier and off each `notify`."
+                "No mail is sent yet, because the mail server is not known. Import with --mail-server HOST:PORT, \
+                 or set it below and uncomment the notifier and each `notify`."
             });
         }
         let mark = if self.sends_mail { "" } else { "# " };
@@ -122,7 +122,7 @@ impl File {
         self.shared = shared;
     }
 
-    /// An empty line, unless this is the beginning.
+    /// Writes an empty line, except at the start of the file.
     fn gap(&mut self) {
         if !self.text.is_empty() {
             self.text.push('\n');
@@ -134,7 +134,7 @@ impl File {
         self.text.push('\n');
     }
 
-    /// Says what of it `stint apply` would not take: what another tool allows and stint does not.
+    /// Warns about settings that the other scheduler allows but `stint apply` would reject.
     fn refused(&mut self) {
         let problems = read(&[Source::of_text("", &self.text)]).err().unwrap_or_default();
         if !problems.is_empty() {
@@ -149,10 +149,10 @@ impl File {
         }
     }
 
-    /// Lines as their owner wrote them, with their `#`.
+    /// Writes comment lines from the input, which include their `#`.
     fn comment(&mut self, lines: &[String]) {
         for line in lines {
-            // A comment in TOML has no control characters but tabs.
+            // TOML comments may not contain control characters other than tabs.
             let plain: String = line.chars().filter(|c| *c == '\t' || !c.is_control()).collect();
             self.line(plain.trim_end());
         }
@@ -171,7 +171,7 @@ impl File {
         self.sentence(remark);
     }
 
-    /// Our own words, in lines of a readable length.
+    /// Writes generated text as a wrapped comment.
     fn sentence(&mut self, words: &str) {
         let mut line = String::from("#");
         for word in words.split_whitespace() {
@@ -230,7 +230,7 @@ impl File {
     }
 }
 
-/// A key with its value. Tables that are too long for a line have a line for each of their keys.
+/// Formats a key and its value. A table that does not fit on one line gets one dotted key per line.
 fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
     let name = key.name;
     let value = match &key.value {
@@ -238,9 +238,13 @@ fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
         Value::Number(number) => number.to_string(),
         Value::True => "true".to_owned(),
         Value::False => "false".to_owned(),
-        Value::Lock(file) => format!("[\"{}\"]", shared.limits.get(file).expect("all have names")),
+        Value::Lock(file) => format!(
+            "[\"{}\"]",
+            shared.limits.get(file).expect("`Shared::of` names every lock and notifier")
+        ),
         Value::Mail(mail) => {
-            let to = shared.notifiers.get(mail).expect("all have names");
+            let to =
+                shared.notifiers.get(mail).expect("`Shared::of` names every lock and notifier");
             let mark = if sends_mail { "" } else { "# " };
             return vec![format!("{mark}{name} = {{ failure = \"{to}\", recovery = \"{to}\" }}")];
         }
@@ -260,7 +264,7 @@ fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
     vec![format!("{name} = {value}")]
 }
 
-/// A list of words: in one line if it fits, or as many in each as fit.
+/// Formats an array of strings, wrapped if it does not fit on one line.
 fn words_text(name: &str, words: &[String]) -> String {
     let words: Vec<_> = words.iter().map(|word| toml_string(word)).collect();
     let short = format!("{name} = [{}]", words.join(", "));

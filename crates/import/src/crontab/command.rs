@@ -1,4 +1,4 @@
-//! The command of an entry as the keys of an action.
+//! Translates the command of a crontab entry into action keys.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::line;
 use super::prefix::{self, Prefix};
 use super::variables::Variables;
 
-/// The circumstances of an entry.
+/// The settings that apply to an entry.
 pub(super) struct Context<'a> {
     pub(super) cron: Cron,
     pub(super) user: Option<&'a str>,
@@ -31,7 +31,7 @@ pub(super) struct Command {
     pub(super) remarks: Vec<String>,
 }
 
-/// Reads the command of an entry.
+/// Translates the command of an entry.
 pub(super) fn of(text: &str, context: &Context<'_>) -> Command {
     let mut command = Command::default();
     let (mut line, input) = line::percents(text, context.cron);
@@ -92,7 +92,7 @@ impl Command {
         match interpreter(shell) {
             Some(USUAL_SHELL) => {}
             Some(interpreter) => self.keys.set("interpreter", interpreter),
-            // It may not understand the lines that are put before the command.
+            // This shell may not understand the lines that we prepend to the command.
             None => line = format!("exec {} -c {}", shell::quoted(shell), shell::quoted(&line)),
         }
         let home = context.variables.home();

@@ -1,11 +1,11 @@
-//! Comments of crontabs: what describes an entry, and what came with the file.
+//! Tells descriptions of entries apart from boilerplate comments.
 
 use crate::names;
 
-/// The longest text that is a description and no story.
+/// The maximum length of a description. Longer text stays a comment.
 const CHARS_MAX: usize = 100;
 
-/// How lines begin that distributions put into new crontabs, to say how one is written.
+/// Prefixes of the syntax help that distributions put into new crontabs.
 const TEMPLATES: &[&str] = &[
     "Edit this file to introduce tasks",
     "Each task to run has to be defined",
@@ -33,7 +33,7 @@ const TEMPLATES: &[&str] = &[
     "(Cron version",
 ];
 
-/// The words of a line that names the columns.
+/// The words that appear in column headers.
 const COLUMNS: &[&str] = &[
     "m",
     "h",
@@ -66,7 +66,7 @@ const COLUMNS: &[&str] = &[
     "(week)",
 ];
 
-/// Whether a line says how a crontab is written.
+/// Returns whether a comment line is boilerplate that explains crontab syntax.
 pub(super) fn is_template(comment: &str) -> bool {
     let text = comment.trim_start_matches('#').trim();
     let is_drawing = text.starts_with(['|', '.', '+'])
@@ -78,7 +78,7 @@ pub(super) fn is_template(comment: &str) -> bool {
     TEMPLATES.iter().any(|template| text.starts_with(template)) || is_drawing || is_columns
 }
 
-/// What a comment says of the one entry below it, if it is a sentence and no more.
+/// Returns the comment as a description if it is a short sentence.
 pub(super) fn description(comment: &[String]) -> Option<String> {
     let texts: Vec<_> = comment.iter().map(|line| line.trim_matches(['#', ' ', '\t'])).collect();
     let text = texts.join(" ").trim().to_owned();
@@ -87,14 +87,14 @@ pub(super) fn description(comment: &[String]) -> Option<String> {
         || text.contains("===")
         || text.contains("***")
         || text.contains("###");
-    // An entry that somebody has switched off is none.
+    // A commented-out entry is not a description.
     let is_entry = text.starts_with(|c: char| c.is_ascii_digit() || "*@".contains(c))
         && text.split_whitespace().count() > 1;
     let has_words = text.chars().any(char::is_alphabetic);
     (is_short && !is_drawn && !is_entry && has_words && !text.contains('=')).then_some(text)
 }
 
-/// A name for what a few words describe.
+/// Derives an action name from a description of a few words.
 pub(super) fn short_name(description: &str) -> Option<String> {
     const WORDS_MAX: usize = 4;
     const CHARS_MAX: usize = 30;

@@ -11,7 +11,7 @@ const WEEKDAYS: &[&str] = &["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 const FIELDS: [(u32, u32, &[&str]); 5] =
     [(0, 59, &[]), (0, 23, &[]), (1, 28, &[]), (1, 12, MONTHS), (0, 6, WEEKDAYS)];
 
-/// A schedule that means to stint what the original meant to cron.
+/// A schedule rewritten so that stint interprets it as cron did.
 #[derive(Debug, Default)]
 pub(super) struct Fields {
     pub(super) text: String,
@@ -57,7 +57,7 @@ pub(super) fn resolve(schedule: &str, cron: Cron, seed: &str) -> Fields {
         whole.push(all.join(","));
         ran.push(forward.join(","));
     }
-    // If both day fields are restricted, either one is enough.
+    // If both day fields are restricted, cron runs when either one matches.
     if let [_, _, day, _, weekday] = ran.as_mut_slice() {
         let is_restricted = |field: &str| !field.is_empty() && !field.starts_with('*');
         if day.is_empty() && is_restricted(weekday) {

@@ -1,6 +1,6 @@
-//! Which of the two forms a crontab has: whether a user stands before each command.
+//! Detects whether a crontab is in system form, with a user column before each command.
 
-/// Users that machines have, and that are no commands.
+/// Common user names that are not also commands.
 const USERS: &[&str] = &[
     "root",
     "www-data",
@@ -36,7 +36,7 @@ const USERS: &[&str] = &[
     "tomcat",
 ];
 
-/// Commands that could be names of users.
+/// Common commands that look like user names.
 const COMMANDS: &[&str] = &[
     "php",
     "python",
@@ -115,16 +115,15 @@ const COMMANDS: &[&str] = &[
     "backup",
 ];
 
-/// What stands where a user would.
+/// The kind of the first word after the schedule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Word {
     User,
     Command,
-    /// It could be either.
     Either,
 }
 
-/// Returns a warning if the entries could also have the other form.
+/// Returns a warning if the entries could also be read in the other form.
 pub(super) fn doubt(rests: &[&str], is_system: bool) -> Option<String> {
     let mut words = rests.iter().filter_map(|rest| rest.split_whitespace().next());
     let first = words.clone().next()?;
@@ -139,10 +138,10 @@ pub(super) fn doubt(rests: &[&str], is_system: bool) -> Option<String> {
         .then(|| format!("{first} was read as a program; if it is a user, import with --system."))
 }
 
-/// Whether all entries have a user before their command. `rests` are their texts behind the schedule.
+/// Returns whether the entries have a user column. `rests` holds the text after each entry's schedule.
 ///
 /// # Errors
-/// If some have and some have not.
+/// Fails if only some entries have a user.
 pub(super) fn is_system(text: &str, rests: &[&str]) -> Result<bool, String> {
     let words: Vec<_> = rests.iter().map(|rest| (word(rest), *rest)).collect();
     let first =
@@ -150,11 +149,11 @@ pub(super) fn is_system(text: &str, rests: &[&str]) -> Result<bool, String> {
     let columns = text.lines().filter(|line| line.starts_with('#')).any(names_a_user);
     match (first(Word::User), first(Word::Command)) {
         (Some(user), Some(command)) => Err(format!(
-            "`{user}` begins with a user and `{command}` with none: say which form it has, by --system or --user NAME"
+            "`{user}` starts with a user but `{command}` does not; choose the form with --system or --user NAME"
         )),
         (Some(_), None) => Ok(true),
         (None, Some(_)) => Ok(false),
-        // Only a line above the entries tells `rsync alice` from `alice rsync`.
+        // Only a column header can distinguish `rsync alice` from `alice rsync`.
         (None, None) => Ok(columns && !rests.is_empty()),
     }
 }
@@ -180,7 +179,7 @@ fn word(rest: &str) -> Word {
     }
 }
 
-/// Whether a comment names the columns, with one for users.
+/// Returns whether a comment is a column header with a user column.
 fn names_a_user(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().map(str::to_ascii_lowercase).collect();
     let is_user =

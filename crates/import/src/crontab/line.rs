@@ -1,25 +1,25 @@
-//! One line of a crontab.
+//! Parses one line of a crontab.
 
 use std::borrow::Cow;
 
 use crate::options::Cron;
 
-/// What a line is.
+/// A parsed line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Parsed<'a> {
     Blank,
     Comment(&'a str),
     Variable(String, String),
     Entry(Entry<'a>),
-    /// What is wrong with it, and what to do.
+    /// An invalid line, with the error message.
     Wrong(String),
 }
 
-/// When, and what.
+/// A schedule and the command that it runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Entry<'a> {
     pub(super) schedule: String,
-    /// The command, and in a system's crontab the user before it.
+    /// The command, preceded by the user in a system crontab.
     pub(super) rest: &'a str,
 }
 
@@ -41,7 +41,7 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
             shown(line)
         ));
     }
-    // cronie keeps an entry that begins with a hyphen out of its log.
+    // In cronie, a leading hyphen disables logging for the entry.
     let line = line.strip_prefix('-').unwrap_or(line);
     let count = match line.split_whitespace().next() {
         Some("@every") => 2,
@@ -50,14 +50,15 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
     };
     let Some((schedule, rest)) = split(line, count) else {
         return Parsed::Wrong(format!(
-            "`{}` is no entry: write five fields, or a name such as @daily, and a command; or # before it",
+            "`{}` is not a valid entry: write five fields or a name such as @daily, then a command, or \
+             comment it out with #",
             shown(line)
         ));
     };
     let is_field = |word: &str| word.chars().all(|c| c.is_ascii_digit() || "*/,-?".contains(c));
     if count == 5 && rest.split_whitespace().next().is_some_and(is_field) {
         return Parsed::Wrong(format!(
-            "`{}` has more than five fields: some programs read seconds first, some a year last; write five",
+            "`{}` has more than five fields: the sixth could be seconds or a year; use five",
             shown(line)
         ));
     }
@@ -83,7 +84,7 @@ pub(super) fn without_option(command: &str) -> (&str, bool) {
     }
 }
 
-/// The beginning of a line, for messages.
+/// Truncates a line for use in a message.
 fn shown(line: &str) -> Cow<'_, str> {
     const CHARS_MAX: usize = 60;
     match line.char_indices().nth(CHARS_MAX) {
@@ -92,7 +93,7 @@ fn shown(line: &str) -> Cow<'_, str> {
     }
 }
 
-/// The first words of a line with single blanks between them, and the rest.
+/// Splits off the first `count` words, joined by single spaces, and returns them with the rest.
 fn split(line: &str, count: usize) -> Option<(String, &str)> {
     let mut words = Vec::new();
     let mut rest = line;
@@ -104,7 +105,7 @@ fn split(line: &str, count: usize) -> Option<(String, &str)> {
     (!rest.is_empty()).then(|| (words.join(" "), rest))
 }
 
-/// `NAME = value`, where quotes around either do not count.
+/// Parses `NAME = value`. Both sides may be quoted.
 fn variable(line: &str) -> Option<(String, String)> {
     let (name, value) = line.split_once('=')?;
     let name = unquoted(name.trim());
@@ -118,7 +119,7 @@ pub(super) fn unquoted(text: &str) -> &str {
     between('"').or_else(|| between('\'')).unwrap_or(text)
 }
 
-/// What to call a schedule beside others: `mon-18-00`, `weekly`.
+/// Derives a name for one of several schedules, such as `mon-18-00` or `weekly`.
 pub(super) fn schedule_name(text: &str) -> Option<String> {
     if let Some(name) = text.strip_prefix('@') {
         return Some(name.replace(' ', "-"));
@@ -144,7 +145,8 @@ pub(super) fn schedule_name(text: &str) -> Option<String> {
     }
 }
 
-/// The command of an entry, and what it reads: `%` ends a line, and the first one the command.
+/// Splits an entry into its command and standard input. The first `%` ends the command, and later ones are
+/// newlines.
 pub(super) fn percents(text: &str, cron: Cron) -> (String, Option<String>) {
     let (mut command, mut input) = (String::new(), String::new());
     let mut is_input = false;

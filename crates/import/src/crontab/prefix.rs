@@ -1,15 +1,15 @@
-//! What people put before commands because cron has no word for it: `flock` so that no two run at a time, and
-//! `timeout` so that they end.
+//! Recognizes wrappers that make up for features cron lacks: `flock` against overlapping runs and `timeout`
+//! for deadlines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::duration;
 use crate::shell::{self, Token};
 
-/// A prefix that was taken off.
+/// A wrapper that was stripped from a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Prefix {
-    /// The file that is locked. Whoever finds it locked gives up, or waits for as long as it takes.
+    /// A lock on `file`. If the lock is held, the run either gives up or waits indefinitely.
     Lock {
         file: String,
         gives_up: bool,
@@ -20,10 +20,10 @@ pub(super) enum Prefix {
     },
 }
 
-/// Takes off the first prefix of a command, if stint can do what it does.
+/// Strips the leading wrapper from a command if stint has an equivalent. Returns it with the inner command.
 pub(super) fn take(command: &str) -> Option<(Prefix, String)> {
     let tokens = shell::tokens(command);
-    // What else stands in the line would not be under it.
+    // Other operators would start a command that the wrapper does not cover.
     let spares = |spared: &[&str]| {
         tokens.iter().all(|token| {
             !token.is_operator || token.text.contains(['<', '>']) || spared.contains(&token.text)
@@ -36,7 +36,7 @@ pub(super) fn take(command: &str) -> Option<(Prefix, String)> {
     }
 }
 
-/// Locks that more than one command takes.
+/// Returns the lock files that more than one command uses.
 pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTreeSet<String> {
     let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for command in commands {
@@ -51,7 +51,7 @@ pub(super) fn shared_locks<'a>(commands: impl Iterator<Item = &'a str>) -> BTree
     all.into_iter().filter(|(_, commands)| commands.len() > 1).map(|(file, _)| file).collect()
 }
 
-/// `flock -n FILE COMMAND...` or `flock -n FILE -c 'COMMAND'`.
+/// Parses `flock -n FILE COMMAND...` or `flock -n FILE -c 'COMMAND'`.
 fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     let mut words = tokens.iter().skip(1).peekable();
     let (mut gives_up, mut has_timeout) = (false, false);
@@ -90,7 +90,7 @@ fn lock(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     (gives_up || !has_timeout).then_some((Prefix::Lock { file, gives_up }, rest))
 }
 
-/// `timeout 5m COMMAND...`.
+/// Parses `timeout 5m COMMAND...`.
 fn deadline(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
     let mut words = tokens.iter().skip(1).peekable();
     let mut until_kill = None;

@@ -22,7 +22,7 @@ impl<'a> Table<'a> {
     /// Parses a crontab. Its form comes from the options, or else from its path, or else from its entries.
     ///
     /// # Errors
-    /// If the entries have both forms.
+    /// Fails if the entries mix both forms.
     pub(super) fn new(source: &'a Source, options: &Options) -> Result<Self, String> {
         let lines: Vec<_> = source.text.lines().map(line::read).collect();
         let path = source.path.as_deref().unwrap_or_default();

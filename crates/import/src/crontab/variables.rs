@@ -1,4 +1,4 @@
-//! Variables of a crontab, which hold for the entries below them.
+//! Crontab variables, which apply to the entries below them.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Variable {
 }
 
 impl Variables {
-    /// Starts with the variables that cron gives every command. Those of the host come after its `PATH`.
+    /// Starts with the variables that cron gives every command. Host variables override its `PATH`.
     pub(super) fn new(cron: Cron, of_host: &[(String, String)]) -> Self {
         let path = match cron {
             Cron::Debian => "/usr/bin:/bin",
@@ -107,7 +107,7 @@ impl Variables {
         self.get("HOME").filter(|home| home.starts_with('/'))
     }
 
-    /// Returns the shell that reads commands.
+    /// Returns the shell that runs commands.
     pub(super) fn shell(&self) -> &str {
         self.get("SHELL").unwrap_or(USUAL_SHELL)
     }

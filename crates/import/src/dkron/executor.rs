@@ -45,12 +45,12 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Takes out a text that is not empty.
+/// Removes a field and returns its value if that is a non-empty string.
 fn text(node: &mut Node, name: &str) -> Option<String> {
     node.take_text(name).map(|(text, _)| text).filter(|text| !text.is_empty())
 }
 
-/// Takes out a flag, in any spelling that Go's `ParseBool` reads as true.
+/// Removes a boolean field. Accepts every spelling that Go's `ParseBool` reads as true.
 fn flag(node: &mut Node, name: &str) -> bool {
     text(node, name).is_some_and(|text| ["1", "t", "T", "true", "True", "TRUE"].contains(&&*text))
 }
@@ -60,7 +60,7 @@ fn command(
     config: &mut Node,
     action: &mut Action,
 ) -> Result<(), String> {
-    // Before there were executors, a job had its command itself.
+    // Dkron versions without executors had the command on the job itself.
     let older = text(job, "command");
     let command = text(config, "command").or(older).ok_or("has no command")?;
     let keys = &mut action.keys;
@@ -166,7 +166,7 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
     Ok(())
 }
 
-/// Takes out the headers, which are a JSON list inside a text.
+/// Removes and parses the headers, which are a JSON array inside a string.
 fn headers(config: &mut Node, left: &mut LeftOut) -> Vec<String> {
     let Some(list) = text(config, "headers") else { return Vec::new() };
     let Some((documents, _)) =

@@ -1,4 +1,4 @@
-//! What a pod runs, and where.
+//! Translates a pod's container and node selector.
 
 use crate::node::Node;
 use crate::plan::{Action, Keys, LeftOut, Value};
@@ -7,12 +7,13 @@ use crate::{duration, selector, shell};
 use super::Reader;
 use super::expansion::Expansion;
 
-/// What docker itself would take from its environment, so that a container's own value cannot stand there.
+/// Variables that the docker client itself reads, so the container's values cannot be passed through its
+/// environment.
 const OF_DOCKER: &[&str] =
     &["PATH", "HOME", "TMPDIR", "USER", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"];
 
 impl Reader<'_> {
-    /// The first container of a pod becomes the command of the action.
+    /// Turns the pod's first container into the action's command.
     pub(super) fn pod(
         &mut self,
         pod: &mut Node,
@@ -62,7 +63,8 @@ impl Reader<'_> {
             container.take_text("image").ok_or_else(|| self.lacks(first, last, "image"))?;
         let command = container.take("command").map(Node::into_texts).unwrap_or_default();
         let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
-        // A `command` replaces the entry point of the image, and only the image knows which that is.
+        // `command` replaces the image's entry point. With only `args` we need the entry point, which only
+        // the image knows.
         let is_by_docker = command.is_empty() && !arguments.is_empty();
         let place = self.source.lines(first, last);
         let mut expansion = Expansion::default();
@@ -79,8 +81,8 @@ impl Reader<'_> {
             keys.run(docker_run(image, &variables, options).into_iter().chain(words).collect());
             left.add(
                 format!("args without a command ({place})"),
-                "`docker run` starts it, which needs docker on the workers. For `container`, begin \
-                 `command` with the entry point of the image",
+                "the job uses `docker run`, which needs docker on the workers. To use `container`, start \
+                 `command` with the image's entry point",
             );
         } else {
             let mut pairs = vec![("image".to_owned(), image), ("network".into(), "bridge".into())];
@@ -98,7 +100,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The variables of a container. Their values stand in the environment of the action.
+    /// Returns the container's variables and adds their values to the action's environment.
     fn environment(
         &mut self,
         container: &mut Node,
@@ -117,7 +119,7 @@ impl Reader<'_> {
             let value = expansion.expand(&value).map_err(|what| format!("{place}: {what}"))?;
             if let Some(from) = one.take("valueFrom") {
                 let what = format!("{name} ({place}{})", origin(from));
-                left.add(what, "Kubernetes had the values; put them into `environment`");
+                left.add(what, "the values are stored in Kubernetes; add them to `environment`");
                 expansion.values.remove(&name);
                 variables.push(Variable { name, value: None, is_given: false });
                 continue;
@@ -143,7 +145,8 @@ impl Reader<'_> {
     }
 }
 
-/// Takes out the user ID, and the group ID if there is a user. The container's override the pod's.
+/// Removes and returns the user ID, and the group ID if there is a user. The container's IDs override the
+/// pod's.
 fn account(pod: &mut Node, container: &mut Node) -> Vec<String> {
     let mut take = |name: &str| {
         let [of_pod, own] = [&mut *pod, &mut *container]
@@ -154,8 +157,8 @@ fn account(pod: &mut Node, container: &mut Node) -> Vec<String> {
     [user].into_iter().chain(take("runAsGroup")).collect()
 }
 
-/// Takes out the pull policy; `None` is to pull a missing image. By default Kubernetes always pulls an image
-/// with the tag `latest`, or with neither a tag nor a digest.
+/// Removes and returns the pull policy. `None` means to pull only a missing image. By default Kubernetes
+/// always pulls an image with the tag `latest`, or with neither a tag nor a digest.
 fn pull_policy(container: &mut Node, image: &str) -> Option<String> {
     if let Some((policy, _)) = container.take_text("imagePullPolicy") {
         return Some(policy.to_lowercase()).filter(|policy| policy != "ifnotpresent");
@@ -165,7 +168,7 @@ fn pull_policy(container: &mut Node, image: &str) -> Option<String> {
     tag.map_or(name == image, |tag| tag == "latest").then(|| "always".to_owned())
 }
 
-/// A label of a node, by the name and value that workers give themselves.
+/// Maps a well-known node label to the equivalent worker label.
 fn label<'a>(label: (&'a str, &'a str)) -> (&'a str, &'a str) {
     match label {
         ("kubernetes.io/os", os) => ("os", os),
@@ -176,7 +179,7 @@ fn label<'a>(label: (&'a str, &'a str)) -> (&'a str, &'a str) {
     }
 }
 
-/// Sets what runs in an image, which may have no shell.
+/// Sets the command to run in the image, which may have no shell.
 fn run_inside(keys: &mut Keys, words: &[String]) {
     match words {
         [] => {}
@@ -190,7 +193,7 @@ fn run_inside(keys: &mut Keys, words: &[String]) {
     }
 }
 
-/// The command line of docker, up to the arguments.
+/// Builds the `docker run` command line up to and including the image.
 fn docker_run(
     image: String,
     variables: &[Variable],
@@ -214,13 +217,13 @@ fn docker_run(
 /// A variable of a container.
 struct Variable {
     name: String,
-    /// None if it is a secret, or another thing that only Kubernetes knows.
+    /// `None` if only Kubernetes knows the value, as with a secret.
     value: Option<String>,
-    /// It stands in the environment of the action.
+    /// Whether the value is passed through the action's environment.
     is_given: bool,
 }
 
-/// Where a value came from.
+/// Describes the source in a `valueFrom`.
 fn origin(from: Node) -> String {
     for (kind, mut from) in from.into_pairs() {
         let name = from.take_text("name").map(|(name, _)| name).unwrap_or_default();

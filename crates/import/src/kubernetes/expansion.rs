@@ -8,7 +8,7 @@ use crate::limits::EXPANSION_BYTES_MAX;
 #[derive(Debug, Default)]
 pub(super) struct Expansion {
     pub(super) values: BTreeMap<String, String>,
-    /// The bytes that have been filled in.
+    /// The total size of the substituted values.
     bytes: usize,
 }
 
@@ -17,7 +17,7 @@ impl Expansion {
     pub(super) fn expand(&mut self, text: &str) -> Result<String, String> {
         let mut expanded = String::new();
         let mut rest = text;
-        // Spares the search for a `)` that is not there.
+        // Avoids searching for a `)` that does not exist.
         let tail_bytes = text.rsplit(')').next().map_or(0, str::len);
         while let Some((before, after)) = rest.split_once('$') {
             expanded.push_str(before);

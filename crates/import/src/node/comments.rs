@@ -1,24 +1,24 @@
-//! The comments of a document: a parser drops them, and their owner wants to keep them.
+//! Extracts YAML comments, which the parser drops, so that they can be kept in the output.
 
 use std::collections::BTreeMap;
 
 use crate::plan::Keys;
 
-/// Comments by their lines.
+/// Comments by line number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Comments(BTreeMap<usize, Comment>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Comment {
-    /// With its `#`.
+    /// The text, including the `#`.
     text: String,
-    /// Nothing else stands in its line.
+    /// Whether the comment is alone on its line.
     is_alone: bool,
 }
 
 impl Comments {
-    /// Those of a text. `texts` are lines of longer texts, from the first to the last, where a `#` is a part
-    /// of what they say.
+    /// Extracts the comments of `text`. `texts` holds the inclusive line ranges of multi-line scalars, where
+    /// `#` is content.
     pub(super) fn of(text: &str, texts: &[(usize, usize)]) -> Self {
         let mut comments = BTreeMap::new();
         let mut texts = texts.iter().copied().peekable();
@@ -38,13 +38,13 @@ impl Comments {
         Self(comments)
     }
 
-    /// Takes those between two lines, both included.
+    /// Removes and returns the comments in an inclusive range of lines.
     pub(crate) fn take(&mut self, first: usize, last: usize) -> Vec<String> {
         let lines: Vec<_> = self.0.range(first..=last.max(first)).map(|(line, _)| *line).collect();
         lines.iter().filter_map(|line| self.0.remove(line)).map(|comment| comment.text).collect()
     }
 
-    /// Puts what stands above a line, and behind it, to the key that it has become.
+    /// Attaches the comments above and at the end of `line` to the key that the line was translated to.
     pub(crate) fn move_to(&mut self, keys: &mut Keys, name: &str, line: usize) {
         let Some(key) = keys.0.iter_mut().find(|key| key.name == name) else { return };
         if let Some(beside) = self.0.remove(&line) {
@@ -62,7 +62,7 @@ impl Comments {
     }
 }
 
-/// Where the comment of a line begins.
+/// Returns the offset at which the line's comment starts.
 fn start_of(line: &str) -> Option<usize> {
     let mut quote = None;
     let mut before = ' ';

@@ -1,17 +1,16 @@
-//! `OnCalendar` in the words of a crontab.
+//! Translates `OnCalendar` into a cron expression.
 //!
-//! Both write sets of times. systemd has years and lets the day of the week and the date hold together;
-//! crontabs have no years, and one of the two days is enough. What can be said is said; of the rest it is told
-//! why it cannot.
+//! systemd has years, and requires both the weekday and the date to match. Cron has no years, and runs when
+//! either day field matches. An expression that cannot be translated gets an error that explains why.
 
 use std::collections::BTreeSet;
 
 const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 
-/// A schedule as a crontab has it, and the time zone that stood behind it.
+/// Returns the equivalent cron expression, and the time zone if `text` ends with one.
 ///
 /// # Errors
-/// Why there is none.
+/// Returns the reason why there is no equivalent.
 pub(super) fn cron_of(text: &str) -> Result<(String, Option<String>), String> {
     let mut words: Vec<&str> = text.split_whitespace().collect();
     let zone = words.pop_if(|word| is_zone(word)).map(str::to_owned);
@@ -30,14 +29,14 @@ pub(super) fn cron_of(text: &str) -> Result<(String, Option<String>), String> {
         } else if word.contains(['-', '~']) {
             date = word;
         } else {
-            return Err(format!("`{word}` is no part of a calendar"));
+            return Err(format!("`{word}` is not valid in a calendar expression"));
         }
     }
     let (days, months, weekdays) = date_of(date, weekdays.as_ref())?;
     Ok((format!("{} {days} {months} {weekdays}", time_of(time)?), zone))
 }
 
-/// What stands for a whole calendar. A week begins on Monday.
+/// Translates a shorthand such as `daily`. Weeks start on Monday.
 fn named(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
         "minutely" => "* * * * *",
@@ -57,16 +56,16 @@ fn is_zone(word: &str) -> bool {
         || word.eq_ignore_ascii_case("UTC")
 }
 
-/// Seconds, minutes and hours; without seconds if they are zero.
+/// Returns the seconds, minutes and hours fields. The seconds are omitted if they are zero.
 fn time_of(text: &str) -> Result<String, String> {
     let parts: Vec<_> = text.split(':').collect();
     let (hours, minutes, seconds) = match parts.as_slice() {
         [hours, minutes] => (*hours, *minutes, "0"),
         [hours, minutes, seconds] => (*hours, *minutes, *seconds),
-        _ => return Err(format!("`{text}` is no time")),
+        _ => return Err(format!("`{text}` is not a valid time")),
     };
     if seconds.contains('.') {
-        return Err("schedules have whole seconds".to_owned());
+        return Err("schedules only support whole seconds".to_owned());
     }
     let (hours, minutes) = (field(hours, 0, 23)?, field(minutes, 0, 59)?);
     let seconds = field(seconds, 0, 59)?;
@@ -77,7 +76,7 @@ fn time_of(text: &str) -> Result<String, String> {
     })
 }
 
-/// The fields of days, months and days of the week.
+/// Returns the day, month and weekday fields.
 fn date_of(
     text: &str,
     weekdays: Option<&BTreeSet<u32>>,
@@ -93,7 +92,7 @@ fn date_of(
     };
     let month = parts.pop().unwrap_or("*");
     if parts.pop().is_some_and(|year| year != "*") {
-        return Err("schedules have no years: they go on until they are removed".to_owned());
+        return Err("schedules have no years: they repeat until they are removed".to_owned());
     }
     let months = field(month, 1, 12)?;
     let days = if from_end.is_some() { Days::from_end(days)? } else { Days::from_start(days)? };
@@ -104,9 +103,9 @@ fn date_of(
     if days.text.as_deref().is_some_and(|text| text.starts_with('*')) {
         return Ok((days.written(), months, weekday_list(weekdays)));
     }
-    // The first week of a month has each day of the week once, and so have those after it.
+    // Each block of seven days contains every weekday once, so it can be written as "the nth weekday".
     let weeks = days.weeks().ok_or(
-        "in a crontab one of the two days is enough: leave out the date, and have the command test it, as in \
+        "cron runs when either the date or the weekday matches: remove the date and test it in the command, as in \
          `[ \"$(date +%d)\" = 13 ] || exit 0`",
     )?;
     let all = weeks.iter().flat_map(|week| names().map(move |name| format!("{name}{week}")));
@@ -116,7 +115,7 @@ fn date_of(
 /// Days of a month.
 struct Days {
     values: BTreeSet<u32>,
-    /// As a crontab has them, if they are counted from the first.
+    /// The cron field, if the days count from the start of the month.
     text: Option<String>,
 }
 
@@ -125,7 +124,7 @@ impl Days {
         Ok(Self { values: values(text, 1, 31)?, text: Some(field(text, 1, 31)?) })
     }
 
-    /// `~07/1` are the last seven.
+    /// Parses days that count from the end of the month. `~07/1` means the last seven.
     fn from_end(text: &str) -> Result<Self, String> {
         let mut all = BTreeSet::new();
         for item in text.split(',') {
@@ -149,7 +148,8 @@ impl Days {
         self.values.iter().rev().map(day).collect::<Vec<_>>().join(",")
     }
 
-    /// Which weeks they are, in the words that stand behind a day of the week; none if they are parts of some.
+    /// Returns the weekday suffixes (`#1`, `L`) that select these days, or `None` unless they are whole
+    /// weeks.
     fn weeks(&self) -> Option<Vec<&'static str>> {
         if self.text.is_none() {
             return self.values.iter().copied().eq(1..=7).then(|| vec!["L"]);
@@ -175,7 +175,7 @@ fn weekdays_of(text: &str) -> Result<BTreeSet<u32>, String> {
         let is_it = |day: &&str| name.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(day));
         let at = WEEKDAYS.iter().position(is_it);
         at.and_then(|at| u32::try_from(at).ok())
-            .ok_or_else(|| format!("`{name}` is no day of the week"))
+            .ok_or_else(|| format!("`{name}` is not a day of the week"))
     };
     let mut all = BTreeSet::new();
     for item in text.split(',').filter(|item| !item.is_empty()) {
@@ -199,7 +199,7 @@ fn weekday_list(weekdays: &BTreeSet<u32>) -> String {
     }
 }
 
-/// One field as a crontab has it.
+/// Translates one field into cron syntax.
 fn field(text: &str, first: u32, last: u32) -> Result<String, String> {
     let mut items = Vec::new();
     for item in text.split(',') {
@@ -220,7 +220,7 @@ fn field(text: &str, first: u32, last: u32) -> Result<String, String> {
     Ok(items.join(","))
 }
 
-/// The values of a field: numbers, `a..b`, `*`, and what begins with one and has a step.
+/// Expands a field of numbers, `a..b` ranges and `*`, each with an optional step.
 fn values(text: &str, first: u32, last: u32) -> Result<BTreeSet<u32>, String> {
     let mut all = BTreeSet::new();
     for item in text.split(',') {
@@ -242,7 +242,7 @@ fn values(text: &str, first: u32, last: u32) -> Result<BTreeSet<u32>, String> {
 
 fn number(text: &str, first: u32, last: u32) -> Result<u32, String> {
     let number = text.parse().ok().filter(|number| (first..=last).contains(number));
-    number.ok_or_else(|| format!("`{text}` is no number from {first} to {last}"))
+    number.ok_or_else(|| format!("`{text}` is not a number from {first} to {last}"))
 }
 
 #[cfg(test)]
@@ -279,11 +279,11 @@ mod tests {
     #[test]
     fn what_a_crontab_cannot_say_is_told() {
         for (calendar, why) in [
-            ("Fri *-*-13", "one of the two days is enough"),
+            ("Fri *-*-13", "either the date or the weekday"),
             ("2030-12-24", "no years"),
             ("*:*:0.5", "whole seconds"),
-            ("25:00", "no number from 0 to 23"),
-            ("soon", "no day of the week"),
+            ("25:00", "not a number from 0 to 23"),
+            ("soon", "not a day of the week"),
         ] {
             assert!(cron_of(calendar).unwrap_err().contains(why), "{calendar}");
         }

@@ -1,4 +1,4 @@
-//! Units as texts: which lines belong to which, and what they set.
+//! Splits text into units and parses their settings.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,9 @@ use crate::options::Source;
 
 use super::manager;
 
-/// One unit.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unit {
-    /// As `backup.timer`, if anything says it.
+    /// The name, such as `backup.timer`, if known.
     pub(super) name: Option<String>,
     /// The path of its file, if that is in a directory of user units.
     pub(super) user_path: Option<String>,
@@ -17,13 +16,13 @@ pub(super) struct Unit {
     pub(super) drop_in: Option<(String, String)>,
     pub(super) entries: Vec<Entry>,
     pub(super) comments: Vec<String>,
-    /// Where it stands, for messages.
+    /// The location in the input, for messages.
     pub(super) place: String,
-    /// Of a service: whether a timer starts it.
+    /// For a service, whether a timer starts it.
     pub(super) is_started: bool,
 }
 
-/// One thing that is set.
+/// One `KEY=VALUE` setting.
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) section: String,
@@ -41,7 +40,7 @@ impl Entry {
         ["1", "yes", "y", "true", "t", "on"].contains(&self.value.to_ascii_lowercase().as_str())
     }
 
-    /// Whether it says what is so anyway.
+    /// Returns whether the setting needs neither a translation nor a warning.
     pub(super) fn is_understood(&self) -> bool {
         self.key == "WantedBy" && self.value == "timers.target"
             || self.section == "Unit" && self.key == "Description"
@@ -54,7 +53,7 @@ impl Unit {
             || self.name.as_ref().is_some_and(|name| suffix(name) == Some("timer"))
     }
 
-    /// Takes out all values of a key; an empty one takes back those before it.
+    /// Removes and returns all values of a key. An empty value resets those before it.
     pub(super) fn all(&mut self, section: &str, key: &str) -> Vec<Entry> {
         let is_it = |entry: &mut Entry| entry.section == section && entry.key == key;
         let mut all: Vec<_> = self.entries.extract_if(.., is_it).collect();
@@ -64,12 +63,13 @@ impl Unit {
         all
     }
 
-    /// Takes out a key of which the last value holds.
+    /// Removes a key and returns its last value, which is the effective one.
     pub(super) fn last(&mut self, section: &str, key: &str) -> Option<Entry> {
         self.all(section, key).pop()
     }
 
-    /// Takes out the settings that an empty `OnCalendar=`, `OnBootSec=` and so on resets. Each resets all.
+    /// Removes the triggers that an empty `OnCalendar=`, `OnBootSec=` and so on resets. Any one of them
+    /// resets all.
     pub(super) fn reset_triggers(&mut self) {
         let is_trigger = |entry: &Entry| {
             let key = entry.key.as_str();
@@ -97,8 +97,8 @@ impl Unit {
     }
 }
 
-/// The units and drop-ins of a text. A comment with the name of a file begins one, as `systemctl cat` prints it.
-/// Without such comments, a section that the unit has already begins the next one.
+/// Parses the units and drop-ins in a source. A comment with a file name starts a new one, as in the output
+/// of `systemctl cat`. Without such comments, a repeated section does.
 pub(super) fn units(source: &Source, problems: &mut Vec<String>) -> Vec<Unit> {
     let text = source.text.as_str();
     let of_file = source.path.as_deref().or(source.name.as_deref()).and_then(Unit::of_file);
@@ -175,12 +175,14 @@ fn entry(section: &str, line: &str, place: String) -> Result<Entry, String> {
             value: value.trim().to_owned(),
             place,
         }),
-        Some(_) => Err(format!("{place}: it stands in no section, such as [Timer]")),
-        None => Err(format!("{place}: `{line}` sets nothing: write KEY=VALUE, or # before it")),
+        Some(_) => Err(format!("{place}: the setting is outside a section such as [Timer]")),
+        None => Err(format!(
+            "{place}: `{line}` is not a setting: write KEY=VALUE, or comment it out with #"
+        )),
     }
 }
 
-/// What stands behind the last point of a name. Units of other cases are none.
+/// Returns the extension of a name. Unit types are case-sensitive.
 fn suffix(name: &str) -> Option<&str> {
     Some(name.rsplit_once('.')?.1)
 }
@@ -189,10 +191,10 @@ fn is_unit(name: &str) -> bool {
     matches!(suffix(name), Some("timer" | "service")) && !name.contains(char::is_whitespace)
 }
 
-/// The file that a line names and nothing else: `# /etc/systemd/system/backup.timer`, `==> backup.timer <==`.
+/// Returns the path in a header line such as `# /etc/systemd/system/backup.timer` or `==> backup.timer <==`.
 fn header(line: &str) -> Option<&str> {
     let is_mark = line.starts_with('#') || line.starts_with("==>");
     let path = line.trim_matches(['#', '=', '>', '<', '-', ':', ' ']);
-    // `#OnFailure=mail@%n.service` is a setting that is switched off.
+    // `#OnFailure=mail@%n.service` is a commented-out setting, not a header.
     (is_mark && !path.contains(['=', ' '])).then_some(path)
 }
