@@ -15,7 +15,7 @@ class Generate(BuildHookInterface):  # type: ignore[type-arg]
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         root = Path(self.root)
         if (root / "PKG-INFO").exists():
-            return  # A source distribution has the generated files, and no proto/.
+            return  # A source distribution contains the generated files instead of proto/.
         package = root / "src/stint/v0"
         shutil.rmtree(package, ignore_errors=True)
         files = compile_protos((root / "../../proto").resolve(), root / "src")
@@ -26,12 +26,12 @@ class Generate(BuildHookInterface):  # type: ignore[type-arg]
 def compile_protos(proto: Path, out: Path) -> list[FileDescriptorProto]:
     sources = sorted(str(path) for path in proto.glob("stint/v0/*.proto"))
     with tempfile.TemporaryDirectory() as work:
-        described = Path(work, "descriptors")
+        descriptors = Path(work, "descriptors")
         options = [f"-I{proto}", f"-I{resources.files('grpc_tools') / '_proto'}", "--include_source_info"]
         outputs = [f"--{kind}_out={out}" for kind in ("python", "pyi", "grpc_python")]
-        if protoc.main(["protoc", *options, *outputs, f"--descriptor_set_out={described}", *sources]):
-            raise RuntimeError(f"{proto}: cannot compile it; the package is built within the whole repository")
-        return list(FileDescriptorSet.FromString(described.read_bytes()).file)
+        if protoc.main(["protoc", *options, *outputs, f"--descriptor_set_out={descriptors}", *sources]):
+            raise RuntimeError(f"failed to compile {proto}; build the package from a full checkout of the repository")
+        return list(FileDescriptorSet.FromString(descriptors.read_bytes()).file)
 
 
 def messages(files: list[FileDescriptorProto]) -> str:
@@ -44,12 +44,12 @@ def messages(files: list[FileDescriptorProto]) -> str:
 def methods(files: list[FileDescriptorProto]) -> str:
     lines = ['"""All calls of the API. Generated."""', "import stint._method as _method", "import stint.v0 as v0"]
     for file in files:
-        comments = {tuple(place.path): place.leading_comments for place in file.source_code_info.location}
+        comments = {tuple(location.path): location.leading_comments for location in file.source_code_info.location}
         for s, service in enumerate(file.service):
             lines.append(f"class {service.name}:")
             for m, method in enumerate(service.method):
                 comment = comments[file.SERVICE_FIELD_NUMBER, s, ServiceDescriptorProto.METHOD_FIELD_NUMBER, m]
-                # The last line of the comment of a call is its path over HTTP.
+                # The last line of a method's comment is its HTTP route.
                 is_read = comment.strip().rpartition("\n")[2].strip().startswith("GET /")
                 kind = "Streaming" if method.server_streaming else "Unary"
                 path = f"/{file.package}.{service.name}/{method.name}"

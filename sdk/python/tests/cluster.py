@@ -1,4 +1,4 @@
-"""Three replicas with TLS and tokens, which clients find by the variables of the command line."""
+"""A cluster of three replicas with TLS and tokens. Clients find it through the environment variables."""
 
 import os
 import random
@@ -12,7 +12,7 @@ from stint import Client, errors, rpc, v0
 
 ROOT = Path(__file__).resolve().parents[3]
 IDS = ["00000000000a", "00000000000b", "00000000000c"]
-PATIENCE = 120
+TIMEOUT = 120
 
 raises = unittest.TestCase().assertRaisesRegex
 equal = unittest.TestCase().assertEqual
@@ -50,7 +50,7 @@ class Cluster:
     def __init__(self, program: str, work: Path) -> None:
         self.program, self.work = program, work
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        # Hosts of its own: no neighbour has its ports, and its certificates have only the shared name in common.
+        # Separate loopback addresses avoid port conflicts, and the certificates then have only one name in common.
         network = f"127.{random.randrange(64, 250)}.{random.randrange(250)}"
         hosts = {id: f"{network}.{number}" for number, id in enumerate(IDS, 1)}
         self.addresses = {id: f"{host}:7400" for id, host in hosts.items()}
@@ -66,7 +66,7 @@ class Cluster:
             config = CONFIG.format(id=id, host=host, cluster=cluster, hash=hash, members=members, work=work)
             (work / id / "stint.toml").write_text(config)
             assert self.run(id, "init").wait() == 0, (work / id / "log").read_text()
-        os.environ.update(STINT_ADDRESS=self.beginning_with(IDS[0]), STINT_CA=str(work / "ca.pem"), STINT_TOKEN=token)
+        os.environ.update(STINT_ADDRESS=self.addresses_from(IDS[0]), STINT_CA=str(work / "ca.pem"), STINT_TOKEN=token)
 
     def run(self, id: str, command: str) -> subprocess.Popen[bytes]:
         config = self.work / id / "stint.toml"
@@ -74,7 +74,7 @@ class Cluster:
             return subprocess.Popen([self.program, command, "--config", config], stdout=log, stderr=log)
 
     def start(self) -> None:
-        """Starts those that do not run, and waits until each knows the token and all workers."""
+        """Starts any stopped replicas, and waits until each knows the token and all workers."""
         for id in IDS:
             if id not in self.processes:
                 self.processes[id] = self.run(id, "serve")
@@ -87,15 +87,15 @@ class Cluster:
                             break
 
     def client(self, address: str | None = None) -> Client:
-        return Client(address, timeout=PATIENCE)
+        return Client(address, timeout=TIMEOUT)
 
-    def beginning_with(self, first: str) -> str:
+    def addresses_from(self, first: str) -> str:
         return ",".join(self.addresses[id] for id in sorted(IDS, key=lambda id: id != first))
 
     def leader(self) -> str:
         with self.client() as client:
             while not (leader := client.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest()).leader):
-                client.call(rpc.Workers.ListWorkers, v0.ListWorkersRequest())  # It waits for a leader.
+                client.call(rpc.Workers.ListWorkers, v0.ListWorkersRequest())  # This call waits for a leader.
             return leader
 
     def kill(self, id: str) -> None:

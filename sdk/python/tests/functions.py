@@ -1,4 +1,4 @@
-"""Functions are declared, submitted and run by real workers."""
+"""Tests that declare and submit functions, and run them on real workers."""
 
 import asyncio
 import subprocess
@@ -23,12 +23,12 @@ def declare(module: str, directory: Path = Path(__file__).parent) -> subprocess.
     )
 
 
-def functions_get_and_give_their_types_in_warm_processes(cluster: Cluster, client: Client) -> None:
+def types_round_trip_in_reused_processes(cluster: Cluster, client: Client) -> None:
     client.apply(declare("shop").stdout)
-    here = bill.options(client, where=f"name == {IDS[0]}")
+    pinned = bill.options(client, where=f"name == {IDS[0]}")
     texts = ['"a" {b} ü', "null", "-1"]
-    bills = [assert_type(here.submit(DAY, text, note=text).result(), Bill) for text in texts]
-    bills += [here.submit(DAY, "", note=None).result(), here.submit(DAY, "x").result()]
+    bills = [assert_type(pinned.submit(DAY, text, note=text).result(), Bill) for text in texts]
+    bills += [pinned.submit(DAY, "", note=None).result(), pinned.submit(DAY, "x").result()]
     equal([(each.customer, each.note) for each in bills], [*zip(texts, texts, strict=True), ("", None), ("x", "none")])
     equal({(each.day, each.total) for each in bills}, {(DAY, Decimal("0.10"))})
     assert len({each.process for each in bills}) < len({each.job for each in bills}) == len(bills)
@@ -37,14 +37,14 @@ def functions_get_and_give_their_types_in_warm_processes(cluster: Cluster, clien
     by_hand = client.submit("bill", {"day": "2026-12-24", "customer": "7", "note": "soon", "times": "2"})
     equal(bill.handle(by_hand.id).result().customer, "77")
 
-    large = here.submit(DAY, "x", times=100_000)
+    large = pinned.submit(DAY, "x", times=100_000)
     equal(len(large.result().customer), 100_000)
     file = Path(client.job(large.id).result_reference.location)
     file.write_bytes(file.read_bytes().replace(b"xx", b"xy"))
-    with raises(errors.ResultElsewhere, "other contents"):
+    with raises(errors.ResultElsewhere, "different contents"):
         large.result()
 
-    # Each job of a warm process submits with its own token.
+    # Each job in a reused process submits with its own token.
     for _ in range(2):
         parent = delegate.options(where=f"name == {IDS[0]}").submit()
         equal(client.job(parent.result()).parent_id, parent.id)
@@ -56,7 +56,7 @@ def functions_get_and_give_their_types_in_warm_processes(cluster: Cluster, clien
     equal(asyncio.run(gather()), [0.5, 0.25, 0.125])
 
 
-def functions_that_fail_say_why(cluster: Cluster, client: Client) -> None:
+def failed_functions_report_the_cause(cluster: Cluster, client: Client) -> None:
     client.apply(declare("shop").stdout)
     shout, lie, hang = misbehave.submit_all({"how": how} for how in ("shout", "lie", "hang"))
     with raises(errors.JobFailed, r"(?s)Traceback.*shop.py.*ZeroDivisionError"):
@@ -75,7 +75,7 @@ def functions_that_fail_say_why(cluster: Cluster, client: Client) -> None:
     assert "tidied up" in [line.data for line in output]
 
 
-def functions_are_checked_before_anything_is_sent(cluster: Cluster, client: Client) -> None:
+def arguments_are_validated_before_sending(cluster: Cluster, client: Client) -> None:
     with raises(TypeError, "'day' must be datetime.date"):
         bill.submit("2026-12-24", "acme")  # type: ignore[arg-type]
     with raises(TypeError, "missing a required argument: 'customer'"):
@@ -85,16 +85,16 @@ def functions_are_checked_before_anything_is_sent(cluster: Cluster, client: Clie
     with raises(TypeError, "top of a module"):
         stint.job(lambda: 0)
     (cluster.work / "odd.py").write_text("import stint\nprint('hi')\n@stint.job\ndef a(b: stint.Client): ...")
-    for module, words in [
+    for module, expected in [
         ("odd", "'b' is stint._client.Client, which cannot"),
         ("even", "no module"),
         ("os", "no function"),
     ]:
-        said = declare(module, cluster.work)
-        assert said.returncode == 1 and not said.stdout and words in said.stderr, said
+        output = declare(module, cluster.work)
+        assert output.returncode == 1 and not output.stdout and expected in output.stderr, output
 
 
-def a_function_does_not_replace_that_of_another_module(cluster: Cluster, client: Client) -> None:
+def modules_cannot_overwrite_each_others_actions(cluster: Cluster, client: Client) -> None:
     texts = []
     for module in ["mailer", "texter"]:
         (cluster.work / f"{module}.py").write_text("import stint\n@stint.job\ndef send() -> None: ...")
@@ -110,8 +110,8 @@ def a_function_does_not_replace_that_of_another_module(cluster: Cluster, client:
 
 
 TESTS = [
-    functions_get_and_give_their_types_in_warm_processes,
-    functions_that_fail_say_why,
-    functions_are_checked_before_anything_is_sent,
-    a_function_does_not_replace_that_of_another_module,
+    types_round_trip_in_reused_processes,
+    failed_functions_report_the_cause,
+    arguments_are_validated_before_sending,
+    modules_cannot_overwrite_each_others_actions,
 ]

@@ -1,4 +1,4 @@
-"""A proxy that loses answers for certain, which a killed replica does only by chance."""
+"""A proxy that always drops responses, which a killed replica does only by chance."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +13,7 @@ from stint import Client, rpc
 
 @contextmanager
 def lossy(client: Client) -> Iterator[str]:
-    """Its address. Calls are carried out and not answered; a watch breaks off after two messages."""
+    """Yields the proxy's address. It forwards calls but drops their responses, and aborts a watch after two events."""
 
     class Handler(grpc.GenericRpcHandler):
         def service(self, details: grpc.HandlerCallDetails) -> Any:
@@ -22,15 +22,15 @@ def lossy(client: Client) -> Iterator[str]:
             service, name = details.method.removeprefix("/stint.v0.").split("/")
             method = getattr(getattr(rpc, service), name)
 
-            def lose(request: Any, context: grpc.ServicerContext) -> Iterator[bytes]:
+            def drop_response(request: Any, context: grpc.ServicerContext) -> Iterator[bytes]:
                 if method is rpc.Events.Watch:
-                    with closing(client.stream(method, request)) as answers:
-                        yield from (answer.SerializeToString() for answer in islice(answers, 2))
+                    with closing(client.stream(method, request)) as responses:
+                        yield from (response.SerializeToString() for response in islice(responses, 2))
                 else:
                     client.call(method, request)
                 context.abort(grpc.StatusCode.UNAVAILABLE, "lost")
 
-            return grpc.unary_stream_rpc_method_handler(lose, method.request.FromString)
+            return grpc.unary_stream_rpc_method_handler(drop_response, method.request.FromString)
 
     server = grpc.server(ThreadPoolExecutor(4), [Handler()])
     port = server.add_insecure_port("127.0.0.1:0")

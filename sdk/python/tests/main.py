@@ -1,4 +1,4 @@
-"""The tests of the package, against one real cluster: `main.py PROGRAM [PART OF A NAME]`."""
+"""Runs the package's tests against one real cluster: `main.py PROGRAM [NAME FILTER]`."""
 
 import signal
 import sys
@@ -7,26 +7,26 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-import everyday
+import basics
 import faults
 import functions
-import pages
-from cluster import PATIENCE, Cluster
+import manual
+from cluster import TIMEOUT, Cluster
 
 
-def main(program: str, part: str = "") -> None:
-    # A test that hangs is interrupted, and its traceback says where.
+def main(program: str, name_filter: str = "") -> None:
+    # Interrupt a hanging test, so that its traceback shows where it hung.
     signal.signal(signal.SIGALRM, signal.default_int_handler)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory() as work, closing(Cluster(program, Path(work))) as cluster:
-        for test in [*everyday.TESTS, *functions.TESTS, *faults.TESTS, *pages.TESTS]:
-            if part in test.__name__:
-                signal.alarm(2 * PATIENCE)
-                began = time.monotonic()
+        for test in [*basics.TESTS, *functions.TESTS, *faults.TESTS, *manual.TESTS]:
+            if name_filter in test.__name__:
+                signal.alarm(2 * TIMEOUT)
+                started = time.monotonic()
                 cluster.start()
                 with cluster.client() as client:
                     test(cluster, client)
-                print(f"{test.__name__}: {time.monotonic() - began:.1f} s", flush=True)
+                print(f"{test.__name__}: {time.monotonic() - started:.1f} s", flush=True)
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""The client of stint, a distributed job scheduler. Start at `Client`, `AsyncClient` or `job`.
+"""Python client for stint, a distributed job scheduler. Start with `Client`, `AsyncClient` or `job`.
 
-Everything is written once, as coroutines: `_calls` decides where a call goes and whether it is repeated, and
-`_jobs`, `_crons` and `_watch` build on it. Only `_wire` knows that grpcio has a blocking and an asyncio form.
+All logic is written once, as coroutines. `_calls` picks a replica and decides whether to retry, and `_jobs`,
+`_crons` and `_watch` build on it. Only `_transport` distinguishes grpcio's blocking and asyncio APIs.
 """
 
 from . import errors, v0

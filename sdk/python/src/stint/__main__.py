@@ -1,4 +1,4 @@
-"""Jobs as functions: declares them for `stint apply`, and runs them for a worker."""
+"""Declares @stint.job functions for `stint apply`, and runs them on a worker."""
 
 import argparse
 import importlib
@@ -14,22 +14,22 @@ from ._run import serve
 def main() -> int:
     parser = argparse.ArgumentParser("python -m stint", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    declare = commands.add_parser("declare", help="print the functions with @stint.job as a file for `stint apply`")
-    declare.add_argument("modules", nargs="+", metavar="MODULE", help="such as app.jobs")
-    declare.add_argument("--set", help="the name of the set (default: that of the first module)")
+    declare = commands.add_parser("declare", help="print the @stint.job functions as a file for `stint apply`")
+    declare.add_argument("modules", nargs="+", metavar="MODULE", help="a module to import, such as app.jobs")
+    declare.add_argument("--set", help="the name of the declaration set (default: the first module's name)")
     declare.add_argument("--python", default=sys.executable, help="the interpreter on the workers (default: this one)")
-    declare.add_argument("--directory", default=os.getcwd(), help="where the code is on the workers (default: here)")
-    run = commands.add_parser("run", help="run a job; workers do this")
+    declare.add_argument("--directory", default=os.getcwd(), help="the code's directory on the workers (default: here)")
+    run = commands.add_parser("run", help="run a job (used by workers)")
     run.add_argument("target", metavar="MODULE:FUNCTION")
-    given = parser.parse_args()
+    args = parser.parse_args()
 
-    if given.command == "run":
+    if args.command == "run":
         if "STINT_RESULT" not in os.environ:
-            run.error("STINT_RESULT is not set, so this is no job; to try a function, call it")
-        return serve(given.target)
-    modules = [load(name) for name in given.modules]
+            run.error("STINT_RESULT is not set: this command is for workers. To test a function, call it directly")
+        return serve(args.target)
+    modules = [load(name) for name in args.modules]
     try:
-        text = declarations(modules, set=given.set or given.modules[0], python=given.python, directory=given.directory)
+        text = declarations(modules, set=args.set or args.modules[0], python=args.python, directory=args.directory)
     except (TypeError, ValueError) as error:
         sys.exit(f"error: {error}")
     sys.stdout.buffer.write(text.encode())
@@ -38,15 +38,15 @@ def main() -> int:
 
 def load(name: str) -> ModuleType:
     if name.endswith(".py") or "/" in name or not all(name.split(".")):
-        sys.exit(f"error: {name!r} is not the name of a module: write app.jobs for app/jobs.py")
+        sys.exit(f"error: {name!r} is not a module name: write app.jobs for app/jobs.py")
     try:
-        # What a module prints is no part of the file.
+        # Keep anything that the module prints out of the generated file.
         with redirect_stdout(sys.stderr):
             return importlib.import_module(name)
     except ModuleNotFoundError as error:
         if not f"{name}.".startswith(f"{error.name}."):
             raise
-        sys.exit(f"error: there is no module {name}, neither in {os.getcwd()} nor installed")
+        sys.exit(f"error: no module {name} found in {os.getcwd()} or among the installed packages")
 
 
 if __name__ == "__main__":

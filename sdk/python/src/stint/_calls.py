@@ -1,4 +1,4 @@
-"""Any call of the API, at whichever replica answers."""
+"""Sends any API call, with retries and failover between replicas."""
 
 import time
 from collections.abc import AsyncGenerator, Sequence
@@ -8,19 +8,19 @@ from typing import Unpack
 from google.protobuf.message import Message
 
 from . import _limits as limits
-from . import _repeat as repeat
+from . import _retry as retry
 from . import errors, v0
-from ._failure import NoAnswer
-from ._method import Answer, Request, Streaming, Unary
-from ._search import Search
+from ._failover import Failover
+from ._failure import AttemptFailed
+from ._method import Request, Response, Streaming, Unary
 from ._settings import Options, Replica, replicas
-from ._wire import Wire
+from ._transport import Transport
 from .v0 import rpc
 
-# Which field of a request takes which field of the page before.
+# Maps a request's cursor field to the field of the previous page that fills it.
 CURSORS = {"after": "next", "after_name": "next_name", "next": "next"}
-# Replicas below these feature levels ignore these fields: they would delete another cron than the one named, or run
-# a job anywhere.
+# The feature level that each field needs. Older replicas ignore the field, and would delete the wrong cron or run a
+# job on any worker.
 FIELD_LEVELS = {
     "/stint.v0.Crons": {"name": 3, "paused": 3, "except": 3, "only": 3, "everywhere": 5},
     "/stint.v0.Jobs": {"where": 5, "prefer": 5},
@@ -33,61 +33,65 @@ class Calls:
 
     def __init__(self, address: str | Sequence[str] | None = None, **options: Unpack[Options]) -> None:
         if unknown := options.keys() - Options.__optional_keys__:
-            raise TypeError(f"a client has no option {min(unknown)!r}")
+            raise TypeError(f"unknown client option {min(unknown)!r}")
         self._timeout = options.get("timeout", limits.TIMEOUT)
         if not self._timeout > 0:
-            raise ValueError(f"timeout is {self._timeout}, and must be above 0")
+            raise ValueError(f"timeout must be greater than 0, got {self._timeout}")
         self._replicas = replicas(address, options)
         self._last_good = self._replicas[0]
-        self._wire = Wire(options, is_blocking=self._is_blocking)
+        self._transport = Transport(options, is_blocking=self._is_blocking)
         self._feature_level = 0
 
     async def close(self) -> None:
-        """Closes all connections, also those of watches and followed output."""
-        await self._wire.close()
+        """Closes all connections, including those of watches and log streams."""
+        await self._transport.close()
 
-    async def call(self, method: Unary[Request, Answer], request: Request, *, timeout: float | None = None) -> Answer:
-        """Any call with one answer: `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
+    async def call(
+        self, method: Unary[Request, Response], request: Request, *, timeout: float | None = None
+    ) -> Response:
+        """Makes any unary call, such as `call(rpc.Queues.PauseQueue, v0.PauseQueueRequest(action="scan"))`."""
         levels = FIELD_LEVELS.get(method.path.rpartition("/")[0], {})
         for field, _ in request.ListFields():
             if levels.get(field.name, 0) > self._feature_level:
                 await self._check_level(field.name, levels[field.name])
-        request = repeat.with_key(request)
-        body, is_safe = method.encode(request), repeat.is_safe(method, request)
-        attempt_max = limits.DECLARE_MAX if method.path.startswith("/stint.v0.Declarations/") else limits.ATTEMPT_MAX
-        search = self._search(timeout, is_change=not method.is_read)
-        may_be_done = False
+        request = retry.with_key(request)
+        body, is_safe = method.encode(request), retry.is_safe(method, request)
+        attempt_timeout = (
+            limits.DECLARE_TIMEOUT if method.path.startswith("/stint.v0.Declarations/") else limits.ATTEMPT_TIMEOUT
+        )
+        failover = self._start_failover(timeout, is_write=not method.is_read)
+        may_have_applied = False
         while True:
             try:
-                if not method.is_read and not (is_safe and search.replica.is_up):
-                    await self._knock(search)
-                # What cannot be asked again gets all the time there is.
-                seconds = min(attempt_max, search.left()) if is_safe else search.left()
-                answer = await self._wire.ask(search.replica, method.path, body, seconds)
-                self._has_answered(search)
-                return method.answer.FromString(answer)
+                if not method.is_read and not (is_safe and failover.replica.is_up):
+                    await self._probe(failover)
+                # A call that cannot be retried gets all of the remaining time.
+                seconds = min(attempt_timeout, failover.remaining()) if is_safe else failover.remaining()
+                response = await self._transport.unary(failover.replica, method.path, body, seconds)
+                self._record_response(failover)
+                return method.answer.FromString(response)
             except errors.Refused as refusal:
-                self._has_answered(search)
-                refusal.is_repetition = may_be_done
-                if not may_be_done or refusal.retry_after is None:
+                self._record_response(failover)
+                refusal.is_repetition = may_have_applied
+                if not may_have_applied or refusal.retry_after is None:
                     raise
-                # "Not now" does not say what became of the attempt before.
-                failure = NoAnswer(str(refusal))
-            except NoAnswer as error:
+                # A temporary refusal does not reveal whether the earlier attempt was applied.
+                failure = AttemptFailed(str(refusal))
+            except AttemptFailed as error:
                 failure = error
-            may_be_done |= failure.may_be_done and not method.is_read
-            if may_be_done and not is_safe:
-                raise outcome_unknown(request, f"{search.replica.address}: {failure}")
+            may_have_applied |= failure.may_have_applied and not method.is_read
+            if may_have_applied and not is_safe:
+                raise outcome_unknown(request, f"{failover.replica.address}: {failure}")
             try:
-                await self._wire.sleep(search.go_on(failure))
+                await self._transport.sleep(failover.advance(failure))
             except errors.Unreachable as error:
-                if may_be_done:
+                if may_have_applied:
                     raise outcome_unknown(request, str(error)) from None
                 raise
 
-    async def pages(self, method: Unary[Request, Answer], request: Request) -> AsyncGenerator[Answer, None]:
-        """All answers of a list or of a bulk operation, to the last. Some may be empty."""
-        request = repeat.with_key(request)
+    async def pages(self, method: Unary[Request, Response], request: Request) -> AsyncGenerator[Response, None]:
+        """Yields every page of a list or bulk operation. Some pages may be empty."""
+        request = retry.with_key(request)
         while True:
             page = await self.call(method, request)
             yield page
@@ -99,65 +103,67 @@ class Calls:
             if hasattr(request, "start"):
                 request.start = 0
 
-    async def stream(self, method: Streaming[Request, Answer], request: Request) -> AsyncGenerator[Answer, None]:
-        """Any call with many answers, such as a backup. Unlike `logs` and `watch` it is not resumed."""
-        search, has_begun = self._search(), False
+    async def stream(self, method: Streaming[Request, Response], request: Request) -> AsyncGenerator[Response, None]:
+        """Makes any streaming call, such as a backup. Unlike `logs` and `watch`, it is not resumed after an error."""
+        failover, has_started = self._start_failover(), False
         while True:
             try:
-                async with aclosing(self._wire.listen(search.replica, method.path, method.encode(request))) as answers:
-                    async for answer in answers:
-                        has_begun = True
-                        yield method.answer.FromString(answer)
+                async with aclosing(
+                    self._transport.stream(failover.replica, method.path, method.encode(request))
+                ) as responses:
+                    async for response in responses:
+                        has_started = True
+                        yield method.answer.FromString(response)
                 return
-            except NoAnswer as failure:
-                if has_begun or not method.is_read:
-                    raise errors.Interrupted(f"the answer broke off: {search.replica.address}: {failure}") from None
-                await self._wire.sleep(search.go_on(failure))
+            except AttemptFailed as failure:
+                if has_started or not method.is_read:
+                    raise errors.Interrupted(f"stream interrupted: {failover.replica.address}: {failure}") from None
+                await self._transport.sleep(failover.advance(failure))
 
-    def _search(self, timeout: float | None = None, *, is_change: bool = False) -> Search:
-        # A frozen replica can take all of a short timeout: the next call must not begin there again.
+    def _start_failover(self, timeout: float | None = None, *, is_write: bool = False) -> Failover:
+        # A frozen replica can use up a short timeout, so the next call must not start there again.
         first = self._last_good if self._last_good.is_up else min(self._replicas, key=lambda each: each.failed_at)
         timeout = self._timeout if timeout is None else timeout
-        return Search(self._replicas, (is_change and self._toward_leader(timeout)) or first, timeout)
+        return Failover(self._replicas, (is_write and self._leader_candidate(timeout)) or first, timeout)
 
-    def _toward_leader(self, timeout: float) -> Replica | None:
-        """The leader, which saves a change a hop; while its address is not known, one that has not answered yet."""
-        if not (leader := self._wire.leader):
+    def _leader_candidate(self, timeout: float) -> Replica | None:
+        """Returns the leader, which saves a write one hop. Until it is identified, returns an unidentified replica."""
+        if not (leader := self._transport.leader):
             return None
-        # Only a call that has time for a second attempt tries an address that may be dead.
-        may_try, rested = timeout >= 2 * limits.ATTEMPT_MAX, time.monotonic() - limits.LEADER_AGAIN
-        worth = [each for each in self._replicas if each.is_up or (may_try and each.failed_at < rested)]
-        return next((each for id in (leader, None) for each in worth if each.id == id), None)
+        # Try an address that may be dead only if the call has time for a second attempt.
+        may_probe, failed_before = timeout >= 2 * limits.ATTEMPT_TIMEOUT, time.monotonic() - limits.LEADER_PROBE_BACKOFF
+        candidates = [each for each in self._replicas if each.is_up or (may_probe and each.failed_at < failed_before)]
+        return next((each for id in (leader, None) for each in candidates if each.id == id), None)
 
-    def _has_answered(self, search: Search) -> None:
-        search.replica.is_up = True
-        self._last_good = search.replica
+    def _record_response(self, failover: Failover) -> None:
+        failover.replica.is_up = True
+        self._last_good = failover.replica
 
-    async def _knock(self, search: Search) -> None:
-        """grpcio does not say whether a failed call was sent. So a dead replica is found by a harmless one."""
-        seconds = min(limits.ATTEMPT_MAX, search.left())
+    async def _probe(self, failover: Failover) -> None:
+        """Detects a dead replica with a harmless call, because grpcio does not say whether a failed one was sent."""
+        seconds = min(limits.ATTEMPT_TIMEOUT, failover.remaining())
         try:
             with suppress(errors.Refused):
-                await self._wire.ask(search.replica, "/grpc.health.v1.Health/Check", b"", seconds)
-        except NoAnswer as failure:
-            raise NoAnswer(str(failure), may_be_done=False) from None
+                await self._transport.unary(failover.replica, "/grpc.health.v1.Health/Check", b"", seconds)
+        except AttemptFailed as failure:
+            raise AttemptFailed(str(failure), may_have_applied=False) from None
 
     async def _check_level(self, field: str, level: int) -> None:
         status = await self.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
         self._feature_level = status.feature_level
-        all_know = min((member.newest_feature_level for member in status.members), default=0)
-        if max(status.feature_level, all_know) < level:
+        supported_by_all = min((member.newest_feature_level for member in status.members), default=0)
+        if max(status.feature_level, supported_by_all) < level:
             refusal = errors.Unsupported(
                 f"`{field}` needs feature level {level}, "
-                f"and the cluster has {status.feature_level}: upgrade all of its replicas first"
+                f"but the cluster has {status.feature_level}: upgrade all replicas first"
             )
             refusal.code = "UNIMPLEMENTED"
             raise refusal
 
 
 def outcome_unknown(request: Message, reason: str) -> errors.OutcomeUnknown:
-    key = repeat.key_of(request)
-    advice = f"repeat it with idempotency_key={key!r}" if key else "look before you repeat it"
-    error = errors.OutcomeUnknown(f"it may or may not have been carried out, so {advice}: {reason}")
+    key = retry.key_of(request)
+    advice = f"retry with idempotency_key={key!r}" if key else "check the result before you retry"
+    error = errors.OutcomeUnknown(f"the call may or may not have been applied, so {advice}: {reason}")
     error.idempotency_key = key
     return error

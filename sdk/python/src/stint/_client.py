@@ -1,4 +1,4 @@
-"""The two clients. The blocking one runs the coroutines of the other, on a wire that never suspends them."""
+"""The two clients. The blocking one runs the async client's coroutines on a transport that never suspends."""
 
 import functools
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 class AsyncClient(Jobs, Crons, Declarations, Watch):
-    """A cluster, for the tasks of one event loop. Without arguments, the one that the command line would use."""
+    """A client for the tasks of one event loop. By default it uses the same cluster as the command line."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -23,7 +23,7 @@ class AsyncClient(Jobs, Crons, Declarations, Watch):
         await self.close()
 
 
-class NeverSuspended(AsyncClient):
+class BlockingCore(AsyncClient):
     _is_blocking = True
 
 
@@ -32,7 +32,7 @@ def run(work: Awaitable[T]) -> T:
         next(work.__await__())
     except StopIteration as end:
         return cast(T, end.value)
-    raise AssertionError("the blocking client awaited something other than its wire")
+    raise AssertionError("the blocking client awaited something other than its transport")
 
 
 def blocking(method: Callable[Concatenate[AsyncClient, P], Awaitable[T]]) -> Callable[Concatenate["Client", P], T]:
@@ -61,10 +61,10 @@ def iterating(
 
 
 class Client:
-    """A cluster, for any number of threads. Without arguments, the one that the command line would use."""
+    """A blocking, thread-safe client. By default it uses the same cluster as the command line."""
 
     def __init__(self, address: str | Sequence[str] | None = None, **options: Unpack[Options]) -> None:
-        self._inner = NeverSuspended(address, **options)
+        self._inner = BlockingCore(address, **options)
 
     def __enter__(self) -> Self:
         return self

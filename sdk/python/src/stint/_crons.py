@@ -1,4 +1,4 @@
-"""What a cluster runs by itself: single crons, and declarations of everything."""
+"""Client methods for crons and declarations."""
 
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
@@ -33,7 +33,7 @@ class Crons(Calls):
         paused: bool | None = None,
         everywhere: bool = False,
     ) -> v0.Cron:
-        """Creates a cron, or replaces all of it but its id, pause and history."""
+        """Creates or replaces a cron. An existing cron keeps its id, pause state and history."""
         request = v0.PutCronRequest(
             action=action,
             schedule=schedule,
@@ -49,38 +49,38 @@ class Crons(Calls):
             missed_window=values.duration(missed_window),
             overlap=overlap,
             jitter=values.duration(jitter),
-            only=values.words(only),
+            only=values.string_list(only),
             paused=paused,
             everywhere=everywhere,
         )
-        getattr(request, "except").extend(values.words(except_))
+        getattr(request, "except").extend(values.string_list(except_))
         return await self.call(rpc.Crons.PutCron, request)
 
     async def cron(self, action: str, name: str = "") -> v0.Cron:
-        """The cron of this name, or the one without."""
+        """Returns the action's cron with this name, or its unnamed cron."""
         return await self.call(rpc.Crons.GetCron, v0.GetCronRequest(action=action, name=name))
 
     async def crons(self) -> AsyncGenerator[v0.Cron, None]:
-        """All crons, with and without a name."""
+        """Yields all crons, named and unnamed."""
         async with aclosing(self.pages(rpc.Crons.ListCrons, v0.ListCronsRequest(all=True))) as pages:
             async for page in pages:
                 for cron in page.crons:
                     yield cron
 
     async def pause_cron(self, action: str, name: str = "") -> v0.Cron:
-        """Lets its ticks wait."""
+        """Pauses a cron, so that it creates no jobs until it is resumed."""
         return await self.call(rpc.Crons.PauseCron, v0.PauseCronRequest(action=action, name=name))
 
     async def resume_cron(self, action: str, name: str = "") -> v0.Cron:
-        """Lets its ticks go on."""
+        """Resumes a paused cron."""
         return await self.call(rpc.Crons.ResumeCron, v0.ResumeCronRequest(action=action, name=name))
 
     async def run_cron(self, action: str, name: str = "") -> v0.Job:
-        """Creates one of its jobs now. Raises `OutcomeUnknown` if the answer is lost."""
+        """Runs a cron now and returns the job. Raises `OutcomeUnknown` if the response is lost."""
         return await self.call(rpc.Crons.RunCron, v0.RunCronRequest(action=action, name=name))
 
     async def delete_cron(self, action: str, name: str = "") -> None:
-        """Removes it; its jobs stay. Raises `OutcomeUnknown` if the answer is lost."""
+        """Deletes a cron but not its jobs. Raises `OutcomeUnknown` if the response is lost."""
         await self.call(rpc.Crons.DeleteCron, v0.DeleteCronRequest(action=action, name=name))
 
 
@@ -95,12 +95,12 @@ class Declarations(Calls):
         plan: str = "",
         take_over: bool = False,
     ) -> v0.DeclareResponse:
-        """Makes the cluster as a text in TOML says; with the `plan` of a dry run only by the changes that it showed."""
+        """Applies declarations in TOML. With the `plan` of a dry run, fails if the differences have changed since."""
         request = v0.DeclareRequest(text=text, set=set, prune=prune, dry_run=dry_run, plan=plan, take_over=take_over)
-        return await self.call(rpc.Declarations.Declare, request, timeout=max(self._timeout, limits.DECLARE_MAX))
+        return await self.call(rpc.Declarations.Declare, request, timeout=max(self._timeout, limits.DECLARE_TIMEOUT))
 
     async def export(self, *, set: str = "", action: str = "") -> str:
-        """What is declared, as a text that `apply` takes."""
+        """Returns the cluster's declarations as TOML that `apply` accepts."""
         request = v0.GetDeclarationsRequest(set=set, action=action)
-        timeout = max(self._timeout, limits.DECLARE_MAX)
+        timeout = max(self._timeout, limits.DECLARE_TIMEOUT)
         return (await self.call(rpc.Declarations.GetDeclarations, request, timeout=timeout)).text

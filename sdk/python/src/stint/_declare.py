@@ -1,4 +1,4 @@
-"""The functions of modules as a file for `stint apply`."""
+"""Generates a file for `stint apply` from the @stint.job functions of modules."""
 
 import inspect
 import os
@@ -17,16 +17,16 @@ def declarations(modules: Iterable[ModuleType], *, set: str, python: str, direct
     actions: dict[str, object] = {}
     seen: dict[str, tuple[Function[..., Any, Any], str]] = {}
     for module in modules:
-        # Not isinstance, which would wake the lazy proxies of web frameworks.
+        # Not isinstance, which would evaluate the lazy proxies of web frameworks.
         found = {name: value for name, value in vars(module).items() if type(value) is Function}
         if not found:
             raise ValueError(f"{module.__name__} has no function with @stint.job")
         for name, function in found.items():
             target = f"{module.__name__}:{name}"
-            first, its_target = seen.setdefault(function.name, (function, target))
+            first, first_target = seen.setdefault(function.name, (function, target))
             if first.function is not function.function:
-                raise ValueError(f"{its_target} and {target} are both the action {function.name!r}: give one a name=")
-            actions[function.name] = action(first, [python, "-m", "stint", "run", its_target], directory)
+                raise ValueError(f"{first_target} and {target} both define action {function.name!r}: set name= on one")
+            actions[function.name] = action(first, [python, "-m", "stint", "run", first_target], directory)
     return tomli_w.dumps({"set": set, "exclusive": True, "actions": actions})
 
 
@@ -39,11 +39,11 @@ def action(function: Function[..., Any, Any], command: list[str], directory: str
         "parameters": function.signature.declared() or None,
         **function.keys,
     }
-    return plain(keys, f"actions.{function.name}")
+    return to_toml(keys, f"actions.{function.name}")
 
 
-def plain(value: object, key: str) -> object:
-    """A value as TOML has it. `None` leaves its key out."""
+def to_toml(value: object, key: str) -> object:
+    """Converts a value to TOML types. Keys whose value is `None` are omitted."""
     match value:
         case str() | int() | float():
             return value
@@ -52,7 +52,7 @@ def plain(value: object, key: str) -> object:
         case os.PathLike():
             return os.fspath(value)
         case Mapping():
-            return {name: plain(each, f"{key}.{name}") for name, each in value.items() if each is not None}
+            return {name: to_toml(each, f"{key}.{name}") for name, each in value.items() if each is not None}
         case list() | tuple():
-            return [plain(each, key) for each in value]
-    raise TypeError(f"{key} is {type(value).__name__}: write it as a text, a number, a list or a dict")
+            return [to_toml(each, key) for each in value]
+    raise TypeError(f"{key} has the unsupported type {type(value).__name__}: use a string, number, list or dict")

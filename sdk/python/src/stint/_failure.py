@@ -1,4 +1,4 @@
-"""What a status of gRPC means: a refusal, or an attempt without an answer."""
+"""Classifies a gRPC error as a refusal, or as a failed attempt that may be retried."""
 
 from typing import Any
 
@@ -15,27 +15,27 @@ REFUSALS: dict[str, type[errors.Refused]] = {
     "COMPACTED": errors.Compacted,
     "TOO_LARGE": errors.TooLarge,
     "TOO_MANY_REQUESTS": errors.TooManyRequests,
-    # Codes of gRPC, where that of the API is none of the above.
+    # gRPC status codes, used when the API's error code is none of the above.
     "NOT_FOUND": errors.NotFound,
     "OUT_OF_RANGE": errors.TooLarge,
     "UNIMPLEMENTED": errors.Unsupported,
 }
-UNCLEAR = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "ABORTED"}
-# Without our details these come from the transport, or from something in between.
-OF_THE_TRANSPORT = {"UNKNOWN", "INTERNAL", "DATA_LOSS"}
+AMBIGUOUS_CODES = {"UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "ABORTED"}
+# Without stint's error details, these codes come from the transport or a proxy.
+TRANSPORT_CODES = {"UNKNOWN", "INTERNAL", "DATA_LOSS"}
 
 
-class NoAnswer(Exception):
-    """One attempt failed, and another replica may do better."""
+class AttemptFailed(Exception):
+    """One attempt failed, but another replica may succeed."""
 
-    def __init__(self, reason: str, *, may_be_done: bool = False) -> None:
+    def __init__(self, reason: str, *, may_have_applied: bool = False) -> None:
         super().__init__(reason)
-        self.may_be_done = may_be_done
+        self.may_have_applied = may_have_applied
 
 
-def meaning(error: grpc.RpcError) -> errors.Refused | NoAnswer:
+def classify(error: grpc.RpcError) -> errors.Refused | AttemptFailed:
     status = error.code().name
-    message = error.details() or ("the replica does not know this call" if status == "UNIMPLEMENTED" else status)
+    message = error.details() or ("the replica does not support this call" if status == "UNIMPLEMENTED" else status)
     info, retry = error_details_pb2.ErrorInfo(), error_details_pb2.RetryInfo()
     trailers: Any = error.trailing_metadata() or ()
     for name, value in trailers:
@@ -45,9 +45,9 @@ def meaning(error: grpc.RpcError) -> errors.Refused | NoAnswer:
                 detail.Unpack(retry)
 
     if info.reason == "NO_LEADER":
-        return NoAnswer(message, may_be_done=info.metadata.get("outcome") == "unknown")
-    if status in UNCLEAR or (status in OF_THE_TRANSPORT and not info.reason):
-        return NoAnswer(message, may_be_done=True)
+        return AttemptFailed(message, may_have_applied=info.metadata.get("outcome") == "unknown")
+    if status in AMBIGUOUS_CODES or (status in TRANSPORT_CODES and not info.reason):
+        return AttemptFailed(message, may_have_applied=True)
     if status == "RESOURCE_EXHAUSTED" and not info.reason:
         info.reason = "TOO_LARGE"
     refusal = (REFUSALS.get(info.reason) or REFUSALS.get(status, errors.Refused))(message)

@@ -1,4 +1,4 @@
-"""A job of a function, for whoever has submitted it."""
+"""Handles for the submitted jobs of a function."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -17,11 +17,11 @@ class AsyncHandle(Generic[R]):
     _decode: Callable[[bytes], R] = field(repr=False)
 
     async def result(self, timeout: float | None = None) -> R:
-        """What the function has returned, in this job or a retry. Raises `JobFailed` or `StillWaiting`."""
+        """Waits for the job and its retries, and returns the function's result. Raises `JobFailed`, `StillWaiting`."""
         return self._decode(await self._client.result(self.id, timeout=timeout) or b"null")
 
     async def cancel(self) -> None:
-        """Cancels the job, or the retry that has taken its place. Raises `Conflict` if all of them are over."""
+        """Cancels the job or its current retry. Raises `Conflict` if all of them have finished."""
         id = self.id
         while True:
             try:
@@ -39,9 +39,9 @@ class Handle(Generic[R]):
         return f"Handle(id={self.id!r})"
 
     def result(self, timeout: float | None = None) -> R:
-        """What the function has returned, in this job or a retry. Raises `JobFailed` or `StillWaiting`."""
+        """Waits for the job and its retries, and returns the function's result. Raises `JobFailed`, `StillWaiting`."""
         return run(self._inner.result(timeout))
 
     def cancel(self) -> None:
-        """Cancels the job, or the retry that has taken its place. Raises `Conflict` if all of them are over."""
+        """Cancels the job or its current retry. Raises `Conflict` if all of them have finished."""
         run(self._inner.cancel())

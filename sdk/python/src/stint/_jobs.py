@@ -1,4 +1,4 @@
-"""Jobs: submitting, finding, waiting for them, and their output."""
+"""Client methods that submit, list and wait for jobs, and read their output."""
 
 import asyncio
 import math
@@ -12,42 +12,42 @@ from . import _limits as limits
 from . import _values as values
 from . import errors, v0
 from ._calls import Calls
-from ._failure import NoAnswer
-from ._result import failed, referenced
+from ._failure import AttemptFailed
+from ._result import job_failed, read_referenced
 from ._submission import Submission, submission
 from .v0 import rpc
 
-ENDED = {"done", "error", "cancel", "deleted"}
+FINISHED = {"done", "error", "cancel", "deleted"}
 LOST = {"worker_dead", "worker_shutdown"}
 
 
 def is_over(job: v0.Job) -> bool:
-    """Whether a job that was read has ended. In a watch, whose jobs have no `wait_reason`, go by the event's kind."""
-    return not job.children_left and (job.status in ENDED or (job.status in LOST and not job.wait_reason))
+    """Returns whether a job has finished. Jobs in watch events lack `wait_reason`, so use the event's kind there."""
+    return not job.children_left and (job.status in FINISHED or (job.status in LOST and not job.wait_reason))
 
 
 class Jobs(Calls):
     async def submit(
         self, action: str, parameters: Mapping[str, str] | None = None, **options: Unpack[Submission]
     ) -> v0.Job:
-        """Creates one job, however often the request has to be sent. What is left out comes from the action."""
+        """Submits a job exactly once, even if the request is retried. Omitted options use the action's defaults."""
         return await self.call(rpc.Jobs.SubmitJob, submission(action, parameters, options))
 
     async def submit_all(
         self, action: str, parameters: Iterable[Mapping[str, str]], **options: Unpack[Submission]
     ) -> list[str]:
-        """Creates a job for each set of parameters, all or none, and returns their ids. At most 10,000."""
+        """Atomically submits one job for each mapping of parameters, up to 10,000, and returns their ids."""
         if options.get("unique_key"):
-            raise ValueError("with one unique_key all jobs of a batch would be the same job: use rpc.Jobs.SubmitJobs")
+            raise ValueError("a shared unique_key would merge all jobs of the batch into one: use rpc.Jobs.SubmitJobs")
         key = options.pop("idempotency_key", "")
         jobs = [submission(action, each, options) for each in parameters]
         if not jobs:
             return []
-        answer = await self.call(rpc.Jobs.SubmitJobs, v0.SubmitJobsRequest(jobs=jobs, idempotency_key=key))
-        return [job.id for job in answer.jobs]
+        response = await self.call(rpc.Jobs.SubmitJobs, v0.SubmitJobsRequest(jobs=jobs, idempotency_key=key))
+        return [job.id for job in response.jobs]
 
     async def job(self, id: str) -> v0.Job:
-        """The job as it is now."""
+        """Returns the current state of a job."""
         return await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id))
 
     async def jobs(
@@ -62,15 +62,15 @@ class Jobs(Calls):
         until: datetime | None = None,
         oldest_first: bool = False,
     ) -> AsyncGenerator[v0.Job, None]:
-        """All jobs that match, the most recently scheduled first. `pages` takes the other filters."""
+        """Yields all matching jobs, most recently scheduled first. Use `pages` for the other filters."""
         request = v0.ListJobsRequest(
             action=action,
-            status=",".join(values.words(status)),
+            status=",".join(values.string_list(status)),
             text=text,
             parent=parent,
             failed=failed,
-            since=values.moment(since),
-            until=values.moment(until),
+            since=values.timestamp(since),
+            until=values.timestamp(until),
             order="oldest" if oldest_first else "newest",
             limit=0,
         )
@@ -80,16 +80,16 @@ class Jobs(Calls):
                     yield job
 
     async def cancel(self, id: str) -> None:
-        """Cancels a job. Raises `Conflict` if it is over."""
+        """Cancels a job. Raises `Conflict` if it has already finished."""
         try:
             await self.call(rpc.Jobs.CancelJob, v0.CancelJobRequest(id=id))
         except errors.Conflict as refusal:
-            # That it is over may be the doing of an attempt whose answer was lost.
+            # An earlier attempt whose response was lost may have canceled the job.
             if not refusal.is_repetition or (await self.job(id)).status != "cancel":
                 raise
 
     async def delete(self, id: str) -> None:
-        """Cancels a job if it is not over, and removes it with its output."""
+        """Deletes a job and its output, canceling it first if it has not finished."""
         try:
             await self.call(rpc.Jobs.DeleteJob, v0.DeleteJobRequest(id=id))
         except errors.NotFound as refusal:
@@ -101,27 +101,29 @@ class Jobs(Calls):
         return await self.call(rpc.Jobs.RetryJob, v0.RetryJobRequest(id=id, idempotency_key=idempotency_key))
 
     async def wait(self, id: str, *, timeout: float | None = None, follow_retries: bool = False) -> v0.Job:
-        """The job when it is over, or with `follow_retries` its last retry. How it ended is its `status`.
+        """Waits until the job finishes and returns it, or its last retry with `follow_retries`. Check its `status`.
 
-        Raises `StillWaiting` after `timeout` seconds; until then an outage of the cluster is waited out.
+        Raises `StillWaiting` after `timeout` seconds. With a timeout, it keeps waiting during a cluster outage.
         """
         end = math.inf if timeout is None else time.monotonic() + timeout
-        job, before, pause = await self.job(id), None, limits.PAUSE_MIN
+        job, previous, pause = await self.job(id), None, limits.BACKOFF_MIN
         while True:
             if follow_retries and job.retried_by_id:
-                id, pause = job.retried_by_id, limits.PAUSE_MIN
-            # Why a lost job waits is read a moment after its status: that it does not is believed the second time.
-            elif is_over(job) and (job.status not in LOST or job == before):
+                id, pause = job.retried_by_id, limits.BACKOFF_MIN
+            # A lost job's wait reason is read just after its status, so trust an empty one only on a second read.
+            elif is_over(job) and (job.status not in LOST or job == previous):
                 return job
-            await self._wire.sleep(max(0, min(pause, end - time.monotonic())))
-            pause = min(pause * 1.5, limits.PAUSE_MAX)
-            if (left := end - time.monotonic()) <= 0:
+            await self._transport.sleep(max(0, min(pause, end - time.monotonic())))
+            pause = min(pause * 1.5, limits.BACKOFF_MAX)
+            if (remaining := end - time.monotonic()) <= 0:
                 error = errors.StillWaiting(f"job {job.id}: still {job.status} after {timeout} s")
                 error.job = job
                 raise error
             try:
-                seen = await self.call(rpc.Jobs.GetJob, v0.GetJobRequest(id=id), timeout=min(left, self._timeout))
-                job, before = seen, job
+                latest = await self.call(
+                    rpc.Jobs.GetJob, v0.GetJobRequest(id=id), timeout=min(remaining, self._timeout)
+                )
+                job, previous = latest, job
             except errors.Unreachable:
                 if timeout is None:
                     raise
@@ -130,43 +132,47 @@ class Jobs(Calls):
         """Waits for the job and its retries, and returns what it wrote to `STINT_RESULT`. Raises `JobFailed`."""
         job = await self.wait(id, timeout=timeout, follow_retries=True)
         if job.status != "done":
-            raise failed(job)
+            raise job_failed(job)
         if not job.HasField("result_reference"):
             return job.result.encode()
-        return referenced(job) if self._is_blocking else await asyncio.to_thread(referenced, job)
+        return read_referenced(job) if self._is_blocking else await asyncio.to_thread(read_referenced, job)
 
     async def logs(self, id: str, *, follow: bool = False, offset: int = 0) -> AsyncGenerator[v0.LogLine, None]:
-        """The output of a job, with `follow` until it is over. Each line comes once, whichever replica fails."""
-        search = self._search()
+        """Yields a job's output, with `follow` until the job ends. Each line comes once, even across a failover."""
+        failover = self._start_failover()
         while True:
-            first, began, failure = offset, time.monotonic(), None
+            start_offset, started, failure = offset, time.monotonic(), None
             request = v0.GetJobLogsRequest(id=id, stream=follow, offset=offset).SerializeToString()
-            answers = self._wire.listen(search.replica, rpc.Jobs.GetJobLogs.path, request, limits.LOGS_MAX)
+            responses = self._transport.stream(
+                failover.replica, rpc.Jobs.GetJobLogs.path, request, limits.LOG_STREAM_TIMEOUT
+            )
             try:
-                async with aclosing(answers):
-                    async for answer in answers:
-                        for line in v0.GetJobLogsResponse.FromString(answer).lines:
+                async with aclosing(responses):
+                    async for response in responses:
+                        for line in v0.GetJobLogsResponse.FromString(response).lines:
                             if line.line_num >= offset:
                                 offset = line.line_num + 1
                                 yield line
                 if not follow:
                     return
-            except NoAnswer as error:
+            except AttemptFailed as error:
                 failure = error
-            has_lasted = time.monotonic() - began > limits.PAUSE_MAX
+            was_long_lived = time.monotonic() - started > limits.BACKOFF_MAX
 
-            # A stream also ends when its replica stops. Who answers this is current, and the one to go on with.
+            # A stream also ends when its replica stops. The replica that answers this is current, so continue there.
             try:
                 job = await self.job(id)
             except errors.NotFound:
                 if failure is None:
                     return
                 raise
-            has_all = job.line_count <= offset
-            # Lines that nobody can give are not asked for again and again.
-            if failure is None and is_over(job) and (has_all or offset == first):
+            has_all_lines = job.line_count <= offset
+            # Stop if a request made no progress, because no replica has the remaining lines.
+            if failure is None and is_over(job) and (has_all_lines or offset == start_offset):
                 return
-            if offset > first or (follow and has_lasted):
-                search = self._search()
+            if offset > start_offset or (follow and was_long_lived):
+                failover = self._start_failover()
             else:
-                await self._wire.sleep(search.go_on(failure or NoAnswer("the output ended before the job")))
+                await self._transport.sleep(
+                    failover.advance(failure or AttemptFailed("the stream ended before the job did"))
+                )

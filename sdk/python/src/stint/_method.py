@@ -1,4 +1,4 @@
-"""A call of the API with its types. `stint.rpc` has one for each."""
+"""Typed descriptions of API methods. `stint.rpc` has one for each method."""
 
 from dataclasses import dataclass
 from typing import Generic, TypeVar
@@ -6,26 +6,26 @@ from typing import Generic, TypeVar
 from google.protobuf.message import Message
 
 Request = TypeVar("Request", bound=Message)
-Answer = TypeVar("Answer", bound=Message)
+Response = TypeVar("Response", bound=Message)
 
 
 @dataclass(frozen=True)
-class Method(Generic[Request, Answer]):
+class Method(Generic[Request, Response]):
     path: str
     request: type[Request]
-    answer: type[Answer]
+    answer: type[Response]
     is_read: bool
 
     def encode(self, request: Request) -> bytes:
-        # The bytes of one message often are valid as another, so that a replica would not notice.
+        # One message's bytes are often valid as another type, so the replica would not notice the mistake.
         if not isinstance(request, self.request):
             raise TypeError(f"{self.path} takes {self.request.__name__}, not {type(request).__name__}")
         return request.SerializeToString()
 
 
-class Unary(Method[Request, Answer]):
-    """It has one answer."""
+class Unary(Method[Request, Response]):
+    """A method with a single response."""
 
 
-class Streaming(Method[Request, Answer]):
-    """It has many answers."""
+class Streaming(Method[Request, Response]):
+    """A method with a stream of responses."""

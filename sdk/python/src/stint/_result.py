@@ -1,4 +1,4 @@
-"""What a job that is over has left: its result, or why it failed."""
+"""Extracts the result or the failure of a finished job."""
 
 import hashlib
 from pathlib import Path
@@ -6,16 +6,16 @@ from pathlib import Path
 from . import errors, v0
 
 
-def failed(job: v0.Job) -> errors.JobFailed:
+def job_failed(job: v0.Job) -> errors.JobFailed:
     reason = job.result or job.end_reason or (job.attempts[-1].reason if job.attempts else "")
-    words = f"job {job.id} ({job.action}) ended with status {job.status}"
-    error = errors.JobFailed(f"{words}: {reason.rstrip()}" if reason else words)
+    message = f"job {job.id} ({job.action}) ended with status {job.status}"
+    error = errors.JobFailed(f"{message}: {reason.rstrip()}" if reason else message)
     error.job = job
     return error
 
 
-def referenced(job: v0.Job) -> bytes:
-    """A large result is a file of the worker, which this machine may share."""
+def read_referenced(job: v0.Job) -> bytes:
+    """Reads a large result from the worker's file, if this host shares that file system."""
     reference = job.result_reference
     path = Path(reference.location)
     try:
@@ -23,9 +23,9 @@ def referenced(job: v0.Job) -> bytes:
             data = path.read_bytes()
             if hashlib.sha256(data).hexdigest() == reference.sha256:
                 return data
-        why = "the file of that name here has other contents"
+        reason = "the local file at that path has different contents"
     except OSError as cause:
-        why = f"it cannot be read here ({cause.strerror}); mount the worker's results_dir at the same path"
-    error = errors.ResultElsewhere(f"job {job.id}: its result is in {path} on worker {job.worker_id}, and {why}")
+        reason = f"it cannot be read here ({cause.strerror}); mount the worker's results_dir at the same path"
+    error = errors.ResultElsewhere(f"job {job.id}: its result is in {path} on worker {job.worker_id}, and {reason}")
     error.job = job
     raise error

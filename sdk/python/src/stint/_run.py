@@ -1,4 +1,4 @@
-"""The process of a function on a worker: one job, or with `reuse` one after the other."""
+"""The process that runs a function on a worker: for one job, or with `reuse` for many in sequence."""
 
 import asyncio
 import importlib
@@ -18,22 +18,22 @@ from ._function import Function
 
 
 def serve(target: str) -> int:
-    """Does the jobs that the worker hands over, and returns the exit code of the last."""
-    # Python would die of a cancellation without running its `finally` blocks.
+    """Runs the jobs that the worker sends, and returns the exit code of the last."""
+    # By default, SIGTERM would kill Python without running its `finally` blocks.
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(line_buffering=True)
     worker = take_socket() if os.environ.pop("STINT_REUSE", "") else None
-    # One loop for all jobs, so that what a module keeps, such as a pool of connections, stays usable.
+    # All jobs share one event loop, so that module state such as a connection pool stays usable.
     with asyncio.Runner() as runner:
         while True:
-            code = do(target, runner)
-            # What a failed job has left in memory is not for the next one.
-            if code or worker is None or not take_next(worker):
+            code = run_job(target, runner)
+            # Exit after a failure, so that the next job does not inherit broken state.
+            if code or worker is None or not next_job(worker):
                 return code
 
 
-def do(target: str, runner: asyncio.Runner) -> int:
+def run_job(target: str, runner: asyncio.Runner) -> int:
     result = Path(os.environ["STINT_RESULT"])
     try:
         function = find(target)
@@ -42,10 +42,10 @@ def do(target: str, runner: asyncio.Runner) -> int:
             value = runner.run(value)
         data = function.signature.result.encode(value)
     except (Exception, asyncio.CancelledError) as error:
-        below = error.__traceback__ and error.__traceback__.tb_next
-        text = "".join(traceback.format_exception(type(error), error, below))
+        inner_traceback = error.__traceback__ and error.__traceback__.tb_next
+        text = "".join(traceback.format_exception(type(error), error, inner_traceback))
         sys.stderr.write(text)
-        result.write_text(shortened(text), encoding="utf-8")
+        result.write_text(truncate(text), encoding="utf-8")
         return 1
     if value is not None:
         result.write_bytes(data)
@@ -60,23 +60,23 @@ def find(target: str) -> Function[..., Any, Any]:
     return function
 
 
-def shortened(text: str) -> str:
+def truncate(text: str) -> str:
     data, half = text.encode(errors="backslashreplace"), limits.TRACEBACK_BYTES_MAX // 2
     if len(data) > 2 * half:
-        data = data[:half] + b"\n[...] the output of the job has all of it\n" + data[-half:]
+        data = data[:half] + b"\n[...] see the job's output for the full traceback\n" + data[-half:]
     return data.decode(errors="ignore")
 
 
 def take_socket() -> io.BufferedRWPair:
-    """The worker speaks on standard input, which the function and its children must not read."""
-    with socket.socket(fileno=os.dup(0)) as connection, open(os.devnull) as nothing:
-        os.dup2(nothing.fileno(), 0)
+    """Takes the worker's socket off standard input, so that the function and its children cannot read it."""
+    with socket.socket(fileno=os.dup(0)) as connection, open(os.devnull) as devnull:
+        os.dup2(devnull.fileno(), 0)
         connection.setblocking(True)
         return connection.makefile("rwb")
 
 
-def take_next(worker: io.BufferedRWPair) -> bool:
-    """Says that the job is done, and takes on the variables of the next one, if there is one."""
+def next_job(worker: io.BufferedRWPair) -> bool:
+    """Reports success and loads the next job's environment. Returns False if there is no next job."""
     sys.stdout.flush()
     sys.stderr.flush()
     worker.write(b"0\n")

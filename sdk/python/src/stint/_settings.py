@@ -1,4 +1,4 @@
-"""Address and credentials: the arguments of a client, or else the variables of the command line."""
+"""Resolves addresses and credentials from a client's arguments, or from the command line's environment variables."""
 
 import codecs
 import math
@@ -11,21 +11,21 @@ from typing import TypedDict
 
 import grpc
 
-# A replica on this machine, and those of `stint dev`.
-ADDRESSES = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403"
+# The default addresses: a local replica, and those of `stint dev`.
+DEFAULT_ADDRESSES = "127.0.0.1:7400,127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403"
 
 
 class Options(TypedDict, total=False):
     token: str | None
-    """By default `STINT_TOKEN`."""
+    """The API token. Defaults to `STINT_TOKEN`."""
     token_file: str | os.PathLike[str] | None
-    """A file that has the token; it wins over `token`."""
+    """A file that contains the token. It takes precedence over `token`."""
     ca: str | os.PathLike[str] | None
-    """The file of the authority of the replicas' certificates, by default `STINT_CA`. It turns on TLS."""
+    """The CA certificate file for verifying replicas. Setting it enables TLS. Defaults to `STINT_CA`."""
     server_name: str | None
-    """The name to expect in certificates, by default the host of each address."""
+    """The name to expect in certificates. Defaults to the host of each address."""
     timeout: float
-    """Seconds for which a call looks for a replica that answers."""
+    """The timeout of a call in seconds, including retries on other replicas."""
 
 
 @dataclass(eq=False)
@@ -33,31 +33,31 @@ class Replica:
     address: str
     credentials: grpc.ChannelCredentials | None
     is_up: bool = False
-    """Whether it answered when it was last asked."""
+    """Whether the last attempt got a response."""
     failed_at: float = -math.inf
     id: str | None = None
-    """Who answered there last; empty if it does not say."""
+    """The replica id in the last response from this address, or empty if it had none."""
 
 
 def replicas(addresses: str | Sequence[str] | None, options: Options) -> list[Replica]:
     if addresses is None:
-        addresses = os.environ.get("STINT_ADDRESS") or ADDRESSES
+        addresses = os.environ.get("STINT_ADDRESS") or DEFAULT_ADDRESSES
     if not addresses:
         raise ValueError("a client needs at least one address, such as 127.0.0.1:7400")
-    credentials = authority(options)
+    credentials = tls_credentials(options)
     return [replica(text, credentials) for text in (addresses.split(",") if isinstance(addresses, str) else addresses)]
 
 
 def replica(text: str, credentials: grpc.ChannelCredentials | None) -> Replica:
-    found = re.fullmatch(r"(?:(https?)://)?((?:[\w.-]+|\[[0-9a-fA-F:.]+\]):([0-9]+))/*", text.strip())
-    if not found or not 0 < int(found[3]) < 65536:
-        raise ValueError(f"{text!r} is no address: write it like 127.0.0.1:7400")
-    if found[1] == "https" and credentials is None:
-        raise ValueError(f"{text}: https:// takes ca= or STINT_CA; the authorities of the system are not used")
-    return Replica(found[2], None if found[1] == "http" else credentials)
+    match = re.fullmatch(r"(?:(https?)://)?((?:[\w.-]+|\[[0-9a-fA-F:.]+\]):([0-9]+))/*", text.strip())
+    if not match or not 0 < int(match[3]) < 65536:
+        raise ValueError(f"{text!r} is not a valid address: use HOST:PORT, such as 127.0.0.1:7400")
+    if match[1] == "https" and credentials is None:
+        raise ValueError(f"{text}: https:// requires ca= or STINT_CA; the system's trust store is not used")
+    return Replica(match[2], None if match[1] == "http" else credentials)
 
 
-def authority(options: Options) -> grpc.ChannelCredentials | None:
+def tls_credentials(options: Options) -> grpc.ChannelCredentials | None:
     file = options.get("ca")
     if file is None:
         file = os.environ.get("STINT_CA")
@@ -65,7 +65,7 @@ def authority(options: Options) -> grpc.ChannelCredentials | None:
         return None
     text = read(file)
     if "-----BEGIN CERTIFICATE-----" not in text:
-        raise ValueError(f"{file}: it has no certificate in PEM")
+        raise ValueError(f"{file} contains no PEM certificate")
     return grpc.ssl_channel_credentials(text.encode())
 
 
@@ -74,11 +74,11 @@ def authorization(options: Options) -> tuple[tuple[str, str], ...]:
     token = read(file) if file else options.get("token")
     token = (os.environ.get("STINT_TOKEN", "") if token is None else token).strip()
     if not re.fullmatch(r"[!-~]*", token):
-        raise ValueError("the token has characters that cannot be sent")
+        raise ValueError("the token contains characters that are not valid in a header")
     return (("authorization", f"Bearer {token}"),) if token else ()
 
 
 def read(file: str | os.PathLike[str]) -> str:
-    """A text file, also as Windows saves it."""
+    """Reads a text file in UTF-8, or with a byte order mark as Windows tools write it."""
     data = Path(file).read_bytes()
     return data.decode("utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig")

@@ -1,4 +1,4 @@
-"""Arguments and results as JSON, checked against the annotations of a function by whoever sends and receives them."""
+"""Converts arguments and results to and from JSON. Both sides validate them against the function's annotations."""
 
 import inspect
 import json
@@ -15,18 +15,18 @@ class Signature:
     def __init__(self, function: Callable[..., Any]) -> None:
         self._signature, self._name = inspect.signature(function), f"{function.__name__}()"
         hints = get_type_hints(function, include_extras=True)
-        self.result = Value(f"{self._name}: the result", hints.get("return", Any))
-        self._arguments: dict[str, Value] = {}
+        self.result = Converter(f"{self._name}: the result", hints.get("return", Any))
+        self._arguments: dict[str, Converter] = {}
         for name, parameter in self._signature.parameters.items():
-            what = f"{self._name}: the argument {name!r}"
+            label = f"{self._name}: the argument {name!r}"
             if parameter.kind not in (parameter.POSITIONAL_OR_KEYWORD, parameter.KEYWORD_ONLY):
-                raise TypeError(f"{what} is {parameter.kind.description}; a job gets each argument by its name")
-            if not name.isascii() or variable(name) in map(variable, self._arguments):
-                raise TypeError(f"{what} needs a name in ASCII that differs from the others in more than case")
-            self._arguments[name] = Value(what, hints.get(name, Any))
+                raise TypeError(f"{label} is {parameter.kind.description}, but a job's arguments are passed by name")
+            if not name.isascii() or variable_name(name) in map(variable_name, self._arguments):
+                raise TypeError(f"{label} needs an ASCII name that is unique when case is ignored")
+            self._arguments[name] = Converter(label, hints.get(name, Any))
 
     def declared(self) -> dict[str, dict[str, object]]:
-        """The `parameters` of its action. Defaults stay with the function."""
+        """Returns the action's `parameters` table. Default values stay in the function."""
         return {
             name: {"description": self._arguments[name].description, "required": parameter.default is parameter.empty}
             for name, parameter in self._signature.parameters.items()
@@ -40,40 +40,40 @@ class Signature:
         return {name: self._arguments[name].to_parameter(value) for name, value in given.items()}
 
     def arguments(self, environment: Mapping[str, str]) -> dict[str, object]:
-        given = (name for name in self._arguments if variable(name) in environment)
-        return {name: self._arguments[name].from_parameter(environment[variable(name)]) for name in given}
+        given = (name for name in self._arguments if variable_name(name) in environment)
+        return {name: self._arguments[name].from_parameter(environment[variable_name(name)]) for name in given}
 
 
-class Value:
-    """One argument, or the result."""
+class Converter:
+    """The converter for one argument or for the result."""
 
-    def __init__(self, what: str, hint: Any) -> None:
-        self._what, self.description = what, inspect.formatannotation(hint)
+    def __init__(self, label: str, hint: Any) -> None:
+        self._label, self.description = label, inspect.formatannotation(hint)
         try:
             self._adapter = TypeAdapter[Any](hint)
             schema = self._adapter.json_schema()
         except PydanticUserError as error:
-            why = error.message.partition(". ")[0]
-            raise TypeError(f"{what} is {self.description}, which cannot be sent as JSON: {why}") from None
-        # Pydantic would send stars in its place.
+            reason = error.message.partition(". ")[0]
+            raise TypeError(f"{label} is {self.description}, which cannot be sent as JSON: {reason}") from None
+        # Pydantic would serialize a secret as asterisks.
         if '"writeOnly": true' in json.dumps(schema):
-            raise TypeError(f"{what} holds a secret, and jobs are readable: use {{secret:NAME}} in environment=")
+            raise TypeError(f"{label} holds a secret, but jobs are not private: use {{secret:NAME}} in environment=")
         self._is_text = schema.get("type") == "string"
 
     def encode(self, value: object) -> bytes:
-        with self._checking():
+        with self._validation_errors():
             value = self._adapter.validate_python(value, strict=True)
             data = self._adapter.dump_json(value, warnings="error", round_trip=True, by_alias=True)
-        # What the other side would refuse is refused here, where it can be mended.
+        # Reject here what the receiver would reject, while the caller can still fix it.
         self.decode(data)
         return data
 
     def decode(self, data: str | bytes) -> Any:
-        with self._checking():
+        with self._validation_errors():
             return self._adapter.validate_json(data, strict=True)
 
     def to_parameter(self, value: object) -> str:
-        """What is always a text has no quotes, as people write it on the command line and in schedules."""
+        """Encodes a parameter. Strings are not quoted, matching how users write them in commands and schedules."""
         data = self.encode(value)
         return str(json.loads(data)) if self._is_text else data.decode()
 
@@ -81,7 +81,7 @@ class Value:
         return self.decode(text if not self._is_text and is_json(text) else json.dumps(text))
 
     @contextmanager
-    def _checking(self) -> Iterator[None]:
+    def _validation_errors(self) -> Iterator[None]:
         try:
             yield
         except ValidationError as error:
@@ -89,12 +89,12 @@ class Value:
                 "".join(f"{part}: " for part in each["loc"]) + f"{each['msg']}, not {each['input']!r:.60}"
                 for each in error.errors()[: limits.PROBLEMS_MAX]
             )
-            raise TypeError(f"{self._what} must be {self.description}: {problems}") from None
+            raise TypeError(f"{self._label} must be {self.description}: {problems}") from None
         except ValueError as error:
-            raise TypeError(f"{self._what} cannot be sent as JSON: {error}") from None
+            raise TypeError(f"{self._label} cannot be sent as JSON: {error}") from None
 
 
-def variable(name: str) -> str:
+def variable_name(name: str) -> str:
     return f"STINT_PARAM_{name.upper()}"
 
 

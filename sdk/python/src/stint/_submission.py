@@ -1,4 +1,4 @@
-"""What a job can be told when it is submitted."""
+"""The options of a job submission."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -11,7 +11,7 @@ Prefer = Literal["spread", "pack", "same"]
 
 
 class Submission(TypedDict, total=False):
-    """What is left out comes from the action."""
+    """Omitted options use the action's defaults."""
 
     retries: int | None
     capacity: Mapping[str, int] | None
@@ -28,7 +28,7 @@ class Submission(TypedDict, total=False):
 
 def submission(action: str, parameters: Mapping[str, str] | None, options: Submission) -> v0.SubmitJobRequest:
     if unknown := options.keys() - Submission.__optional_keys__:
-        raise TypeError(f"a job has no option {min(unknown)!r}")
+        raise TypeError(f"unknown job option {min(unknown)!r}")
     return v0.SubmitJobRequest(
         action=action,
         parameters=values.parameters(parameters),
@@ -36,8 +36,8 @@ def submission(action: str, parameters: Mapping[str, str] | None, options: Submi
         capacity_map=values.capacity(options.get("capacity")),
         deadline=values.duration(options.get("deadline")),
         stop_timeout=values.duration(options.get("stop_timeout")),
-        scheduled_at=values.moment(options.get("scheduled_at")),
-        expires_at=values.moment(options.get("expires_at")),
+        scheduled_at=values.timestamp(options.get("scheduled_at")),
+        expires_at=values.timestamp(options.get("expires_at")),
         priority=options.get("priority"),
         where=options.get("where"),
         prefer=options.get("prefer"),

@@ -1,4 +1,4 @@
-"""Values of Python as the API takes them. `None` leaves a field to its default."""
+"""Converts Python values to API fields. `None` leaves a field at its default."""
 
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
@@ -9,25 +9,25 @@ Duration = str | timedelta
 
 
 def duration(value: Duration | None) -> str | None:
-    # Rounded up, since a deadline of 0 is none at all.
+    # Round up, because a deadline of 0 means no deadline.
     return f"{-(-value // timedelta(milliseconds=1))}ms" if isinstance(value, timedelta) else value
 
 
-def moment(value: datetime | None) -> datetime | None:
-    # Python reads such a time as local, protobuf as UTC.
+def timestamp(value: datetime | None) -> datetime | None:
+    # Python treats a naive datetime as local time, but protobuf treats it as UTC.
     if value is not None and value.utcoffset() is None:
-        raise ValueError(f"{value} has no time zone: give it one, as with .astimezone()")
+        raise ValueError(f"{value} has no time zone: add one, for example with .astimezone()")
     return value
 
 
-def words(value: str | Iterable[str]) -> list[str]:
+def string_list(value: str | Iterable[str]) -> list[str]:
     return value.split(",") if isinstance(value, str) else list(value)
 
 
 def parameters(entries: Mapping[str, str] | None) -> v0.StringMap | None:
     for name, value in (entries or {}).items():
         if not isinstance(value, str):
-            raise TypeError(f"parameter {name!r} is {type(value).__name__}, and must be str")
+            raise TypeError(f"parameter {name!r} must be str, not {type(value).__name__}")
     return None if entries is None else v0.StringMap(entries=entries)
 
 

@@ -1,4 +1,4 @@
-"""What happens in the cluster, from whichever replica answers."""
+"""The event stream, which resumes on another replica after a failure."""
 
 from collections.abc import AsyncGenerator, Iterable
 from contextlib import aclosing
@@ -7,8 +7,8 @@ from . import _limits as limits
 from . import _values as values
 from . import errors, v0
 from ._calls import Calls
-from ._failure import NoAnswer
-from ._search import Search
+from ._failover import Failover
+from ._failure import AttemptFailed
 from ._settings import Replica
 from .v0 import rpc
 
@@ -17,55 +17,57 @@ class Watch(Calls):
     async def watch(
         self, kinds: str | Iterable[str] = (), *, from_index: int | None = None
     ) -> AsyncGenerator[v0.WatchResponse, None]:
-        """Events and bookmarks without end. Each event comes once and in order, whichever replica fails.
+        """Yields events and bookmarks indefinitely. Each event comes once and in order, even across a failover.
 
-        Without `from_index` it begins when it is first read, with a bookmark. Raises `Compacted` if no replica
-        has what comes next.
+        Without `from_index`, the watch starts when it is first read and begins with a bookmark. Raises `Compacted`
+        if no replica still has the next event.
         """
-        place = Place(values.words(kinds), from_index)
+        cursor = Cursor(values.string_list(kinds), from_index)
         timeout = self._timeout + limits.BOOKMARK_INTERVAL
-        search = self._search(timeout)
-        # A replica that has restarted has less than the others: all are asked before it is believed.
+        failover = self._start_failover(timeout)
+        # A restarted replica retains fewer events than the others, so try all of them before raising `Compacted`.
         compacted: dict[Replica, errors.Compacted] = {}
         while True:
-            failure: Exception = NoAnswer("the replica has ended the watch")
-            has_spoken = False
+            failure: Exception = AttemptFailed("the replica closed the watch")
+            has_received = False
             try:
-                async with aclosing(self._wire.listen(search.replica, rpc.Events.Watch.path, place.rest())) as answers:
-                    async for answer in answers:
-                        has_spoken = True
-                        if place.advance(event := v0.WatchResponse.FromString(answer)):
+                async with aclosing(
+                    self._transport.stream(failover.replica, rpc.Events.Watch.path, cursor.resume_request())
+                ) as responses:
+                    async for response in responses:
+                        has_received = True
+                        if cursor.advance(event := v0.WatchResponse.FromString(response)):
                             compacted.clear()
                             yield event
             except errors.Compacted as refusal:
-                failure = compacted[search.replica] = refusal
+                failure = compacted[failover.replica] = refusal
                 if len(compacted) == len(self._replicas):
                     raise
-            except NoAnswer as error:
+            except AttemptFailed as error:
                 failure = error
-            if has_spoken:
-                search = Search(self._replicas, search.replica, timeout)
+            if has_received:
+                failover = Failover(self._replicas, failover.replica, timeout)
             try:
-                await self._wire.sleep(max(search.go_on(failure), limits.PAUSE_MIN))
+                await self._transport.sleep(max(failover.advance(failure), limits.BACKOFF_MIN))
             except errors.Unreachable as error:
                 raise next(iter(compacted.values()), error) from None
 
 
-class Place:
-    """How far a watch has come. One that goes on within an entry is sent that entry from its beginning."""
+class Cursor:
+    """The position of a watch. Resuming within a log entry resends the whole entry, so duplicates are filtered."""
 
     def __init__(self, kinds: list[str], index: int | None) -> None:
         self._kinds, self._index = kinds, index
         self._seen = (-1, -1)
 
-    def rest(self) -> bytes:
+    def resume_request(self) -> bytes:
         request = v0.WatchRequest(kinds=self._kinds, all=True)
         if self._index is not None:
             setattr(request, "from", self._index)
         return request.SerializeToString()
 
     def advance(self, event: v0.WatchResponse) -> bool:
-        """Moves past a message, and says whether it is new."""
+        """Moves past a message, and returns whether it is new."""
         if event.next < (self._index or 0):
             return False
         if event.kind != "bookmark":

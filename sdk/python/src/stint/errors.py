@@ -1,4 +1,4 @@
-"""What can go wrong with a call: one class for each thing that a caller may do differently."""
+"""The client's exceptions, with one class for each case that a caller may handle differently."""
 
 from collections.abc import Mapping
 
@@ -6,85 +6,85 @@ from . import v0
 
 
 class Error(Exception):
-    """A call did not give what it was asked for."""
+    """The base class of all errors from calls."""
 
 
 class Unreachable(Error):
-    """No replica could carry out the call in time. Nothing was changed."""
+    """No replica could handle the call in time. Nothing was changed."""
 
 
 class OutcomeUnknown(Error):
-    """A change was sent and not answered. It may have been made, or may still be."""
+    """A write was sent but got no response. It may have been applied, or may still be."""
 
     idempotency_key: str = ""
-    """If the call has one, it is safe to repeat with this key."""
+    """The key with which the call is safe to retry, if it has one."""
 
 
 class Interrupted(Error):
-    """A stream that cannot be resumed, such as a backup, broke off."""
+    """A stream that cannot be resumed, such as a backup, was interrupted."""
 
 
 class StillWaiting(Error, TimeoutError):
-    """The job was not over in time."""
+    """The job did not finish within the timeout."""
 
     job: v0.Job
-    """As it was last seen."""
+    """The job's last known state."""
 
 
 class JobFailed(Error):
-    """The job has failed, was canceled or was lost, and nothing retries it. The message has its traceback."""
+    """The job failed, was canceled or was lost, and will not be retried. The message includes its traceback."""
 
     job: v0.Job
 
 
 class ResultElsewhere(Error):
-    """The result is a file that this machine does not have; `job.result_reference` says where it is."""
+    """The result is in a file that this host cannot read. `job.result_reference` has its location."""
 
     job: v0.Job
 
 
 class Refused(Error):
-    """A replica said no."""
+    """A replica rejected the call."""
 
     code: str = ""
-    """The code of the API, such as `NO_SUCH_JOB`, or that of gRPC where there is none."""
+    """The API's error code, such as `NO_SUCH_JOB`, or the gRPC status code if there is none."""
     detail: Mapping[str, str] = {}
     retry_after: float | None = None
-    """Seconds after which another try may succeed."""
+    """The number of seconds after which a retry may succeed."""
     is_repetition: bool = False
-    """An earlier attempt of this call was not answered, and may have been carried out."""
+    """Whether an earlier attempt of this call got no response and may have been applied."""
 
 
 class InvalidParameters(Refused):
-    """The request is wrong; `detail` may have `field` and `problem`."""
+    """The request is invalid. `detail` may contain `field` and `problem`."""
 
 
 class NotAuthenticated(Refused):
-    """There is no token, or an invalid one."""
+    """The token is missing or invalid."""
 
 
 class NotAuthorized(Refused):
-    """The role of the token does not allow it."""
+    """The token's role does not allow the call."""
 
 
 class NotFound(Refused):
-    """Something is not there; `code` says what."""
+    """An object does not exist. `code` identifies its type."""
 
 
 class Conflict(Refused):
-    """It cannot be done to what is there, such as canceling a job that is over."""
+    """The call conflicts with the current state, such as canceling a finished job."""
 
 
 class Compacted(Refused):
-    """Events that old are not kept; `detail["oldest"]` is the first index that is."""
+    """The requested events are no longer kept. `detail["oldest"]` is the oldest available index."""
 
 
 class TooLarge(Refused):
-    """The request is larger than a replica takes."""
+    """The request exceeds the replica's size limit."""
 
 
 class TooManyRequests(Refused):
-    """The queue or a replica is full, or this client asks too much."""
+    """The queue or the replica is full, or this client has exceeded its limits."""
 
 
 class Unsupported(Refused):

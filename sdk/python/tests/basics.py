@@ -1,4 +1,4 @@
-"""The client while all is well with the cluster."""
+"""Tests of the client against a healthy cluster."""
 
 import asyncio
 import pickle
@@ -7,7 +7,7 @@ import sys
 from datetime import UTC, datetime, timedelta
 from typing import assert_type
 
-from cluster import IDS, PATIENCE, Cluster, equal, raises
+from cluster import IDS, TIMEOUT, Cluster, equal, raises
 
 from stint import AsyncClient, Client, errors, rpc, v0
 
@@ -17,19 +17,19 @@ LATER = datetime(2090, 1, 1, tzinfo=UTC)
 def both_clients_have_the_same_methods_and_types(cluster: Cluster, client: Client) -> None:
     equal(*({name for name in dir(kind) if not name.startswith("_")} for kind in (Client, AsyncClient)))
 
-    async def ask() -> None:
-        async with AsyncClient(timeout=PATIENCE) as other:
+    async def run() -> None:
+        async with AsyncClient(timeout=TIMEOUT) as other:
             caller = assert_type(await other.call(rpc.Tokens.GetCaller, v0.GetCallerRequest()), v0.Caller)
-        # The blocking one also works where a loop runs, as in a notebook.
+        # The blocking client also works inside a running event loop, as in a notebook.
         equal(assert_type(client.call(rpc.Tokens.GetCaller, v0.GetCallerRequest()), v0.Caller), caller)
         equal(assert_type(next(client.watch()), v0.WatchResponse).kind, "bookmark")
 
-    asyncio.run(ask())
+    asyncio.run(run())
     with raises(TypeError, "takes DeleteJobRequest"):
         client.call(rpc.Jobs.DeleteJob, v0.GetJobRequest())  # type: ignore[misc]
 
 
-def jobs_are_waited_for_and_listed_to_the_end(cluster: Cluster, client: Client) -> None:
+def jobs_can_be_awaited_and_listed(cluster: Cluster, client: Client) -> None:
     failing = client.submit("fail", retries=1, deadline=timedelta(minutes=10))
     last = client.wait(failing.id, follow_retries=True)
     equal((last.status, last.retry_from_id, last.retries_left, last.deadline), ("error", failing.id, 0, "600000ms"))
@@ -45,7 +45,7 @@ def jobs_are_waited_for_and_listed_to_the_end(cluster: Cluster, client: Client) 
     equal(client.wait(ids[0]).status, "deleted")
 
 
-def crons_and_declarations_are_put_and_read(cluster: Cluster, client: Client) -> None:
+def crons_and_declarations_round_trip(cluster: Cluster, client: Client) -> None:
     text = '[calendars.holidays]\ndates = ["2090-01-01"]\n'
     assert client.apply(text, set="shop", dry_run=True).changed
     assert "holidays" not in client.export()
@@ -61,7 +61,7 @@ def crons_and_declarations_are_put_and_read(cluster: Cluster, client: Client) ->
     assert not client.resume_cron("count", "one").is_paused
 
 
-def errors_have_types_and_say_what_is_wrong(cluster: Cluster, client: Client) -> None:
+def errors_are_typed_and_descriptive(cluster: Cluster, client: Client) -> None:
     with raises(errors.NotFound, "unheard-of") as missing:
         client.submit("unheard-of")
     equal(pickle.loads(pickle.dumps(missing.exception)).code, "NO_SUCH_ACTION")
@@ -72,9 +72,9 @@ def errors_have_types_and_say_what_is_wrong(cluster: Cluster, client: Client) ->
         next(client.logs("0" * 32, follow=True))
     with raises(ValueError, "no time zone"):
         client.submit("noop", scheduled_at=datetime(2090, 1, 1))
-    with raises(ValueError, "no address"):
+    with raises(ValueError, "not a valid address"):
         Client("localhost")
-    with raises(errors.NotAuthenticated, "token"), Client(token="", timeout=PATIENCE) as other:
+    with raises(errors.NotAuthenticated, "token"), Client(token="", timeout=TIMEOUT) as other:
         other.submit("noop")
     with raises(errors.Unreachable, "VERIFY_FAILED"), Client(ca=cluster.work / "peer-ca.pem") as other:
         other.submit("noop")
@@ -83,17 +83,17 @@ def errors_have_types_and_say_what_is_wrong(cluster: Cluster, client: Client) ->
 
     saved = cluster.work / "saved.token"
     saved.write_text((cluster.work / "admin.token").read_text(), encoding="utf-16", newline="\r\n")
-    with Client(token="wrong", token_file=saved, server_name="stint", timeout=PATIENCE) as other:
+    with Client(token="wrong", token_file=saved, server_name="stint", timeout=TIMEOUT) as other:
         other.submit("noop")
 
 
-def changes_find_their_way_to_the_leader(cluster: Cluster, client: Client) -> None:
+def writes_are_routed_to_the_leader(cluster: Cluster, client: Client) -> None:
     while True:
         leader = cluster.leader()
-        with cluster.client(cluster.beginning_with(min(set(IDS) - {leader}))) as other:
+        with cluster.client(cluster.addresses_from(min(set(IDS) - {leader}))) as other:
             for _ in range(2 * len(IDS)):
                 other.submit("noop")
-            # A read goes where the last answer came from.
+            # A read goes to the replica that sent the last response.
             status = other.call(rpc.Cluster.GetClusterStatus, v0.GetClusterStatusRequest())
         if status.leader == leader:
             return equal(status.replica, leader)
@@ -105,9 +105,9 @@ def a_program_exits_with_a_watch_left_open(cluster: Cluster, client: Client) -> 
 
 TESTS = [
     both_clients_have_the_same_methods_and_types,
-    jobs_are_waited_for_and_listed_to_the_end,
-    crons_and_declarations_are_put_and_read,
-    errors_have_types_and_say_what_is_wrong,
-    changes_find_their_way_to_the_leader,
+    jobs_can_be_awaited_and_listed,
+    crons_and_declarations_round_trip,
+    errors_are_typed_and_descriptive,
+    writes_are_routed_to_the_leader,
     a_program_exits_with_a_watch_left_open,
 ]

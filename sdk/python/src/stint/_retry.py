@@ -1,4 +1,4 @@
-"""What may be asked twice: the only place that decides it. A change that is not known here is sent once."""
+"""Decides which calls are safe to retry. Any write that is not listed here and has no key is sent only once."""
 
 import copy
 import uuid
@@ -9,8 +9,8 @@ from google.protobuf.message import Message
 from ._method import Request, Unary
 from .v0 import rpc
 
-# Changes whose repetition does nothing that the first would not have done.
-HARMLESS = {
+# Writes for which a second attempt has no additional effect.
+IDEMPOTENT = {
     rpc.ActionConfigs.PutActionConfig,
     rpc.Cluster.RemoveReplica,
     rpc.Cluster.TransferLeader,
@@ -30,7 +30,7 @@ HARMLESS = {
 
 
 def is_safe(method: Unary[Any, Any], request: Message) -> bool:
-    return method.is_read or method in HARMLESS or bool(key_of(request))
+    return method.is_read or method in IDEMPOTENT or bool(key_of(request))
 
 
 def key_of(request: Message) -> str:
@@ -38,7 +38,7 @@ def key_of(request: Message) -> str:
 
 
 def with_key(request: Request) -> Request:
-    """A copy, with a new idempotency key if it takes one and has none."""
+    """Returns a copy of the request, with a generated idempotency key if it supports one and has none."""
     request = copy.deepcopy(request)
     if hasattr(request, "idempotency_key") and not request.idempotency_key:
         request.idempotency_key = str(uuid.uuid4())

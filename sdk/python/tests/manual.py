@@ -1,4 +1,4 @@
-"""The programs in docs/ run as they are written there."""
+"""Runs the example programs in docs/ unchanged."""
 
 import os
 import re
@@ -16,21 +16,21 @@ def blocks(page: str, language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```", (ROOT / "docs" / page).read_text(), re.DOTALL | re.MULTILINE)
 
 
-def the_programs_of_the_manual_run(cluster: Cluster, client: Client) -> None:
+def documented_examples_run(cluster: Cluster, client: Client) -> None:
     programs = blocks("python.md", "python")
     (module,) = (block for block in programs if block.startswith("# app/jobs.py"))
     programs.remove(module)
     work = cluster.work / "manual"
     (work / "app").mkdir(parents=True)
     (work / "app/jobs.py").write_text(module)
-    # The package is not installed where the workers' interpreter looks.
+    # The package is not installed for the workers' interpreter.
     (work / "stint").symlink_to(os.path.dirname(stint.__file__))
     client.apply(declare("app.jobs", work).stdout)
-    said = subprocess.check_output([sys.executable, "-c", "".join(programs)], cwd=work, text=True)
-    equal(said.split(), ["1", "2", "3", "done", "done", "done", "42", "42", "False", "True"])
+    output = subprocess.check_output([sys.executable, "-c", "".join(programs)], cwd=work, text=True)
+    equal(output.split(), ["1", "2", "3", "done", "done", "done", "42", "42", "False", "True"])
 
 
-def plain_grpcio_submits_while_the_first_replica_is_dead(cluster: Cluster, client: Client) -> None:
+def plain_grpcio_fails_over_from_a_dead_replica(cluster: Cluster, client: Client) -> None:
     (cluster.work / "proto").symlink_to(ROOT / "proto")
     (cluster.work / "service.json").write_text(*blocks("grpc.md", "json"))
     (cluster.work / "plain.py").write_text(*blocks("grpc.md", "python"))
@@ -41,4 +41,4 @@ def plain_grpcio_submits_while_the_first_replica_is_dead(cluster: Cluster, clien
     equal(client.job(id.decode().strip()).action, "noop")
 
 
-TESTS = [the_programs_of_the_manual_run, plain_grpcio_submits_while_the_first_replica_is_dead]
+TESTS = [documented_examples_run, plain_grpcio_fails_over_from_a_dead_replica]
