@@ -1,14 +1,13 @@
 #!/usr/bin/env bash
-# Makes what a new cluster is told by files: its id, the token of its first administrator, two
-# authorities, and two certificates for each replica. docs/security.md says what they are for. What is
-# there already stays, and is told with its names and its end: a certificate is renewed by removing it and
-# running the same again.
+# Creates the files that a new cluster needs: its id, the first administrator's token, two certificate
+# authorities, and two certificates for each replica. See docs/security.md. Existing certificates are kept
+# and listed with their names and expiry dates. To renew one, delete it and run the same command again.
 #
 #   deploy/certificates.sh DIRECTORY ID=NAME[,NAME...] ID=NAME[,NAME...] ...
 #
-# ID is the id of a replica, and NAME a host name or address by which clients reach it, by itself or by
-# a load balancer. All replicas also get one name in common, which gRPC's own load balancing needs:
-# $SHARED_NAME, or else `stint`. The keys of both authorities (ca.key, peer-ca.key) belong on no replica.
+# ID is a replica's id. NAME is a host name or address that clients use to reach it, directly or through
+# a load balancer. All replicas also share one name, which gRPC's client-side load balancing requires:
+# $SHARED_NAME, by default `stint`. Keep the CA keys (ca.key, peer-ca.key) off the replicas.
 set -euo pipefail
 [ "$#" -ge 2 ] || { sed -n '2,/^set /s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 umask 077
@@ -21,41 +20,41 @@ cluster=$(cat cluster-id)
 # The token may have been moved to a safer place.
 [ -f admin.token ] || [ -f admin.token.sha256 ] \
   || printf 'stint_%s\n' "$(head -c 32 /dev/urandom | base64 | tr '+/' '-_' | tr -d '=\n')" > admin.token
-# What the replicas are told of it: `admin_token_hash`.
+# The replicas get only the hash, as `admin_token_hash`.
 [ ! -f admin.token ] || tr -d '\n' < admin.token | sha256sum | cut -d ' ' -f 1 > admin.token.sha256
 
-# tell WHAT FILE: what has become of a certificate, and what it says.
-tell() {
+# report STATUS FILE: prints a certificate's status, names and expiry date.
+report() {
   local names end
   names=$(openssl x509 -in "$2" -noout -ext subjectAltName 2>/dev/null | sed -n 's/^ *//; 2p' || true)
-  end=$(openssl x509 -in "$2" -noout -enddate 2>/dev/null) || { echo "$2: it is no certificate" >&2; exit 1; }
-  echo "$2: $1${names:+ for $names}, until ${end#notAfter=}"
-  openssl x509 -in "$2" -noout -checkend 0 > /dev/null || echo "$2: it has ended; remove it, and run this again" >&2
+  end=$(openssl x509 -in "$2" -noout -enddate 2>/dev/null) || { echo "$2: not a valid certificate" >&2; exit 1; }
+  echo "$2: $1${names:+ for $names}, valid until ${end#notAfter=}"
+  openssl x509 -in "$2" -noout -checkend 0 > /dev/null || echo "$2: expired; delete it and run this script again" >&2
 }
 key=(-newkey ec -pkeyopt 'ec_paramgen_curve:P-256' -nodes)
 authority() {
-  [ ! -f "$1.pem" ] || { tell 'is there' "$1.pem"; return; }
+  [ ! -f "$1.pem" ] || { report exists "$1.pem"; return; }
   openssl req -x509 "${key[@]}" -days 3650 -subj "/CN=stint $1 $cluster" \
     -addext keyUsage=critical,keyCertSign -keyout "$1.key" -out "$1.pem" 2>/dev/null
-  tell made "$1.pem"
+  report created "$1.pem"
 }
 # sign AUTHORITY FILE USAGE NAMES
 sign() {
-  [ ! -f "$2.pem" ] || { tell 'is there' "$2.pem"; return; }
-  [ -f "$1.key" ] || { echo "$1.key: it is not here, and nothing can be signed without it" >&2; exit 1; }
+  [ ! -f "$2.pem" ] || { report exists "$2.pem"; return; }
+  [ -f "$1.key" ] || { echo "$1.key: not found, but it is needed to sign certificates" >&2; exit 1; }
   openssl req -x509 -CA "$1.pem" -CAkey "$1.key" "${key[@]}" -days 365 \
     -subj "/CN=stint" -addext basicConstraints=critical,CA:FALSE -addext "extendedKeyUsage=$3" \
     -addext "subjectAltName=$4" -keyout "$2.key" -out "$2.pem" 2>/dev/null
-  tell made "$2.pem"
+  report created "$2.pem"
 }
 
 authority ca
 authority peer-ca
 for replica in "$@"; do
   id=${replica%%=*} names=
-  [[ $id =~ ^[0-9a-f]{12}$ && $replica = *=?* ]] || { echo "$replica: write it as ID=NAME,NAME" >&2; exit 2; }
+  [[ $id =~ ^[0-9a-f]{12}$ && $replica = *=?* ]] || { echo "$replica: expected ID=NAME[,NAME...] with an ID of 12 hex digits" >&2; exit 2; }
   for name in $(tr ',' '\n' <<< "${replica#*=},${SHARED_NAME:-stint}" | awk '!seen[$0]++'); do
-    # An address is digits and dots, or has a colon.
+    # An IP address has only digits and dots, or contains a colon.
     if [[ $name =~ ^[0-9.]+$ || $name = *:* ]]; then names+=",IP:$name"; else names+=",DNS:$name"; fi
   done
   mkdir -p "$id"

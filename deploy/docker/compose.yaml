@@ -1,20 +1,20 @@
-# Three replicas with encryption everywhere, a load balancer and a worker, on one machine:
+# Three replicas, a load balancer and a worker on one host, with TLS on every connection:
 #
 #   docker compose up -d
 #   docker compose run --rm stint job submit hello -p name=world --follow
 #
-# The first administrator's token is in files/admin.token. After a change of this file or of the image run ./roll,
-# since `up` would stop all replicas at once. docs/install.md has the rest.
+# The first administrator's token is in files/admin.token. After changing this file or the image, run ./roll,
+# because `up` would restart all replicas at once. See docs/install.md.
 x-confined: &confined
-  # Not `unless-stopped`: after `docker kill -s HUP` that restarts nothing any more.
+  # `unless-stopped` would stop restarting the container after `docker kill -s HUP`.
   restart: always
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # Each run of a job is a few processes.
+  # Each running job uses a few processes.
   pids_limit: 4096
-  # `drain_limit`, and time to hand over and to write.
+  # `drain_limit`, plus time to transfer leadership and flush to disk.
   stop_grace_period: 1m
   depends_on:
     prepare: { condition: service_completed_successfully }
@@ -22,7 +22,7 @@ x-confined: &confined
 x-replica: &replica
   <<: *confined
   image: ${STINT_IMAGE:-stint}
-  # Which replica it is, and of which cluster, `prepare` has written beside its certificates.
+  # `prepare` writes the replica and cluster ids next to the certificates.
   entrypoint: [tini, --, sh, -ac, '. /etc/stint/tls/replica.env && exec stint "$$@"', stint]
   command: [serve]
   environment:
@@ -41,7 +41,7 @@ x-tools: &tools
 
 x-administrator: &administrator
   image: ${STINT_IMAGE:-stint}
-  # The token is readable by whoever owns this directory alone.
+  # Only the owner of this directory can read the token.
   user: "0"
   healthcheck: { disable: true }
   environment:
@@ -49,14 +49,14 @@ x-administrator: &administrator
     STINT_CA: /files/ca.pem
 
 services:
-  # Makes certificates, the token and the data directories of a new cluster, and ends.
+  # Creates the certificates, token and data directories of a new cluster, then exits.
   prepare:
     build: *tools
     user: "0"
     network_mode: none
     entrypoint: [bash, /steps/prepare]
     environment:
-      # More names by which clients reach this machine, with commas.
+      # Additional names that clients use for this host, separated by commas.
       NAMES: ${STINT_NAMES:-}
     volumes:
       - ./steps:/steps:ro
@@ -69,7 +69,7 @@ services:
   replica-a:
     <<: *replica
     volumes:
-      # The directory: of a file alone a container keeps the old one when an editor puts a new one in its place.
+      # Mount the directory, because a mounted file goes stale when an editor replaces it.
       - ./config:/etc/stint/config:ro
       - ./files/00000000000a:/etc/stint/tls:ro
       - data-a:/var/lib/stint
@@ -101,7 +101,7 @@ services:
       - ./files/public:/etc/stint/tls:ro
     ports: ["${STINT_PORT:-7400}:7400"]
 
-  # Invites the worker, and ends: jobs never see the administrator's token.
+  # Creates the worker's invitation, then exits. This keeps the administrator's token away from jobs.
   invite:
     <<: *administrator
     entrypoint: [tini, --, sh, /steps/invite]
@@ -115,7 +115,7 @@ services:
     <<: *confined
     image: ${STINT_IMAGE:-stint}
     command: [worker, run, --config, /etc/stint/config/worker.toml]
-    # It has no port to ask at.
+    # A worker has no port to probe.
     healthcheck: { disable: true }
     volumes:
       - ./config:/etc/stint/config:ro

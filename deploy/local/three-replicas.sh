@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# A cluster of three replicas on this machine, each with a configuration and a data directory of its
-# own, started as three machines would start them. It is here to be read; `stint dev` is shorter.
+# Runs three replicas on this host, each with its own configuration and data directory, just as three
+# hosts would. It serves as an example; `stint dev` is simpler for everyday use.
 #
 #   deploy/local/three-replicas.sh [DIRECTORY]
 #
-# The cluster is kept in DIRECTORY (./stint-local if left out) and goes on where it was when the
-# script is run again. Ctrl-C stops it. STINT names the program, PORT the first of six ports.
+# The cluster is stored in DIRECTORY (default: ./stint-local) and resumes when the script is run again.
+# Ctrl-C stops it. STINT sets the path of the binary, and PORT the first of six ports.
 set -euo pipefail
 
 stint=${STINT:-stint}
@@ -16,10 +16,10 @@ mkdir -p "$dir"
 cd "$dir"
 ids=(00000000000a 00000000000b 00000000000c)
 
-# Once for a cluster: an id that no other cluster has.
+# Generate a unique cluster id on the first run.
 [ -f cluster-id ] || od -An -N16 -tx1 /dev/urandom | tr -d ' \n' > cluster-id
 
-# The same list of members is in the configuration of each replica.
+# Every replica's configuration has the same member list.
 members() {
   for i in 0 1 2; do
     printf '[[cluster.members]]\nid = "%s"\nclient_address = "127.0.0.1:%d"\npeer_address = "127.0.0.1:%d"\n\n' \
@@ -46,7 +46,7 @@ capacity = { scan = 1 }
 [actions.hello]
 command = ["echo", "hello, {param:name}"]
 TOML
-  # Once for a replica: its data directory. The first one draws the token of an administrator.
+  # Initialize each data directory once. The first replica generates the administrator's token.
   if [ ! -d "${ids[i]}" ]; then
     if [ "$i" = 0 ]; then
       "$stint" init --config "${ids[i]}.toml" --admin-token-file admin.token
@@ -70,26 +70,26 @@ for id in "${ids[@]}"; do
   pids+=($!)
 done
 
-# Nobody is let in before there is a leader and the first token is in the log.
+# Requests fail until a leader is elected and the first token is committed.
 addresses=127.0.0.1:$port,127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2))
 export STINT_ADDRESS=$addresses
 for try in $(seq 300); do
   if "$stint" --token-file admin.token job list >/dev/null 2>&1; then break; fi
-  [ "$try" != 300 ] || { echo "the cluster does not answer; see $PWD/*.log" >&2; exit 1; }
+  [ "$try" != 300 ] || { echo "the cluster is not responding; see $PWD/*.log" >&2; exit 1; }
   sleep 0.2
 done
 "$stint" --token-file admin.token cluster status
 
 cat <<TEXT
 
-It runs. In another terminal:
+The cluster is running. In another terminal:
 
   export STINT_ADDRESS=$addresses
   $stint --token-file $PWD/admin.token job submit hello -p name=world
   $stint --token-file $PWD/admin.token job list
 TEXT
 
-# Until Ctrl-C, or until one of them ends by itself, which its log tells of.
+# Run until Ctrl-C, or until a replica exits.
 wait -n "${pids[@]}" || true
-echo "a replica has ended; see $PWD/*.log" >&2
+echo "a replica exited; see $PWD/*.log" >&2
 exit 1

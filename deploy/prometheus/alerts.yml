@@ -1,5 +1,5 @@
-# Alerts for a stint cluster, for `rule_files` of Prometheus. They take job="stint" for the replicas'
-# job; docs/operations.md has the scrape configuration, and what each metric means.
+# Alerting rules for a stint cluster, for `rule_files` in Prometheus. They assume that the replicas are
+# scraped as job="stint". docs/operations.md has the scrape configuration and describes the metrics.
 groups:
   - name: stint
     rules:
@@ -9,23 +9,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
-          action: "Look at the process and its log. Three replicas go on without one, not without two."
+          action: "Check the process and its log. A cluster of three tolerates only one failed replica."
 
       - alert: StintNoLeader
-        # A leader that hears of too few others says 0 after some seconds; where nobody can be scraped, nobody leads.
+        # A leader without a quorum reports 0 within seconds. The alert also fires if no replica can be scraped.
         expr: (sum(stint_raft_is_leader{job="stint"}) or vector(0)) < 1
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No replica leads: nothing is accepted, claimed or answered"
-          action: "A majority has to run and to reach each other: `stint cluster status` on each replica, then their logs for `a peer cannot be reached`."
+          summary: "The cluster has no leader: requests fail and no jobs start"
+          action: "A majority of replicas must be up and connected. Run `stint cluster status` against each one, and check their logs for unreachable peers."
 
       - alert: StintLeaderUnsteady
         expr: max(increase(stint_raft_leader_changes_total{job="stint"}[15m])) > 4
         labels: { severity: warning }
         annotations:
           summary: "The leader has changed {{ $value | humanize }} times in 15 minutes"
-          action: "Slow disks (stint_log_commit_seconds), starved CPUs, or a network whose delays are longer than `election_min` allows."
+          action: "Check for slow disks (stint_log_commit_seconds), CPU starvation, or network latency that is too high for `election_min`."
 
       - alert: StintMemberBehind
         expr: max by (member) (stint_raft_member_lag_entries{job="stint"}) > 10000
@@ -33,7 +33,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Replica {{ $labels.member }} is {{ $value | humanize }} entries behind"
-          action: "It catches up by itself if its disk and its network are fast enough. Until then the cluster has no replica to spare."
+          action: "It will catch up if its disk and network are fast enough. Until then, the cluster has less redundancy."
 
       - alert: StintSlowDisk
         expr: >
@@ -41,32 +41,32 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: commits of the log take {{ $value | humanizeDuration }} (p99)"
-          action: "Each accepted job waits for a majority of disks. Look for what else uses this one."
+          summary: "{{ $labels.instance }}: log commits take {{ $value | humanizeDuration }} (p99)"
+          action: "Every submission waits for a majority of disks. Check what else is using this disk."
 
       - alert: StintDiskFilling
         expr: stint_disk_free_bytes{job="stint"} / stint_disk_size_bytes{job="stint"} < 0.10
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the disk are free"
-          action: "When it is full, new work is refused with 507. Free some space, or bound the history: `stint settings set`."
+          summary: "{{ $labels.instance }}: {{ $value | humanizePercentage }} of the disk is free"
+          action: "A full disk rejects new jobs with 507. Free some space, or limit the history with `stint settings set`."
 
       - alert: StintReplicaWarns
         expr: stint_warnings{job="stint"} > 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} says that something is wrong with it"
-          action: "`stint cluster status` says it in words."
+          summary: "{{ $labels.instance }} has warnings"
+          action: "Run `stint cluster status` to see them."
 
       - alert: StintWorkerLost
         expr: max(stint_workers{job="stint",status="dead"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} workers have lost their leases and are not back"
-          action: "Their jobs run elsewhere, if others offer the actions. `stint status` names them: bring them back, or `stint worker revoke` machines that are gone for good."
+          summary: "{{ $value }} workers lost their leases and have not reconnected"
+          action: "Their jobs move to other workers that offer the actions. `stint status` lists the lost workers. Restart them, or remove them permanently with `stint worker revoke`."
 
       - alert: StintWorkerWarns
         expr: max(stint_workers_warning{job="stint"}) > 0
@@ -74,7 +74,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Workers with warnings: {{ $value }}"
-          action: "`stint worker list` has the warnings."
+          action: "Run `stint worker list` to see them."
 
       - alert: StintActionUnoffered
         expr: max by (action) (stint_jobs_stuck{job="stint"} or stint_action_unoffered{job="stint"}) > 0
@@ -82,7 +82,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No live worker can run jobs of {{ $labels.action }}"
-          action: "`stint status` says what is missing: the action, a label or capacity."
+          action: "`stint status` shows what is missing: the action, a label or capacity."
 
       - alert: StintQueueStuck
         expr: max by (action) (stint_jobs_due_age_seconds{job="stint"}) > 900
@@ -90,39 +90,39 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A job of {{ $labels.action }} has been due for {{ $value | humanizeDuration }}"
-          action: "`stint job list --action {{ $labels.action }}`, and `stint job get` of one that waits says why it does."
+          action: "Find a waiting job with `stint job list --action {{ $labels.action }}`. `stint job get` shows why it is waiting."
 
-      # These four read the state of the cluster: one failure fires, and stays through restarts until it is mended.
+      # The next four alerts use replicated state, so one failure fires them and they survive restarts.
       - alert: StintRunFailed
         expr: max by (kind, action, schedule, check) (stint_consecutive_failures{job="stint",kind!="action"}) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has failed; failures in a row: {{ $value }}"
-          action: "`stint status` has the commands for its output and a retry."
+          summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has failed; consecutive failures: {{ $value }}"
+          action: "`stint status` shows the commands to view its output and retry it."
 
       - alert: StintSuccessMissing
         expr: max by (kind, action, schedule, check) (stint_success_missing{job="stint"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has not succeeded within its expect_every"
-          action: "`stint status` says whether it fails, is paused or was deleted."
+          action: "`stint status` shows whether it is failing, paused or deleted."
 
       - alert: StintJobsLate
         expr: max by (kind, action, schedule, check) (stint_jobs_late{job="stint"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has jobs that should have started: {{ $value }}"
-          action: "`stint status` says what they wait for."
+          action: "`stint status` shows what they are waiting for."
 
       - alert: StintJobsSlow
         expr: max by (kind, action, schedule, check) (stint_jobs_slow{job="stint"}) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.action }}{{ $labels.check }}{{ with $labels.schedule }} ({{ . }}){{ end }} has jobs running longer than expected: {{ $value }}"
-          action: "`stint status` has the commands to follow and to cancel them."
+          action: "`stint status` shows the commands to follow or cancel them."
 
-      # Of a job that runs once a night one failure counts: so there is no `for`, and what has begun to be
-      # counted within the hour counts whole.
+      # A single failure matters for a nightly job. So there is no `for`, and a counter that first appeared
+      # within the hour counts in full.
       - alert: StintJobsFailing
         expr: >
           sum by (action) (
@@ -133,16 +133,16 @@ groups:
             or increase(stint_jobs_ended_total{job="stint",status=~"done|error"}[1h])) > 0.5
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the jobs of {{ $labels.action }} have failed within an hour, and nothing retries them"
-          action: "`stint job list --action {{ $labels.action }}`, and `stint job logs` of one of them; stint_runs_total tells how their runs end."
+          summary: "{{ $value | humanizePercentage }} of the jobs of {{ $labels.action }} failed in the last hour and will not be retried"
+          action: "`stint job list --action {{ $labels.action }}` lists them, and `stint job logs` shows a job's output. stint_runs_total counts runs by outcome."
 
       - alert: StintProposalsFailing
         expr: sum(rate(stint_proposals_failed_total{job="stint"}[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value | humanize }} changes a second fail, or end without a known outcome"
-          action: "There is no leader, or not for long enough; see StintNoLeader and StintSlowDisk."
+          summary: "{{ $value | humanize }} writes per second fail or have an unknown outcome"
+          action: "The cluster has no stable leader. See StintNoLeader and StintSlowDisk."
 
       - alert: StintCronsLate
         expr: >
@@ -150,10 +150,10 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Ticks of crons become jobs {{ $value | humanizeDuration }} late (p99)"
-          action: "Without a leader nothing fires, see StintNoLeader and StintLeaderUnsteady; with one, see StintSlowDisk."
+          summary: "Cron ticks fire {{ $value | humanizeDuration }} late (p99)"
+          action: "Ticks need a leader: see StintNoLeader and StintLeaderUnsteady. If the leader is stable, see StintSlowDisk."
 
-      # After an outage a replica has counted all that was missed before it is scraped for the first time.
+      # After an outage, a replica counts the missed ticks before its first scrape, so new counters count in full.
       - alert: StintTicksSkipped
         expr: >
           sum by (action, reason) (
@@ -162,5 +162,5 @@ groups:
             or increase(stint_cron_ticks_skipped_total{job="stint",reason!~"paused|overlap|replaced|deleted|calendar|worker_gone|worker_draining"}[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Ticks of the cron of {{ $labels.action }} became no job: {{ $labels.reason }}, {{ $value | humanize }} times"
-          action: "`stint cron history {{ $labels.action }}` says which and why. `missed` and `too_many` come from a time without a leader."
+          summary: "Cron ticks of {{ $labels.action }} were skipped: {{ $labels.reason }}, {{ $value | humanize }} times"
+          action: "`stint cron history {{ $labels.action }}` shows the ticks and reasons. `missed` and `too_many` mean that there was no leader at the time."

@@ -14,8 +14,8 @@ tests:
       - eval_time: 2m
         alertname: StintNoLeader
         exp_alerts: [{ exp_labels: { severity: critical }, exp_annotations: &no_leader {
-          summary: "No replica leads: nothing is accepted, claimed or answered",
-          action: "A majority has to run and to reach each other: `stint cluster status` on each replica, then their logs for `a peer cannot be reached`." } }]
+          summary: "The cluster has no leader: requests fail and no jobs start",
+          action: "A majority of replicas must be up and connected. Run `stint cluster status` against each one, and check their logs for unreachable peers." } }]
   - name: no replica can be scraped
     interval: 10s
     input_series:
@@ -47,8 +47,8 @@ tests:
       - eval_time: 2h5m
         alertname: StintJobsFailing
         exp_alerts: &backup_failed [{ exp_labels: { severity: warning, action: backup }, exp_annotations: {
-          summary: "100% of the jobs of backup have failed within an hour, and nothing retries them",
-          action: "`stint job list --action backup`, and `stint job logs` of one of them; stint_runs_total tells how their runs end." } }]
+          summary: "100% of the jobs of backup failed in the last hour and will not be retried",
+          action: "`stint job list --action backup` lists them, and `stint job logs` shows a job's output. stint_runs_total counts runs by outcome." } }]
       - { eval_time: 3h30m, alertname: StintJobsFailing }
   - name: a job fails before its replica is scraped for the first time
     interval: 1m
@@ -68,8 +68,8 @@ tests:
       - eval_time: 32m
         alertname: StintTicksSkipped
         exp_alerts: [{ exp_labels: { severity: warning, action: backup, reason: missed }, exp_annotations: {
-          summary: "Ticks of the cron of backup became no job: missed, 40 times",
-          action: "`stint cron history backup` says which and why. `missed` and `too_many` come from a time without a leader." } }]
+          summary: "Cron ticks of backup were skipped: missed, 40 times",
+          action: "`stint cron history backup` shows the ticks and reasons. `missed` and `too_many` mean that there was no leader at the time." } }]
       - { eval_time: 60m, alertname: StintTicksSkipped }
   - name: ticks are skipped because a client wants it, and one because the queue is full
     interval: 1m
@@ -82,8 +82,8 @@ tests:
       - eval_time: 40m
         alertname: StintTicksSkipped
         exp_alerts: [{ exp_labels: { severity: warning, action: scan, reason: queue_full }, exp_annotations: {
-          summary: "Ticks of the cron of scan became no job: queue_full, 1 times",
-          action: "`stint cron history scan` says which and why. `missed` and `too_many` come from a time without a leader." } }]
+          summary: "Cron ticks of scan were skipped: queue_full, 1 times",
+          action: "`stint cron history scan` shows the ticks and reasons. `missed` and `too_many` mean that there was no leader at the time." } }]
   - name: a nightly schedule fails once, which is one alert until its retry succeeds, though a replica dies
     interval: 1m
     input_series:
@@ -96,8 +96,8 @@ tests:
       - eval_time: 10m
         alertname: StintRunFailed
         exp_alerts: &nightly [{ exp_labels: { severity: warning, kind: schedule, action: backup, schedule: nightly }, exp_annotations: {
-          summary: "backup (nightly) has failed; failures in a row: 1",
-          action: "`stint status` has the commands for its output and a retry." } }]
+          summary: "backup (nightly) has failed; consecutive failures: 1",
+          action: "`stint status` shows the commands to view its output and retry it." } }]
       - { eval_time: 6h, alertname: StintRunFailed, exp_alerts: *nightly }
       - { eval_time: 6h15m, alertname: StintRunFailed }
   - name: a check is missed, and jobs are late and slow for a while
@@ -111,17 +111,17 @@ tests:
         alertname: StintSuccessMissing
         exp_alerts: [{ exp_labels: { severity: warning, kind: check, check: old }, exp_annotations: {
           summary: "old has not succeeded within its expect_every",
-          action: "`stint status` says whether it fails, is paused or was deleted." } }]
+          action: "`stint status` shows whether it is failing, paused or deleted." } }]
       - eval_time: 5m
         alertname: StintJobsLate
         exp_alerts: [{ exp_labels: { severity: warning, kind: action, action: sync }, exp_annotations: {
           summary: "sync has jobs that should have started: 3",
-          action: "`stint status` says what they wait for." } }]
+          action: "`stint status` shows what they are waiting for." } }]
       - eval_time: 5m
         alertname: StintJobsSlow
         exp_alerts: [{ exp_labels: { severity: warning, kind: action, action: sync }, exp_annotations: {
           summary: "sync has jobs running longer than expected: 1",
-          action: "`stint status` has the commands to follow and to cancel them." } }]
+          action: "`stint status` shows the commands to follow or cancel them." } }]
       - { eval_time: 11m, alertname: StintSuccessMissing }
       - { eval_time: 11m, alertname: StintJobsLate }
       - { eval_time: 11m, alertname: StintJobsSlow }
@@ -138,15 +138,15 @@ tests:
         alertname: StintActionUnoffered
         exp_alerts: [{ exp_labels: { severity: warning, action: backup }, exp_annotations: {
           summary: "No live worker can run jobs of backup",
-          action: "`stint status` says what is missing: the action, a label or capacity." } }]
+          action: "`stint status` shows what is missing: the action, a label or capacity." } }]
       - eval_time: 7m
         alertname: StintWorkerLost
         exp_alerts: [{ exp_labels: { severity: warning }, exp_annotations: {
-          summary: "1 workers have lost their leases and are not back",
-          action: "Their jobs run elsewhere, if others offer the actions. `stint status` names them: bring them back, or `stint worker revoke` machines that are gone for good." } }]
+          summary: "1 workers lost their leases and have not reconnected",
+          action: "Their jobs move to other workers that offer the actions. `stint status` lists the lost workers. Restart them, or remove them permanently with `stint worker revoke`." } }]
       - eval_time: 7m
         alertname: StintWorkerWarns
         exp_alerts: [{ exp_labels: { severity: warning }, exp_annotations: {
-          summary: "Workers with warnings: 1", action: "`stint worker list` has the warnings." } }]
+          summary: "Workers with warnings: 1", action: "Run `stint worker list` to see them." } }]
       - { eval_time: 12m, alertname: StintActionUnoffered }
       - { eval_time: 12m, alertname: StintWorkerLost }

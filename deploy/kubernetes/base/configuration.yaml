@@ -1,5 +1,5 @@
-# What the replicas are told alike. Which of them one is, its environment says; which cluster it is, and
-# the hash of the first administrator's token, are in the secret `stint`.
+# The configuration shared by all replicas. The replica id comes from the pod's environment. The cluster id
+# and the hash of the first administrator's token come from the secret `stint`.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -30,8 +30,8 @@ data:
     peer_address = "stint-2.stint-replicas:7500"
 
     [worker]
-    # Kubernetes ends all of a container when one job takes too much memory. So jobs run in pods of their own:
-    # ../workers or ../nodes.
+    # Kubernetes kills the whole container if one job uses too much memory, so jobs run in separate pods.
+    # See ../workers or ../nodes.
     enabled = false
 
     [log]

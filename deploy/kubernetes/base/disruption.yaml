@@ -1,4 +1,4 @@
-# Of three replicas one may be away: nobody drains a second node before the first is back.
+# Three replicas tolerate one outage, so a second node cannot be drained until the first is back.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

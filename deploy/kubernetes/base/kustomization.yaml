@@ -1,4 +1,4 @@
-# Three replicas of stint. docs/install.md says how to found a cluster with it, and what to change.
+# Three stint replicas. docs/install.md explains how to bootstrap the cluster and what to customize.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Replicas speak with replicas; clients reach the port for clients alone.
+# Only replicas can reach the peer port. The client port is open to all.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

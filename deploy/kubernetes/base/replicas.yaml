@@ -6,11 +6,11 @@ metadata:
 spec:
   serviceName: stint-replicas
   replicas: 3
-  # They need each other to become ready, so none waits for another to start; an update takes one after
-  # the other all the same, each when the one before is ready again.
+  # Replicas need each other to become ready, so they start in parallel. Updates still replace them one at
+  # a time, and wait for each to be ready.
   podManagementPolicy: Parallel
   updateStrategy: { type: RollingUpdate }
-  # How long a replica that is ready has to stay so before the next one is updated.
+  # How long a replica must stay ready before the next one is updated.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: stint }
@@ -19,9 +19,9 @@ spec:
       labels: { app.kubernetes.io/name: stint }
     spec:
       automountServiceAccountToken: false
-      # Variables that look like ours.
+      # Service links would add STINT_* variables that look like configuration.
       enableServiceLinks: false
-      # `drain_limit`, and time to hand over and to write.
+      # `drain_limit`, plus time to transfer leadership and flush to disk.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -32,7 +32,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
-          # Two replicas on one node would be lost with it, and with them the majority.
+          # With two replicas on one node, losing that node would lose the quorum.
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
@@ -49,8 +49,7 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [serve]
           env:
-            # The number of the pod is the last digit of the replica's id. Kubernetes has this label
-            # since 1.28.
+            # The pod's index is the last digit of the replica id. This label requires Kubernetes 1.28.
             - name: NUMBER
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
@@ -67,18 +66,18 @@ spec:
           ports:
             - { name: client, containerPort: 7400 }
             - { name: peer, containerPort: 7500 }
-          # It lives. A replica that waits for the others does, too: only the process counts here.
+          # Checks only the process, so a replica that is waiting for its peers is not restarted.
           livenessProbe:
             httpGet: { path: /healthz, port: client, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A replica that has been away for long has much to read before it listens.
+          # After a long outage, a replica may have a lot to read before it listens.
           startupProbe:
             httpGet: { path: /healthz, port: client, scheme: HTTPS }
             periodSeconds: 5
             failureThreshold: 60
-          # It can prove that it is current.
+          # A replica is ready if it can confirm that its state is up to date.
           readinessProbe:
             httpGet: { path: /readyz, port: client, scheme: HTTPS }
             periodSeconds: 2
@@ -104,8 +103,8 @@ spec:
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
-    # What a replica has promised to the others. It outlives the pod and the set: a replica that has lost
-    # it must not come back under its id.
+    # The replica's Raft log and votes. The volume outlives the pod and the StatefulSet. A replica that loses
+    # it must not rejoin with the same id.
     - metadata:
         name: data
         labels: { app.kubernetes.io/name: stint }

@@ -1,4 +1,4 @@
-# For clients: those replicas that can serve them.
+# The service for clients. It routes to ready replicas.
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,8 +11,8 @@ spec:
       port: 7400
       targetPort: client
 ---
-# For replicas: each by its name, ready or not, since they are ready only once they have found each other.
-# Also for gRPC clients that balance and check health by themselves: its own name has the addresses of all.
+# Gives each replica a DNS name even when it is not ready, because replicas must connect to become ready.
+# The service's own name resolves to all replicas, for gRPC clients that do their own load balancing.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# The same, for the first time: it prepares the data directories of a NEW cluster. Apply `base` as soon as
-# its replicas are ready: from then on a replica without its data must not start.
+# Bootstraps a NEW cluster: `base` plus a step that initializes the data directories. Apply `base` as soon as
+# the replicas are ready, because from then on a replica that has lost its data must not start.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

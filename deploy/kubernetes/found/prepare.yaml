@@ -9,14 +9,14 @@ spec:
         - name: prepare
           image: stint
           imagePullPolicy: IfNotPresent
-          # A pod may start more than once before the cluster is founded.
+          # A pod may restart during the bootstrap.
           command: [sh, -c, "test -e /var/lib/stint/data/format.toml || exec stint init"]
           env:
             - name: NUMBER
               valueFrom:
                 fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" }
             - { name: STINT_REPLICA__ID, value: "00000000001$(NUMBER)" }
-            # It listens to nothing.
+            # `stint init` opens no ports, so it needs no certificates.
             - { name: STINT_REPLICA__INSECURE_PLAIN_TEXT, value: "true" }
             - name: STINT_CLUSTER__ID
               valueFrom: { secretKeyRef: { name: stint, key: cluster-id } }

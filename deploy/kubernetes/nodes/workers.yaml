@@ -4,7 +4,7 @@ metadata:
   name: stint-node
   labels: { app.kubernetes.io/name: stint-node }
 spec:
-  # A worker has no port to probe. One that is refused ends, and that stops an update.
+  # A worker has no port to probe. It exits if the cluster rejects it, which halts the rollout.
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: stint-node }
@@ -12,11 +12,11 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: stint-node }
     spec:
-      # The API of Kubernetes is none of a job's business.
+      # Jobs must not have access to the Kubernetes API.
       automountServiceAccountToken: false
-      # Variables that look like ours.
+      # Service links would add STINT_* variables that look like configuration.
       enableServiceLinks: false
-      # `drain_limit`, and time to report.
+      # `drain_limit`, plus time to report results.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -34,8 +34,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: STINT_WORKER__LABELS
               value: '{ pool = "nodes", node = "$(NODE)" }'
-          # For the worker and all its jobs together. Keep the two alike: only of such a pod (Guaranteed) the kernel
-          # ends the jobs before the worker.
+          # Shared by the worker and its jobs. Keep requests equal to limits: only in a Guaranteed pod does the
+          # OOM killer choose jobs before the worker.
           resources:
             requests: { cpu: "1", memory: 2Gi }
             limits: { cpu: "1", memory: 2Gi }
@@ -53,7 +53,7 @@ spec:
           configMap: { name: stint-node }
         - name: join
           secret: { secretName: stint-worker, defaultMode: 0440 }
-        # It outlives the container but not the pod: each pod joins as a new worker.
+        # The identity outlives the container but not the pod, so each pod joins as a new worker.
         - name: identity
           emptyDir: {}
         - name: tmp

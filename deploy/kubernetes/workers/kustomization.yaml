@@ -1,9 +1,9 @@
-# Any number of workers. docs/install.md says how to make the secret `stint-worker`.
+# A scalable pool of workers. docs/install.md shows how to create the secret `stint-worker`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
   - workers.yaml
-# Its name changes with its content, so that a change replaces the pods.
+# The generated name includes a hash of the content, so a change replaces the pods.
 configMapGenerator:
   - name: stint-worker
     files: [worker.toml]

@@ -113,7 +113,7 @@ def volumes_outlive_containers_and_a_lost_one_is_not_made_anew() -> None:
         said = run("env", "STINT_ROLL_SECONDS=1", "./roll", "--force-recreate")
     except Refused as error:
         said = str(error)
-    assert "no more is stopped" in said, said
+    assert "rollout is aborted" in said, said
     assert container("replica-a") == running
 
 
