@@ -30,7 +30,10 @@ fn start(dir: &Path) -> Child {
 fn wait_until_it_runs(script: &mut Child) {
     let out = script.stdout.take().expect("a pipe");
     let mut lines = BufReader::new(out).lines().map(|line| line.expect("a line"));
-    assert!(lines.any(|line| line.starts_with("The cluster is running.")), "the cluster did not start");
+    assert!(
+        lines.any(|line| line.starts_with("The cluster is running.")),
+        "the cluster did not start"
+    );
 }
 
 fn stop(mut script: Child) {
