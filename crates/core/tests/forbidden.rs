@@ -1,7 +1,7 @@
-//! Proof that the bans of `clippy.toml` are in force: each use below expects its lint, and clippy
-//! fails on an expectation that is not met. `cargo test` proves that none is left out.
+//! Proves that the bans in `clippy.toml` work. Each use below expects its lint, and clippy fails on an unmet
+//! expectation. A test checks that every ban has a use.
 
-/// Names types that are banned. Each is a use of its own with an expectation of its own.
+/// Mentions each banned type with its own lint expectation.
 macro_rules! banned_types {
     ($($banned:ty),* $(,)?) => {$(
         #[expect(clippy::disallowed_types, reason = "clippy.toml bans it")]
@@ -9,7 +9,7 @@ macro_rules! banned_types {
     )*};
 }
 
-/// Names functions that are banned, and calls none.
+/// Mentions each banned function without calling it.
 macro_rules! banned_methods {
     ($($banned:expr),* $(,)?) => {$(
         #[expect(clippy::disallowed_methods, reason = "clippy.toml bans it")]
@@ -31,7 +31,7 @@ fn each_ban_is_met_by_a_use_that_expects_it() {
             let rest = line.trim_start().strip_prefix(ban);
             rest.is_some_and(|rest| rest.starts_with([',', '<', ':']))
         });
-        assert!(is_used, "{ban} is banned, and nothing here expects that");
+        assert!(is_used, "{ban} is banned but has no use in this file");
     }
 }
 

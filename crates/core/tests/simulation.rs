@@ -1,8 +1,8 @@
-//! Random histories, played on the state and on a naive model that was written from the design
-//! alone, and compared after every entry: answers, events, jobs, workers, lists. Beside that, the
-//! promises are looked for directly, and replicas that begin at a checkpoint go along.
+//! Runs random histories on the state and on a naive model written from the design alone. Replies, events,
+//! jobs, workers and lists are compared after every entry. The test also checks the promises directly, and
+//! runs a replica restored from a checkpoint alongside.
 //!
-//! A failure prints its seed and the shortest history that still fails. To go further:
+//! A failure prints its seed and the shortest history that still fails. To run more seeds, or a single one:
 //!
 //! ```text
 //! STINT_SIMULATION_SEEDS=10000 STINT_SIMULATION_STEPS=500 cargo test -p stint-core --test simulation
@@ -12,13 +12,13 @@
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "the size of a simulation comes from the environment; the core does not look there"
+    reason = "the test reads its size from the environment"
 )]
 #![expect(
     clippy::indexing_slicing,
     clippy::print_stdout,
     clippy::wildcard_enum_match_arm,
-    reason = "a test ends at the first surprise, wherever it happens"
+    reason = "the test should panic on anything unexpected"
 )]
 
 mod simulation {
@@ -43,10 +43,10 @@ use simulation::shrink::shrink;
 use stint_core::Status;
 use stint_promises::table;
 
-/// Enough to take every path in a few seconds.
+/// Enough seeds to cover every path in a few seconds.
 const SEEDS: u64 = 600;
 
-/// Of them so many are played from an aged state too, which costs more.
+/// How many seeds also run from an aged state, which is slower.
 const AGED_SEEDS: u64 = 4;
 const STEPS: u64 = 200;
 
@@ -62,17 +62,17 @@ fn the_table_of_the_code_is_the_table_of_the_design() {
 
 fn from_env(name: &str, default: u64) -> u64 {
     let Ok(text) = std::env::var(name) else { return default };
-    text.parse().unwrap_or_else(|_| panic!("{name}: {text} is no number"))
+    text.parse().unwrap_or_else(|_| panic!("{name}: {text} is not a number"))
 }
 
-/// Plays a history, and if that fails, the shortest that fails.
+/// Runs a history. On failure, shrinks it and panics with the result.
 fn play_or_explain(beginning: Beginning, seed: u64, steps: u64) -> Coverage {
     let steps = history(seed, usize::try_from(steps).expect("a number of steps"));
     play(beginning, &steps).unwrap_or_else(|failure| {
         let (steps, failure) = shrink(beginning, steps, failure);
         let step = steps.last();
         panic!(
-            "seed {seed} from {beginning:?} fails, after {} steps that are needed:\n\n{}\n\n{}\n\n\
+            "seed {seed} from {beginning:?} fails; shrunk to {} steps:\n\n{}\n\n{}\n\n\
              its last step is {step:?}\n",
             steps.len(),
             failure.commands.join("\n"),
@@ -109,10 +109,10 @@ fn the_state_does_what_the_naive_model_does_and_keeps_its_promises() {
     });
     let (log, real) = (Duration::from_millis(coverage.log_ms), began.elapsed());
     let times = log.as_millis() / real.as_millis().max(1);
-    println!("{log:.0?} of the log in {real:.1?}, {times} times as fast");
+    println!("simulated {log:.0?} in {real:.1?}, {times} times as fast");
     assert!(coverage.surprises().is_empty(), "now reached: {:?}", coverage.surprises());
     if seeds >= SEEDS && steps >= STEPS {
         let missing = coverage.missing();
-        assert!(missing.is_empty(), "{seeds} histories never came by {missing:#?}");
+        assert!(missing.is_empty(), "{seeds} histories never reached {missing:#?}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a client may send and nobody would: none of it may harm the cluster.
+//! Unusual client input must not harm the cluster.
 
 use stint_core::{Command, Event, Job, JobSpec, NewJob, Refusal, Timeout, Timestamp, limits};
 
@@ -28,7 +28,7 @@ fn a_job_with_the_id_that_a_retry_would_get_does_no_harm() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(NewJob { retries: Some(3), ..new_job(1) });
     let run = cluster.claim(1).remove(0);
-    // The id that is derived now, on a state that does not go on.
+    // Find the id that the retry would get, using a throwaway copy of the state.
     let mut other = Cluster { state: cluster.state.clone(), now_ms: cluster.now_ms };
     let taken = retry_of(&other.finish(&run, exit(1))).id;
 
@@ -52,7 +52,7 @@ fn a_job_scheduled_for_later_is_one_of_the_capacity_maps_that_are_bounded() {
     }
     let outcome = cluster.apply(Command::Submit(needing(shapes, &[("scan", shapes)])));
     assert!(matches!(outcome.reply, Err(Refusal::TooManyShapes { .. })), "{outcome:?}");
-    // A map that is known already is no new one.
+    // A capacity map that is already in use does not count again.
     cluster.submit(needing(shapes + 1, &[("scan", 7)]));
     cluster.check();
 }
@@ -66,7 +66,7 @@ fn a_running_job_is_one_of_the_capacity_maps_that_are_bounded() {
     }
     let runs = cluster.claim(1);
     let new = || Command::Submit(needing(shapes, &[("scan", shapes)]));
-    // The run can come back to the queue when its worker dies.
+    // A running job still counts, because it is requeued if its worker dies.
     let outcome = cluster.apply(new());
     assert!(matches!(outcome.reply, Err(Refusal::TooManyShapes { .. })), "{outcome:?}");
     cluster.finish(&runs[0], exit(0));

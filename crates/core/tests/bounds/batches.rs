@@ -1,4 +1,4 @@
-//! A batch is its submissions one after the other, or nothing.
+//! A batch has the same effect as its submissions in order, or no effect at all.
 
 use stint_core::{Accepted, Command, NewJob, Parent, Parts, Refusal, Reply, limits};
 

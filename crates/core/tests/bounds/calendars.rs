@@ -1,5 +1,4 @@
-//! What calendars promise: a tick on a day that they leave out becomes no job and says so, and no cron names one
-//! that is not there.
+//! Ticks on excluded days are skipped with a reason, and crons only refer to calendars that exist.
 
 use std::sync::Arc;
 
@@ -41,7 +40,7 @@ fn declared(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> Vec<Event> {
     events
 }
 
-/// Why one of many changes was refused.
+/// Applies the changes and returns the refusal of the one that failed.
 fn refused(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> Refusal {
     let command = declare(cluster, changes);
     let refusal = cluster.apply(command).reply.expect_err("it is refused");
@@ -58,7 +57,7 @@ fn cron_of(policy: CronPolicy) -> NewCron {
     NewCron { policy, ..new_cron() }
 }
 
-/// Carries out the next tick on this day, in time; why it became nothing, if it did.
+/// Fires the next tick on time, as if on `day`. Returns the reason if it was skipped.
 fn fire(cluster: &mut Cluster, day: Option<Day>) -> Option<SkipReason> {
     let firing = Firing { day, ..cluster.next_tick() };
     cluster.now_ms = cluster.now_ms.max(firing.mark.as_ms());
@@ -77,7 +76,7 @@ fn a_tick_on_a_day_that_is_left_out_becomes_no_job_and_says_why() {
     cluster.ok(put_cron(NewCron { next_run, ..cron_of(policy(&[FEASTS], &[])) }));
     assert_eq!(fire(&mut cluster, Some(CHRISTMAS)), Some(SkipReason::Calendar));
     assert_eq!(fire(&mut cluster, Some(DAY_AFTER)), None);
-    let counts = cluster.state.cron(ACTION).expect("it is there").history.counts.clone();
+    let counts = cluster.state.cron(ACTION).expect("it exists").history.counts.clone();
     assert_eq!((counts.fired, counts.skipped), (1, [(SkipReason::Calendar, 1)].into()));
 
     cluster.ok(put_cron(cron_of(policy(&[], &[FEASTS]))));
@@ -93,7 +92,7 @@ fn the_calendar_counts_that_there_is_when_the_tick_is_carried_out() {
     let planned = Firing { day: Some(CHRISTMAS), ..cluster.next_tick() };
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     cluster.ok(Command::Fire(vec![planned]));
-    let skipped = &cluster.state.cron(ACTION).expect("it is there").history.counts.skipped;
+    let skipped = &cluster.state.cron(ACTION).expect("it exists").history.counts.skipped;
     assert_eq!(*skipped, [(SkipReason::Calendar, 1)].into());
 }
 
@@ -115,7 +114,7 @@ fn ticks_of_a_day_that_is_left_out_are_told_of_together_however_late_they_are() 
     };
     cluster.ok(Command::Fire(vec![firing]));
     cluster.check();
-    let cron = cluster.state.cron(ACTION).expect("it is there");
+    let cron = cluster.state.cron(ACTION).expect("it exists");
     let records: Vec<_> = cron.history.records.iter().collect();
     let [record] = records.as_slice() else { panic!("{records:?}") };
     assert_eq!((record.first, record.last, record.count), (first.mark, at(6), 7));
@@ -128,7 +127,7 @@ fn ticks_whose_day_nobody_has_named_wait_where_calendars_are_asked() {
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     cluster.ok(put_cron(new_cron()));
     let planned = cluster.next_tick();
-    // It keeps its schedule, and so what was planned would be right for it otherwise.
+    // The schedule is unchanged, so only the missing day invalidates the planned firing.
     cluster.ok(put_cron(cron_of(policy(&[FEASTS], &[]))));
     assert_eq!(cluster.ok(Command::Fire(vec![planned.clone()])).1, []);
     assert_eq!(cluster.next_tick(), planned);
@@ -139,7 +138,7 @@ fn ticks_whose_day_nobody_has_named_wait_where_calendars_are_asked() {
 fn a_cron_names_calendars_that_are_there_and_these_stay() {
     let mut cluster = cluster();
     let cron = || cron_of(policy(&["workdays"], &[FEASTS]));
-    let refusal = cluster.apply(put_cron(cron())).reply.expect_err("there is none");
+    let refusal = cluster.apply(put_cron(cron())).reply.expect_err("the calendar is missing");
     assert_eq!(
         refusal.to_string(),
         "action \"scan\": its cron uses the calendar \"workdays\", which does not exist; declare it first"
@@ -193,7 +192,7 @@ fn there_are_so_many_calendars_days_and_names_in_a_cron_and_no_more() {
 
     let names: Vec<_> = (0..=limits::CRON_CALENDARS_MAX).map(|n| n.to_string()).collect();
     let names: Vec<_> = names.iter().map(String::as_str).collect();
-    let (first, rest) = names.split_first().expect("some");
+    let (first, rest) = names.split_first().expect("at least one name");
     cluster.refused_over("calendars", put_cron(cron_of(policy(&[first], rest))));
     cluster.ok(put_cron(cron_of(policy(&[], rest))));
 }

@@ -1,5 +1,5 @@
-//! A replica that begins at a checkpoint goes on exactly as the one that it was taken of, also from
-//! the middle of a flood of due jobs; and a checkpoint that cannot be is not taken for a state.
+//! A state restored from a checkpoint behaves exactly like the original, even in the middle of a flood of due
+//! jobs. Invalid checkpoints are rejected.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use super::cluster::{
     Cluster, Spoil, amounts, each_is_found, exit, job, needing, new_job, spec, worker,
 };
 
-/// More than two entries can make due.
+/// More jobs than two entries can make due.
 const FLOOD: u64 = 10_000;
 
-/// `FLOOD` jobs that all become due in one second, out of the order of their ids.
+/// Returns a cluster with `FLOOD` jobs that become due within one second, not in id order.
 fn before_the_flood() -> Cluster {
     let mut cluster = Cluster::with_worker(&[("scan", 3)]);
     for n in 0..FLOOD {
@@ -40,7 +40,7 @@ fn a_flood_of_due_jobs_is_spread_over_entries_in_order_and_none_is_lost() {
     let mut due = Vec::new();
     while cluster.state.next_deadline().is_some_and(|at| at.as_ms() <= cluster.now_ms) {
         let promoted = became_due(&cluster.apply(Command::Tick));
-        assert!(!promoted.is_empty(), "something is due, and no entry makes it so");
+        assert!(!promoted.is_empty(), "due jobs were not promoted");
         assert!(promoted.len() <= limits::PROMOTIONS_PER_ENTRY_MAX);
         due.extend(promoted);
         cluster.check();
@@ -69,7 +69,7 @@ fn a_job_submitted_in_a_flood_becomes_due_in_its_turn() {
     cluster.check();
 }
 
-/// What a cluster does next, whatever the state is.
+/// Returns the command for step `number` of a mixed workload.
 fn next(number: u64, state: &State) -> Command {
     let (worker, epoch) = (worker(1), Epoch(1));
     let running = state.jobs().find(|job| job.status.is_running()).cloned();
@@ -77,7 +77,7 @@ fn next(number: u64, state: &State) -> Command {
         (0, _) => Command::Submit(new_job(FLOOD + number)),
         (1, _) => Command::Claim { worker, epoch, max: 2 },
         (2, Some(run)) => {
-            let lease = run.lease().expect("it runs");
+            let lease = run.lease().expect("the job is running");
             let runs =
                 vec![stint_core::Finished { job: run.id, lease, exit: exit(1), result: None }];
             Command::Finish { worker, epoch, runs }
@@ -90,11 +90,11 @@ fn next(number: u64, state: &State) -> Command {
 
 #[test]
 fn a_checkpoint_in_the_middle_of_a_flood_goes_on_as_the_state_does() {
-    // Before the first entry that makes jobs due, after it, and in each one after.
+    // Take the checkpoint before the first entry that makes jobs due, and after each such entry.
     for entries in 0..4 {
         let mut cluster = before_the_flood();
         (0..entries).for_each(|number| drop(cluster.apply(next(number, &cluster.state))));
-        let restored = State::from_parts(cluster.state.parts()).expect("parts that can be");
+        let restored = State::from_parts(cluster.state.parts()).expect("a valid checkpoint");
         assert!(restored == cluster.state, "after {entries} entries");
         let mut twin = Cluster { state: restored, now_ms: cluster.now_ms };
         for number in entries..60 {
@@ -118,7 +118,7 @@ fn a_state_does_not_change_while_a_checkpoint_of_it_is_written() {
     assert_eq!(copy.job(job(1)).map(|job| job.status), Some(Status::Waiting));
 }
 
-/// One job waits, one runs, one is for later; a worker lives, and holds one.
+/// Returns a checkpoint with one worker and three jobs: running, waiting and scheduled for later.
 fn ordinary() -> Parts {
     let mut cluster = Cluster::with_worker(&[("scan", 1)]);
     cluster.submit(needing(1, &[("scan", 1)]));
@@ -130,10 +130,10 @@ fn ordinary() -> Parts {
     cluster.state.parts()
 }
 
-/// The record of job `number` to be spoilt.
+/// Returns job `number` so that a test can corrupt it.
 fn record(parts: &mut Parts, number: u64) -> &mut Job {
     let found = parts.jobs.iter_mut().find(|record| record.id == job(number));
-    Arc::make_mut(found.expect("a job of the ordinary state"))
+    Arc::make_mut(found.expect("the job is in the checkpoint"))
 }
 
 #[test]

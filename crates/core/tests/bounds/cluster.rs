@@ -1,4 +1,4 @@
-//! A small cluster for a test that needs one thing of it; what is not said is ordinary.
+//! A minimal test cluster, and builders with sensible defaults.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use stint_core::{
     Registration, Reply, Span, State, Timestamp, WorkerId, invariant, limits,
 };
 
-/// The action of all jobs that do not say otherwise.
+/// The default action of test jobs.
 pub(crate) const ACTION: &str = "scan";
 
-/// A state and the clock of its leader.
+/// A state and the leader's clock.
 #[derive(Default)]
 pub(crate) struct Cluster {
     pub(crate) state: State,
@@ -70,10 +70,10 @@ pub(crate) fn put_cron(new: NewCron) -> Command {
     Command::PutCron(Box::new(new))
 }
 
-/// Spoils parts, and names what is then wrong with them.
+/// Corrupts a checkpoint and returns the violation that it should cause.
 pub(crate) type Spoil = fn(&mut Parts) -> Violation;
 
-/// Each of these makes parts that no state has, and is told of.
+/// Asserts that restoring fails with the expected violation after each corruption.
 pub(crate) fn each_is_found(parts: &Parts, spoils: &[Spoil]) {
     for spoil in spoils {
         let mut parts = parts.clone();
@@ -94,7 +94,7 @@ pub(crate) fn registration(number: u64) -> Registration {
     }
 }
 
-/// A cluster whose workers offer the actions 0, 1, 2, and so on.
+/// Returns a cluster whose workers offer `count` actions named 0, 1, 2 and so on.
 pub(crate) fn with_actions(count: usize) -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     let all: Vec<_> = (0..count).map(|n| (n.to_string(), ActionOffer::default())).collect();
@@ -113,12 +113,12 @@ pub(crate) const fn exit(code: i32) -> Exit {
 }
 
 impl Cluster {
-    /// A cluster of one confirmed worker, number 1, with this capacity.
+    /// Creates a cluster with one confirmed worker, number 1, that has this capacity.
     pub(crate) fn with_worker(capacity: &[(&str, u64)]) -> Self {
         Self::at(1_000_000, capacity)
     }
 
-    /// The same, at this time.
+    /// Like [`Self::with_worker`], but starts at `now_ms`.
     pub(crate) fn at(now_ms: u64, capacity: &[(&str, u64)]) -> Self {
         let mut cluster = Self { state: State::default(), now_ms };
         let new = Registration { capacity: amounts(capacity), ..registration(1) };
@@ -131,7 +131,7 @@ impl Cluster {
         self.state.apply(Timestamp::from_ms(self.now_ms), command)
     }
 
-    /// Applies what must not be refused.
+    /// Applies a command and panics if it is refused.
     pub(crate) fn ok(&mut self, command: Command) -> (Reply, Vec<Event>) {
         let outcome = self.apply(command);
         (outcome.reply.unwrap_or_else(|refusal| panic!("refused: {refusal}")), outcome.events)
@@ -143,36 +143,36 @@ impl Cluster {
         job
     }
 
-    /// Applies what must be refused because it has too much of something.
+    /// Asserts that the command exceeds the named limit by exactly one.
     pub(crate) fn refused_over(&mut self, of_what: &str, command: Command) {
         let reply = self.apply(command).reply;
         let Err(Refusal::OverLimit { what, got, limit }) = &reply else {
-            panic!("too much of {of_what}: {reply:?}")
+            panic!("expected a limit on {of_what}, got {reply:?}")
         };
-        assert!(what.contains(of_what), "{of_what}: it was refused for its {what}");
+        assert!(what.contains(of_what), "{of_what}: the refusal names {what}");
         assert_eq!(*got, limit + 1, "{of_what}");
     }
 
-    /// What the worker gets that asks for at most `max` jobs.
+    /// Claims at most `max` jobs for worker 1.
     pub(crate) fn claim(&mut self, max: u32) -> Vec<Arc<Job>> {
         let (_, events) = self.ok(Command::Claim { worker: worker(1), epoch: Epoch(1), max });
         let claimed = |event| if let Event::Claimed(job) = event { Some(job) } else { None };
         events.into_iter().filter_map(claimed).collect()
     }
 
-    /// Ends a run; all that happened.
+    /// Finishes a run and returns the events.
     pub(crate) fn finish(&mut self, job: &Job, exit: Exit) -> Vec<Event> {
-        let lease = job.lease().expect("the job runs");
+        let lease = job.lease().expect("the job is running");
         let runs = vec![Finished { job: job.id, lease, exit, result: None }];
         let (reply, events) = self.ok(Command::Finish { worker: worker(1), epoch: Epoch(1), runs });
         assert_eq!(reply, Reply::Finished(vec![Ok(())]));
         events
     }
 
-    /// The next tick of the cron.
+    /// Returns a firing for the cron's next tick.
     pub(crate) fn next_tick(&self) -> Firing {
-        let cron = self.state.cron(ACTION).expect("it was put");
-        let tick = cron.next_run.expect("it has one");
+        let cron = self.state.cron(ACTION).expect("the cron exists");
+        let tick = cron.next_run.expect("the cron has a next tick");
         Firing {
             cron: ACTION.into(),
             generation: cron.generation,
@@ -186,8 +186,8 @@ impl Cluster {
     }
 
     pub(crate) fn check(&self) {
-        invariant::check(&self.state).expect("a state that can be");
-        let restored = State::from_parts(self.state.parts()).expect("parts that can be");
-        assert!(restored == self.state, "a checkpoint is not the state that it was taken of");
+        invariant::check(&self.state).expect("a valid state");
+        let restored = State::from_parts(self.state.parts()).expect("a valid checkpoint");
+        assert!(restored == self.state, "the restored state differs from the original");
     }
 }

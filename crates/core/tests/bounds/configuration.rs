@@ -1,5 +1,4 @@
-//! What bounds crons, action configs and settings, each at its edge, and what a checkpoint of them
-//! may not be.
+//! The limits and checkpoint invariants of crons, action configs and settings.
 
 use std::sync::Arc;
 
@@ -23,12 +22,12 @@ fn config_of(action: &str, parameters: Option<Parameters>) -> ActionConfig {
     ActionConfig { id, action: action.to_owned(), parameters }
 }
 
-/// One parameter of this name, so that both have so many bytes.
+/// Returns one parameter whose name and value add up to `bytes`.
 fn of_bytes(name: &str, bytes: usize) -> Parameters {
     Parameters::from([(name.to_owned(), "x".repeat(bytes - name.len()))])
 }
 
-/// So many parameters, whose names begin so.
+/// Returns `count` parameters whose names share a prefix.
 fn many(begin: &str, count: usize) -> Parameters {
     (0..count).map(|n| (format!("{begin}{n}"), String::new())).collect()
 }
@@ -117,7 +116,7 @@ fn a_job_and_its_config_have_no_more_parameters_together_than_one_job_may_have()
         };
         cluster.refused_over(what, Command::Submit(new(1, is_too_large)));
         cluster.submit(new(1, fits));
-        // What the job says itself takes no room beside the config's word for it.
+        // A config parameter that the job overrides does not count.
         if what == "bytes" {
             cluster.submit(new(2, of_bytes("a", bytes)));
         }
@@ -150,7 +149,7 @@ fn so_many_actions_have_a_cron_and_no_more_but_each_may_be_replaced() {
     cluster.ok(Command::DeleteCron { cron: "8".into(), undecided: None });
     cluster.ok(one_more());
     assert_eq!(cluster.state.crons().len(), limit);
-    // Replicas that know of names take more.
+    // The feature level that adds named crons also raises the limit.
     cluster.ok(Command::RaiseLevel { to: Level::THIRD });
     cluster.ok(put_cron(cron_of("8")));
     cluster.check();
@@ -175,13 +174,13 @@ fn all_crons_together_are_as_large_as_their_limit_and_no_larger() {
     };
     let Refusal::OverLimit { what, got, limit } = refused else { panic!("{refused:?}") };
     assert_eq!((what.as_ref(), limit), ("bytes of all crons", limits::CRONS_BYTES_MAX));
-    // What is replaced or deleted makes room.
-    let surplus = usize::try_from(got - limit).expect("few");
+    // Replacing or deleting a cron frees space.
+    let surplus = usize::try_from(got - limit).expect("a small number");
     cluster.ok(of(0, most - surplus));
     cluster.ok(of(n, most));
     assert!(cluster.apply(of(1, most + 1)).reply.is_err());
     cluster.ok(Command::DeleteCron { cron: "1".into(), undecided: None });
-    // The name of its action is longer.
+    // This cron's action has a longer name.
     cluster.ok(of(n + 1, most - 8));
     cluster.check();
 }
@@ -311,11 +310,11 @@ fn a_job_is_asked_for_by_its_own_submission_and_by_no_other() {
     let mut cluster = Cluster::with_worker(&[]);
     let config = Some(of_bytes("a", 100));
     cluster.ok(Command::PutActionConfig(config_of(ACTION, config)));
-    // A time that is not the one of its creation.
+    // A time that differs from the creation time.
     let at = cluster.state.now().plus(Span::from_ms(60_000));
     let later = NewJob { scheduled_at: Some(at), retries: Some(2), ..new_job(1) };
     let job = cluster.submit(later.clone());
-    assert!(job.is_asked_for_by(&later), "the config has completed it: {job:?}");
+    assert!(job.is_asked_for_by(&later), "config parameters must be ignored: {job:?}");
     let parameters = Some(of_bytes("b", 100));
     for other in [
         NewJob { scheduled_at: None, ..later.clone() },

@@ -1,5 +1,5 @@
-//! What declared actions promise: all or nothing, never an older definition, and none whose jobs are left
-//! alone; and what bounds them.
+//! Declarations apply atomically, jobs never run an outdated definition, and a removed action stays until its
+//! jobs finish. Also tests the limits on declared actions.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::cluster::{
 
 const BACKUP: &str = "backup";
 
-/// A cluster of the newest level, whose one worker offers `scan` itself.
+/// Returns a cluster that supports declarations. Its only worker offers `scan` locally.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(Command::RaiseLevel { to: Level::THIRD });
@@ -66,9 +66,9 @@ fn of(n: u64, action: &str) -> NewJob {
     NewJob { spec: JobSpec::of(action), ..new_job(n) }
 }
 
-/// The worker says up to where it has looked, and what it refuses.
+/// Reports that the worker has checked the declarations up to `number`, and which actions it refuses.
 fn looks(cluster: &mut Cluster, number: u64, refused: &[&str]) {
-    let known = cluster.state.worker(worker(1)).expect("it is there");
+    let known = cluster.state.worker(worker(1)).expect("it exists");
     let reason = |name: &&str| ((*name).to_owned(), "no program here".to_owned());
     let refused = Arc::new(refused.iter().map(reason).collect());
     cluster.ok(Command::Offer(Box::new(Offer {
@@ -97,19 +97,19 @@ fn a_job_waits_until_a_worker_has_looked_at_the_definition_of_its_action() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one")]);
     let first = cluster.submit(of(1, BACKUP));
-    assert_eq!(ids(&cluster.claim(9)), [], "no worker has looked");
+    assert_eq!(ids(&cluster.claim(9)), [], "no worker has checked the definition");
     let why = cluster.state.why_waiting(&first);
     assert_eq!(why, Some(WaitReason::NoWorkerOffers(BACKUP.to_owned())));
     looks_at_all(&mut cluster);
     assert!(cluster.state.has_work_for(worker(1)));
     assert_eq!(ids(&cluster.claim(9)), [job(1)]);
 
-    // What is submitted after another definition has been declared does not run the former one.
+    // A job submitted after a new definition must not run the previous one.
     let before = cluster.state.declared_number();
     declared(&mut cluster, vec![put(BACKUP, "two")]);
     cluster.submit(of(2, BACKUP));
     looks(&mut cluster, before, &[]);
-    assert_eq!(ids(&cluster.claim(9)), [], "it knows the former definition only");
+    assert_eq!(ids(&cluster.claim(9)), [], "the worker has the previous definition");
     looks_at_all(&mut cluster);
     assert_eq!(ids(&cluster.claim(9)), [job(2)]);
 }
@@ -145,7 +145,7 @@ fn a_worker_gets_no_job_of_an_action_that_it_refuses_and_its_own_actions_win() {
     cluster.submit(of(3, "report"));
     let claimed = cluster.claim(9);
     assert_eq!(ids(&claimed), [job(2), job(3)]);
-    let backoffs = claimed.iter().map(|job| job.run().expect("it runs").traits.backoff);
+    let backoffs = claimed.iter().map(|job| job.run().expect("the job is running").traits.backoff);
     assert_eq!(backoffs.collect::<Vec<_>>(), [Backoff::default(), slow]);
 }
 
@@ -199,10 +199,10 @@ fn declarations_that_were_worked_out_from_others_are_refused() {
     let late = declare(&cluster, vec![put(BACKUP, "one")]);
     cluster.ok(put_cron(new_cron()));
     let refused = Err(Refusal::OtherDeclarations { revision: cluster.state.revision() });
-    assert_eq!(cluster.apply(late).reply, refused, "somebody has put a cron meanwhile");
+    assert_eq!(cluster.apply(late).reply, refused, "a cron was put in the meantime");
     let once = declare(&cluster, vec![put(BACKUP, "one")]);
     cluster.ok(once.clone());
-    assert!(cluster.apply(once).reply.is_err(), "a proposal that arrives twice");
+    assert!(cluster.apply(once).reply.is_err(), "a duplicate proposal is refused");
     assert_eq!(declared(&mut cluster, vec![put(BACKUP, "one")]), [], "nothing to change");
 }
 
@@ -257,7 +257,7 @@ fn a_built_in_action_cannot_be_declared() {
     assert!(refused.to_string().contains("built in"), "{refused}");
 }
 
-/// What is refused beneath the name of the change.
+/// Applies changes that exceed a limit, and returns the value and the limit.
 fn over(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> (u64, u64) {
     let command = declare(cluster, changes);
     match cluster.apply(command).reply {

@@ -1,4 +1,4 @@
-//! A cron that is put again, as each deployment does.
+//! Putting an existing cron again, as every deployment does.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ fn at(seconds: u64) -> Timestamp {
     Timestamp::from_ms(START + seconds * 1_000)
 }
 
-/// A cron with a tick every ten seconds, as somebody wants it so long after the start.
+/// Returns a cron that ticks every ten seconds, anchored `seconds` after the start.
 fn wanted(id: u8, seconds: u64) -> NewCron {
     NewCron {
         id: CronId::from_bytes([id; 16]),
@@ -26,7 +26,7 @@ fn wanted(id: u8, seconds: u64) -> NewCron {
     }
 }
 
-/// A cluster of this level whose cron has had its first tick, 10 s after the start.
+/// Returns a cluster at this feature level whose cron fired its first tick 10 s after the start.
 fn ticking(level: Level) -> Cluster {
     let mut cluster = Cluster::at(START, &[]);
     cluster.ok(Command::RaiseLevel { to: level });
@@ -38,7 +38,7 @@ fn ticking(level: Level) -> Cluster {
 }
 
 fn cron(cluster: &Cluster) -> Arc<Cron> {
-    Arc::clone(cluster.state.cron(ACTION).expect("it is there"))
+    Arc::clone(cluster.state.cron(ACTION).expect("it exists"))
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn another_schedule_keeps_pause_and_history_and_tells_of_the_ticks_that_it_takes
     let before = cron(&cluster);
     cluster.now_ms = at(25).as_ms();
     let other = |next_run| NewCron { schedule: "@every 1m".to_owned(), next_run, ..wanted(2, 18) };
-    // Its first tick would come before the one that is lost.
+    // The new schedule's first tick would precede the tick that it skips.
     let refusal = Refusal::OtherTicks(ACTION.into());
     assert_eq!(cluster.apply(put_cron(other(at(19)))).reply, Err(refusal));
     assert_eq!(cron(&cluster), before);

@@ -1,4 +1,4 @@
-//! One tick, and a job or a reason for each worker.
+//! With `everywhere`, each tick gives every matching worker a job or a skip reason.
 
 use stint_core::{
     Command, CronPolicy, Event, Fate, Missed, NewCron, Overlap, Refusal, Reply, Span, Subject,
@@ -14,7 +14,7 @@ pub(super) fn put_everywhere(overlap: Overlap, retries: u32) -> Command {
     put_cron(NewCron { policy, retries: Some(retries), ..new_cron() })
 }
 
-/// What becomes of the next tick on each worker.
+/// Fires the next tick and returns the outcome for each worker.
 fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
     let firing = cluster.next_tick();
     cluster.now_ms = cluster.now_ms.max(firing.mark.as_ms());
@@ -30,7 +30,7 @@ fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
 }
 
 fn runs(cluster: &mut Cluster, by: u64, code: i32) {
-    let [job] = cluster.takes(by, 3)[..] else { panic!("worker {by} has not one job") };
+    let [job] = cluster.takes(by, 3)[..] else { panic!("worker {by} should get exactly one job") };
     cluster.ok(cluster.ending(job, code));
 }
 

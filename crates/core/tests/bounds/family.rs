@@ -1,11 +1,11 @@
-//! How large a family may be, and that one entry ends all of it.
+//! The limits on descendants, and canceling all of them in one entry.
 
 use stint_core::{Command, Event, Job, NewJob, Parent, Refusal, Status, limits};
 
 use super::cluster::{Cluster, exit, job, new_job, number};
 
 fn child(n: u64, parent: &Job) -> NewJob {
-    let parent = Parent { job: parent.id, lease: parent.lease().expect("it runs") };
+    let parent = Parent { job: parent.id, lease: parent.lease().expect("the job is running") };
     NewJob { parent: Some(parent), ..new_job(n) }
 }
 
@@ -31,7 +31,7 @@ fn a_family_has_so_many_live_jobs_and_one_cancel_ends_them_all() {
     let root = cluster.claim(1).remove(0);
     cluster.submit(child(1, &root));
     let middle = cluster.claim(1).remove(0);
-    // Half of them are children, the others grandchildren: it is the family that is bounded.
+    // Mix children and grandchildren, because the limit applies to all descendants.
     for n in 2..=limits::DESCENDANTS_MAX {
         let parent = if n % 2 == 0 { &root } else { &middle };
         cluster.submit(child(number(n), parent));
@@ -46,6 +46,6 @@ fn a_family_has_so_many_live_jobs_and_one_cancel_ends_them_all() {
     let canceled =
         |event: &&Event| matches!(event, Event::Ended(job) if job.status == Status::Cancel);
     assert_eq!(events.iter().filter(canceled).count(), limits::DESCENDANTS_MAX);
-    assert_eq!(cluster.state.jobs().len(), 1, "the root has a process that has not ended");
+    assert_eq!(cluster.state.jobs().len(), 1, "the root's process is still running");
     cluster.check();
 }

@@ -1,4 +1,4 @@
-//! A cluster whose workers are machines with labels, and run one declared action.
+//! A test cluster of labeled remote workers that run one declared action.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use stint_core::{
 
 use super::cluster::{ACTION, Cluster, exit, new_job, registration, worker};
 
-/// The invitation that a fleet has for any number of machines.
+/// An invitation with unlimited uses.
 pub(super) const OPEN: TokenHash = TokenHash([1; 32]);
 
-/// Of `zone=eu gpu`.
+/// Parses labels such as `zone=eu gpu`.
 pub(super) fn labels(text: &str) -> Labels {
     let pairs = text.split_whitespace().map(|one| one.split_once('=').unwrap_or((one, "")));
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
@@ -44,7 +44,7 @@ pub(super) fn revoke(number: u64) -> Command {
 }
 
 impl Cluster {
-    /// Machines from number 1 on with these labels, each with room for three runs.
+    /// Creates remote workers with these labels, numbered from 1. Each can run three jobs at once.
     pub(super) fn fleet(machines: &[&str]) -> Self {
         let mut cluster = Self { now_ms: 1_000, ..Self::default() };
         cluster.ok(Command::RaiseLevel { to: Level::FIFTH });
@@ -69,7 +69,7 @@ impl Cluster {
         Registration { incarnation, profile, actions: [].into(), ..registration(number) }
     }
 
-    /// A machine starts, and accepts whatever is declared, now or later.
+    /// Starts a remote worker that accepts all current and future declared actions.
     pub(super) fn boot(&mut self, number: u64, labels: &str) {
         let new = self.life_of(number, labels, 1);
         self.ok(Command::Register(new.clone()));
@@ -99,20 +99,20 @@ impl Cluster {
     }
 
     pub(super) fn live(&self, id: JobId) -> &Job {
-        self.state.job(id).expect("it is not over")
+        self.state.job(id).expect("the job is live")
     }
 
     pub(super) fn ending(&self, job: JobId, code: i32) -> Command {
-        let run = self.live(job).run().expect("it runs");
+        let run = self.live(job).run().expect("the job is running");
         let runs = vec![Finished { job, lease: run.lease, exit: exit(code), result: None }];
         Command::Finish { worker: run.worker, epoch: run.epoch, runs }
     }
 
     pub(super) fn why(&self, id: JobId) -> String {
-        self.state.why_waiting(self.live(id)).expect("it waits").to_string()
+        self.state.why_waiting(self.live(id)).expect("the job is waiting").to_string()
     }
 
-    /// The leader proposes a tick when the state wants one.
+    /// Advances to the state's next deadline and applies a tick, as the leader would.
     pub(super) fn at_deadline(&mut self) -> Vec<Event> {
         self.now_ms = self.now_ms.max(self.state.next_deadline().expect("a deadline").as_ms());
         let (_, events) = self.ok(Command::Tick);

@@ -1,4 +1,4 @@
-//! Each limit at its edge: as much as it says is taken, one more is refused by name.
+//! Each limit accepts its maximum and refuses one more, naming the limit.
 
 use std::sync::Arc;
 
@@ -183,30 +183,30 @@ fn one_entry_and_one_job_have_so_many_lines_and_no_more() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(1));
     let run = cluster.claim(1).remove(0);
-    let lease = run.lease().expect("it runs");
+    let lease = run.lease().expect("the job is running");
     let most = limits::LINES_PER_ENTRY_MAX;
     let too_many = Err(Refusal::TooManyLines { job: run.id });
     assert_eq!(cluster.apply(append(&run, lease, 0, most + 1)).reply, too_many);
     let line_count = number(most);
     assert_eq!(cluster.ok(append(&run, lease, 0, most)).0, Reply::LinesAppended { line_count });
 
-    // A job that has said nearly all that it may, as a checkpoint keeps it.
+    // Use a checkpoint to bring the job close to its output limit.
     let mut parts = cluster.state.parts();
     for job in &mut parts.jobs {
         Arc::make_mut(job).line_count = limits::LINES_PER_JOB_MAX - 1;
     }
-    cluster.state = State::from_parts(parts).expect("parts that can be");
+    cluster.state = State::from_parts(parts).expect("a valid checkpoint");
     let next = limits::LINES_PER_JOB_MAX - 1;
     assert_eq!(cluster.apply(append(&run, lease, next, 2)).reply, too_many);
     let line_count = limits::LINES_PER_JOB_MAX;
     assert_eq!(cluster.ok(append(&run, lease, next, 1)).0, Reply::LinesAppended { line_count });
     assert_eq!(cluster.apply(append(&run, lease, line_count, 1)).reply, too_many);
-    // Numbers at the end of all numbers are refused like any other.
+    // The largest line number must not overflow.
     let gap = Refusal::LineGap { job: run.id, expected: line_count, got: u64::MAX };
     assert_eq!(cluster.apply(append(&run, lease, u64::MAX, 1)).reply, Err(gap));
 }
 
-/// Ended jobs as a checkpoint keeps them: job n ended with entry 1,000 + n.
+/// Returns a cluster whose list of recently ended jobs is full. Job n ended at entry 1,000 + n.
 fn with_a_full_memory() -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     let mut parts = cluster.state.parts();
@@ -214,7 +214,7 @@ fn with_a_full_memory() -> Cluster {
     parts.sequence = 1_000 + count;
     parts.recently_ended = (1..=count).map(|n| (1_000 + n, job(n))).collect();
     parts.recently_ended_floor = 1_000;
-    cluster.state = State::from_parts(parts).expect("parts that can be");
+    cluster.state = State::from_parts(parts).expect("a valid checkpoint");
     cluster
 }
 
@@ -223,20 +223,20 @@ fn a_submission_is_refused_when_nobody_can_say_any_more_whether_it_was_had() {
     let mut cluster = with_a_full_memory();
     let first = || new_job(1);
     assert_eq!(cluster.ok(Command::Submit(first())).0, Reply::SubmittedBefore(job(1)));
-    // One more job ends, and the first is forgotten.
+    // When one more job ends, the oldest is forgotten.
     cluster.submit(NewJob { drawn: 1_000, ..new_job(0) });
     cluster.ok(Command::Cancel { job: job(0) });
     for drawn in [0, 1_000] {
         let late = Command::Submit(NewJob { drawn, ..first() });
         assert_eq!(cluster.apply(late).reply, Err(Refusal::SubmitTooLate(job(1))), "{drawn}");
     }
-    // Its id was drawn after it had ended: it is no repetition.
+    // This id was generated after the forgotten job ended, so it is not a duplicate.
     cluster.submit(NewJob { drawn: 1_001, ..first() });
     assert_eq!(cluster.ok(Command::Submit(new_job(2))).0, Reply::SubmittedBefore(job(2)));
     cluster.check();
 }
 
-/// So many jobs are live, none of them due.
+/// Returns a cluster with `count` live jobs, none of them due.
 fn with_many_jobs(count: usize) -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     let later = Timestamp::from_ms(cluster.now_ms + 1_000);
@@ -249,7 +249,7 @@ fn with_many_jobs(count: usize) -> Cluster {
     let mut parts: Parts = cluster.state.parts();
     parts.last_job = number(count);
     parts.jobs.extend(others);
-    cluster.state = State::from_parts(parts).expect("parts that can be");
+    cluster.state = State::from_parts(parts).expect("a valid checkpoint");
     cluster
 }
 
@@ -293,7 +293,11 @@ fn the_parameters_of_live_jobs_have_so_many_bytes_in_all_and_no_more() {
     cluster.finish(&run, exit(1));
     cluster.check();
     let full_as_before = cluster.apply(Command::Submit(large(full + 3, 2))).reply;
-    assert_eq!(full_as_before, Err(Refusal::QueueTooLarge { limit }), "the retry has its room");
+    assert_eq!(
+        full_as_before,
+        Err(Refusal::QueueTooLarge { limit }),
+        "the retry uses the freed space"
+    );
     cluster.ok(Command::Cancel { job: job(1) });
     cluster.submit(large(full + 3, each));
     cluster.check();

@@ -1,4 +1,4 @@
-//! Machines join, are revoked and are forgotten.
+//! Admitting, revoking and forgetting remote workers.
 
 use stint_core::MachinesRefusal::{
     BadInvitation, Forgotten, IdInUse, InvitationExpired, InvitationUsedUp, NoSuchInvitation,

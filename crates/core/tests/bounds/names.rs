@@ -1,4 +1,4 @@
-//! Several crons of one action, each with a name but one.
+//! Several crons on one action, of which at most one is unnamed.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ fn key(name: Option<&str>) -> CronKey {
     CronKey { action: ACTION.to_owned(), name: name.map(str::to_owned) }
 }
 
-/// A cron of this name with a tick every ten seconds, which lets no two of its jobs meet.
+/// Returns a cron with this name that ticks every ten seconds and skips overlapping ticks.
 fn of_name(id: u8, name: Option<&str>) -> NewCron {
     let policy = CronPolicy { overlap: Overlap::Skip, ..CronPolicy::default() };
     NewCron {
@@ -33,7 +33,7 @@ fn of_name(id: u8, name: Option<&str>) -> NewCron {
     }
 }
 
-/// A cluster that knows of names.
+/// Returns a cluster that supports named crons.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::at(START, &[]);
     cluster.ok(Command::RaiseLevel { to: Level::THIRD });
@@ -41,13 +41,13 @@ fn cluster() -> Cluster {
 }
 
 fn cron(cluster: &Cluster, name: Option<&str>) -> Arc<Cron> {
-    Arc::clone(cluster.state.cron(key(name)).expect("it is there"))
+    Arc::clone(cluster.state.cron(key(name)).expect("it exists"))
 }
 
-/// Carries out the next tick of a cron, when it is due; what became of it.
+/// Fires a cron's next tick on time and returns its outcome.
 fn fire(cluster: &mut Cluster, name: Option<&str>) -> Fate {
     let cron = cron(cluster, name);
-    let mark = cron.next_run.expect("it has one");
+    let mark = cron.next_run.expect("the cron has a next tick");
     cluster.now_ms = cluster.now_ms.max(mark.as_ms());
     let firing = Firing {
         cron: cron.key(),
@@ -61,7 +61,7 @@ fn fire(cluster: &mut Cluster, name: Option<&str>) -> Fate {
     };
     let (_, events) = cluster.ok(Command::Fire(vec![firing]));
     let ticked = |event| if let Event::CronTicked(ticked) = event { Some(ticked) } else { None };
-    let ticked = events.into_iter().find_map(ticked).expect("the tick is told of");
+    let ticked = events.into_iter().find_map(ticked).expect("a tick event");
     assert_eq!(ticked.cron, cron.key());
     ticked.record.fate
 }
@@ -128,7 +128,7 @@ fn a_cron_can_be_put_paused_and_goes_on_only_when_somebody_says_so() {
     assert!(cron(&cluster, Some("daily")).is_paused());
     assert_eq!(cluster.state.next_cron_due(), None);
     let (_, events) = cluster.ok(put(None));
-    assert_eq!(events, [], "who says nothing of it leaves it");
+    assert_eq!(events, [], "omitting `paused` keeps the pause");
     cluster.ok(put_cron(NewCron { paused: Some(false), ..of_name(2, Some("daily")) }));
     assert!(!cron(&cluster, Some("daily")).is_paused());
     assert_eq!(cluster.state.next_cron_due(), Some(at(10)));
@@ -143,10 +143,10 @@ fn a_cron_belongs_to_the_set_that_says_what_it_is_until_somebody_changes_it_by_h
     let set = |cluster: &Cluster| cron(cluster, None).set.clone();
     cluster.ok(put_cron(of_set(None)));
     cluster.ok(put_cron(other(of_set(Some("shop")))));
-    assert_eq!(set(&cluster).as_deref(), Some("shop"), "the same, and it is declared from now on");
+    assert_eq!(set(&cluster).as_deref(), Some("shop"), "the set adopts an identical cron");
     cluster.ok(put_cron(other(of_set(None))));
     cluster.ok(put_cron(NewCron { paused: Some(true), ..other(of_set(None)) }));
-    assert_eq!(set(&cluster).as_deref(), Some("shop"), "it does what the set says");
+    assert_eq!(set(&cluster).as_deref(), Some("shop"), "the cron still matches its set");
     cluster.ok(put_cron(NewCron { retries: Some(1), ..other(of_set(None)) }));
     assert_eq!(set(&cluster), None);
     cluster.check();

@@ -1,4 +1,4 @@
-//! `where` and `prefer`.
+//! Job placement with `where` and `prefer`.
 
 use stint_core::Prefer::{Pack, Same, Spread};
 use stint_core::{ActionLimits, Command, Event, Overlap, PerKey, Refusal, Rule, Selector, limits};
@@ -67,7 +67,7 @@ fn selectors_count_as_shapes() {
 
 #[test]
 fn a_job_goes_to_a_worker_only_if_no_better_one_could_take_it() {
-    // Worker 2 has one run. Each claim is by whom, for how many, and how many it gets.
+    // Worker 2 already runs one job. Each claim is (worker, jobs requested, jobs expected).
     for (prefer, claims) in [
         (Spread, [(2, 2, 0), (1, 3, 2), (2, 2, 2)]),
         (Pack, [(1, 3, 0), (2, 2, 2), (1, 3, 3)]),
@@ -103,7 +103,7 @@ fn anybody_may_have_a_job_whose_preferred_worker_does_not_come() {
 const FLEET: [&str; 4] = ["gpu zone=eu", "gpu", "zone=eu", ""];
 const SELECTORS: [&str; 4] = ["", "gpu", "zone == eu", "!gpu"];
 
-/// Something happens to a fleet.
+/// Applies one random command.
 fn stir(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
     let (by, labels) = rng.weighted(&(1..).zip(FLEET).map(|one| (1, one)).collect::<Vec<_>>());
     let selector = rng.weighted(&SELECTORS.map(|one| (1, one)));

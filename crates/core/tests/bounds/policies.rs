@@ -1,4 +1,4 @@
-//! What bounds priorities, unique keys, expiries and paused queues, each at its edge.
+//! The limits of priorities, unique keys, expiries and paused queues.
 
 use stint_core::{
     Bulk, Command, Event, NewJob, Policy, Priority, Refusal, Reply, Status, Timestamp, limits,
@@ -20,7 +20,7 @@ fn expiring(n: u64, at_ms: u64) -> NewJob {
     with_policy(n, Policy { expires_at, ..Policy::default() })
 }
 
-/// How many jobs have ended because they have expired.
+/// Counts the jobs that expired.
 fn expired(events: &[Event]) -> usize {
     let is_one = |event: &&Event| matches!(event, Event::Ended(job) if job.is_expired && job.status == Status::Cancel);
     events.iter().filter(is_one).count()
@@ -37,7 +37,7 @@ fn a_unique_key_has_so_many_bytes_and_no_more() {
     cluster.refused_over("unique key", Command::Submit(keyed(1, most + 1)));
     let first = cluster.submit(keyed(1, most));
     assert_eq!(cluster.submit(keyed(2, most)).id, first.id, "one at a time");
-    assert_ne!(cluster.submit(keyed(3, most - 1)).id, first.id, "a shorter one is another");
+    assert_ne!(cluster.submit(keyed(3, most - 1)).id, first.id, "a shorter key is different");
     cluster.check();
 }
 
@@ -80,7 +80,7 @@ fn one_entry_ends_so_many_expired_jobs_and_none_of_the_others_runs_meanwhile() {
         cluster.submit(expiring(n, at_ms));
     }
     cluster.now_ms = at_ms - 1;
-    assert_eq!(expired(&cluster.ok(Command::Tick).1), 0, "their time is not over yet");
+    assert_eq!(expired(&cluster.ok(Command::Tick).1), 0, "nothing has expired yet");
     cluster.now_ms = at_ms;
     assert_eq!(expired(&cluster.ok(Command::Tick).1), most);
     assert_eq!(cluster.state.next_deadline(), Some(Timestamp::from_ms(at_ms)), "more are due");
@@ -111,13 +111,13 @@ fn of_an_endless_stream_of_urgent_jobs_only_those_of_the_span_pass_another() {
     let step_ms = 60_000;
     let in_span = 2 * limits::PRIORITY_SPAN.as_ms() / step_ms;
     for n in 1..=2 * in_span {
-        // Two come for each that can run: there is always an urgent one that waits.
+        // Submit two for each one that runs, so an urgent job is always waiting.
         for urgent in [2 * n, 2 * n + 1] {
             cluster.submit(at_level(urgent, 100));
         }
         let run = cluster.claim(1).remove(0);
         if run.id == job(0) {
-            assert_eq!(n, in_span + 1, "all that came in the span were before it, and no other");
+            assert_eq!(n, in_span + 1, "only jobs within the span overtake it");
             return cluster.check();
         }
         cluster.now_ms += step_ms;
@@ -142,7 +142,7 @@ fn so_many_queues_are_paused_and_no_more_but_one_that_is_may_be_paused_again() {
     cluster.ok(pause(limit));
     assert_eq!(cluster.apply(pause(7)).reply, refusal);
     cluster.check();
-    // The name of an action that nobody knows is not kept.
+    // An unknown action name is never stored.
     cluster.ok(Command::ResumeQueue { action: "8".to_owned() });
     let action = "x".repeat(100_000);
     let refused = cluster.apply(pause_queue(&action, "", "")).reply;
@@ -163,7 +163,7 @@ fn who_pauses_a_queue_and_why_is_so_long_and_no_longer() {
         let refused = cluster.apply(pause_queue("0", by, &reason)).reply;
         assert!(matches!(refused, Err(Refusal::OverLimit { .. })), "{refused:?}");
     }
-    // Who says it again is the one who has said it, and it rests no shorter for that.
+    // Pausing again updates the user and the reason but keeps the time.
     cluster.now_ms += 1_000;
     cluster.ok(pause_queue("0", "ann", "again"));
     let again = cluster.state.queue_of("0").pause.expect("it is paused");
@@ -194,7 +194,7 @@ fn one_entry_is_about_so_many_jobs_and_no_more() {
     {
         cluster.refused_over("jobs at once", bulk(too_many));
     }
-    assert_eq!(number(cluster.state.jobs().len()), most + 1, "what is refused does nothing");
+    assert_eq!(number(cluster.state.jobs().len()), most + 1, "a refused command has no effect");
     cluster.ok(bulk(Bulk::Cancel(jobs(most))));
     assert_eq!(cluster.state.jobs().len(), 1);
     cluster.ok(bulk(Bulk::Retry(retries(most))));

@@ -1,4 +1,4 @@
-//! What a run hands back.
+//! Job results.
 
 use std::sync::Arc;
 
@@ -11,7 +11,12 @@ use super::cluster::{Cluster, exit, job, new_job, worker};
 
 fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
     let result = Some(Arc::new(JobResult::Inline("x".repeat(bytes).into())));
-    let runs = vec![Finished { job: job.id, lease: job.lease().expect("it runs"), exit, result }];
+    let runs = vec![Finished {
+        job: job.id,
+        lease: job.lease().expect("the job is running"),
+        exit,
+        result,
+    }];
     Command::Finish { worker: worker(1), epoch: Epoch(1), runs }
 }
 
@@ -23,7 +28,7 @@ fn a_result_is_bounded_and_stays_with_a_job_that_waits_for_children() {
     let parent = Some(Parent { job: job(1), lease: run.lease().unwrap() });
     cluster.submit(NewJob { parent, ..new_job(2) });
     let (Reply::Finished(answers), _) = cluster.ok(finish(&run, exit(0), most + 1)) else {
-        panic!("another reply")
+        panic!("unexpected reply")
     };
     assert!(matches!(answers[..], [Err(Refusal::OverLimit { .. })]), "{answers:?}");
     cluster.ok(finish(&run, exit(0), most));

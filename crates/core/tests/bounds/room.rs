@@ -1,4 +1,4 @@
-//! Whatever creates jobs, of crons, of parents or of what has failed, has no more room than a client.
+//! Jobs from crons, parents and retries are subject to the same queue limits as submitted jobs.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ fn large(n: u64, bytes: usize) -> NewJob {
     NewJob { spec: of_bytes(bytes), ..new_job(n) }
 }
 
-/// Live jobs whose parameters leave room for so many bytes more; the next has this number.
+/// Fills the queue until only `bytes` of parameters are left. Returns the next unused job number.
 fn with_room_for(cluster: &mut Cluster, bytes: usize) -> u64 {
     let each = limits::PARAMETER_BYTES_MAX;
     let full = limits::LIVE_PARAMETER_BYTES_MAX / number(each);
@@ -34,7 +34,7 @@ fn put(spec: JobSpec, overlap: Overlap) -> Command {
     put_cron(NewCron { spec, policy, next_run: Timestamp::from_ms(2_000), ..new_cron() })
 }
 
-/// Carries out the next tick of the cron, when it is due; what became of it.
+/// Fires the cron's next tick on time and returns its outcome.
 fn fire(cluster: &mut Cluster) -> Fate {
     let firing = cluster.next_tick();
     cluster.now_ms = firing.mark.as_ms();
@@ -42,7 +42,7 @@ fn fire(cluster: &mut Cluster) -> Fate {
     let fate = |event: &Event| {
         if let Event::CronTicked(ticked) = event { Some(ticked.record.fate) } else { None }
     };
-    events.iter().find_map(fate).expect("the tick is told of")
+    events.iter().find_map(fate).expect("a tick event")
 }
 
 fn reason(fate: Fate) -> Option<SkipReason> {
@@ -52,7 +52,7 @@ fn reason(fate: Fate) -> Option<SkipReason> {
     }
 }
 
-/// A cluster at the beginning of the cron's time.
+/// Returns a cluster whose clock is at the cron's anchor.
 fn early() -> Cluster {
     Cluster::at(1_000, &[])
 }
@@ -86,7 +86,7 @@ fn a_tick_that_would_be_one_job_too_many_is_skipped() {
         (record.id, record.retry_from, record.sequence) = (job(100 + n), job(100 + n), n + 1);
         Arc::new(record)
     }));
-    cluster.state = State::from_parts(parts).expect("parts that can be");
+    cluster.state = State::from_parts(parts).expect("a valid checkpoint");
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::QueueFull));
     cluster.ok(Command::Cancel { job: job(100) });
     let two = Command::SubmitAll(vec![new_job(1), new_job(2)]);
@@ -104,7 +104,7 @@ fn children_and_retries_that_a_client_asks_for_find_room_or_are_refused() {
     let runs = cluster.claim(2);
     cluster.finish(&runs[1], exit(1));
     let next = with_room_for(&mut cluster, 99);
-    let parent = Parent { job: job(1), lease: runs[0].lease().expect("it runs") };
+    let parent = Parent { job: job(1), lease: runs[0].lease().expect("the job is running") };
     let child = |bytes| NewJob { parent: Some(parent), ..large(next, bytes) };
     let retry = |bytes| NewJob { retry_from: Some(job(2)), ..large(next + 1, bytes) };
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
@@ -157,10 +157,10 @@ fn one_entry_carries_out_so_many_ticks_of_so_many_crons_and_no_more() {
     assert!(cluster.state.cron(ACTION).is_some_and(|cron| cron.last_tick.is_none()));
     cluster.now_ms += 1_000 * number(most);
     cluster.ok(of_ticks(most));
-    // A window of ten seconds: each tick of it is a job, and the others are missed.
+    // Ticks within the ten-second window become jobs, and the rest are missed.
     assert_eq!(cluster.state.jobs().len(), 11);
     cluster.check();
-    // Of equal ones only the first is not void.
+    // Of identical firings, only the first has an effect.
     let firing = cluster.next_tick();
     cluster.now_ms = firing.mark.as_ms();
     cluster.ok(Command::Fire(vec![firing; limits::FIRINGS_PER_ENTRY_MAX]));

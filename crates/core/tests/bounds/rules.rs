@@ -1,4 +1,4 @@
-//! A cluster with rules, for the tests of limits and of notifications; and what declaring them refuses.
+//! Helpers for the tests of limits and notifications, and tests of invalid rule declarations.
 
 use std::num::NonZeroU32;
 
@@ -12,7 +12,7 @@ use super::cluster::{ACTION, Cluster};
 mod retained;
 
 pub(super) fn some(count: u64) -> NonZeroU32 {
-    u32::try_from(count).ok().and_then(NonZeroU32::new).expect("a small number, and not none")
+    u32::try_from(count).ok().and_then(NonZeroU32::new).expect("a small positive number")
 }
 
 pub(super) fn put(rule: Rule) -> DeclaredChange {
@@ -31,7 +31,7 @@ pub(super) fn action() -> Subject {
     Subject::Action(ACTION.to_owned())
 }
 
-/// A notifier that sends so many in a minute, and its sender.
+/// Declares a notifier that sends at most `storm_max` notifications a minute, and its sender action.
 pub(super) fn notifier(name: &str, storm_max: u64) -> [DeclaredChange; 2] {
     let action = format!("notify {name}");
     let notifier = Notifier {
@@ -46,7 +46,7 @@ pub(super) fn notifier(name: &str, storm_max: u64) -> [DeclaredChange; 2] {
 }
 
 impl Cluster {
-    /// One with the notifier `ops`, whose jobs no worker takes.
+    /// Creates a cluster with the notifier `ops`, whose jobs no worker claims.
     pub(super) fn with_notifier(storm_max: u64) -> Self {
         let mut cluster = Self::at(1_001, &[]);
         cluster.ok(Command::RaiseLevel { to: Level::FOURTH });

@@ -1,5 +1,5 @@
-//! Random histories under limits that change, judged by the checkers of the promises: no limit is exceeded, nothing
-//! waits that could run, workers are woken for it, and each failure is told once.
+//! Random histories under changing limits, verified by the promise checkers: no limit is exceeded, no
+//! runnable job waits, workers are woken when a limit frees up, and each failure is reported once.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ struct Play {
     cluster: Cluster,
     limits: Limits,
     untold: Untold,
-    /// The jobs that a limit has held back after the last entry.
+    /// The jobs that were held back by a limit after the previous entry.
     held: Vec<Arc<Job>>,
     reasons: BTreeSet<&'static str>,
 }
@@ -73,7 +73,10 @@ impl Play {
         self.limits.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
         self.untold.see(&entry, &mut |what| panic!("seed {seed}: {what}"));
         let is_freed = self.held.iter().any(|job| self.limits.against(job).is_none());
-        assert!(!is_freed || events.contains(&Event::LimitFreed), "seed {seed}: nobody is woken");
+        assert!(
+            !is_freed || events.contains(&Event::LimitFreed),
+            "seed {seed}: no worker was woken"
+        );
         self.held =
             self.waiting().filter(|job| self.limits.against(job).is_some()).cloned().collect();
         for job in &self.held {
@@ -85,7 +88,7 @@ impl Play {
                     "rate"
                 }
                 Some(WaitReason::NoWorkerHas(_)) => continue,
-                other => panic!("seed {seed}: a limit holds back a job that says {other:?}"),
+                other => panic!("seed {seed}: a limited job reports {other:?}"),
             });
         }
         events
@@ -104,7 +107,7 @@ impl Play {
     fn submit(&mut self, step: u64) {
         let rng = &mut self.rng;
         let parameters = ["a", "b"].map(|name| (name.to_owned(), rng.below(3).to_string()));
-        // Half of the seeds have one shape; the largest fits nowhere.
+        // Half of the seeds use a single shape. The largest amount fits on no worker.
         let cpu = rng.weighted(&[(9, 1), (4, 3), (1, 9)]) * (self.seed % 2);
         let spec = JobSpec {
             parameters: Some(parameters.into()),
@@ -117,7 +120,8 @@ impl Play {
         self.apply(Command::Submit(NewJob { spec, policy, retries, ..new_job(step) }));
     }
 
-    /// It takes the first job that may run, and stops only when it has enough or no other may.
+    /// Claims jobs, and checks that the claim starts with the first runnable job and stops only at `max` or
+    /// when none is left.
     fn claim(&mut self, which: u64) {
         let (worker, max) = (worker(which), some(1 + self.rng.below(4)).get());
         let first = |play: &Self| {
@@ -138,7 +142,7 @@ impl Play {
 
     fn finish(&mut self) {
         let Some(job) = self.any_job(|job| job.run().is_some()) else { return };
-        let run = job.run().expect("it runs");
+        let run = job.run().expect("the job is running");
         let exit = exit(self.rng.one_in(2).into());
         let runs = vec![Finished { job: job.id, lease: run.lease, exit, result: None }];
         self.apply(Command::Finish { worker: run.worker, epoch: run.epoch, runs });
@@ -169,7 +173,7 @@ impl Play {
         self.apply(self.cluster.ruling("shop", [change]));
     }
 
-    /// A worker starts anew, and loses what it ran.
+    /// Restarts a worker, which loses its runs.
     fn restart(&mut self, which: u64) {
         let incarnation = Incarnation(self.rng.next());
         self.apply(Command::Register(Registration {

@@ -1,4 +1,4 @@
-//! What bounds tokens, each at its edge, and what a checkpoint of them may not be.
+//! The limits and checkpoint invariants of tokens.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ fn create(new: NewToken) -> Command {
     Command::CreateToken(Box::new(new))
 }
 
-/// A cluster whose first token is number 0.
+/// Returns a closed cluster whose first token is number 0.
 fn closed() -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(Command::Close { hash: hash(0) });
@@ -103,7 +103,7 @@ fn a_token_is_valid_until_just_before_it_expires() {
 fn so_many_tokens_there_are_and_no_more() {
     let mut cluster = closed();
     let limit = limits::TOKENS_MAX;
-    let last = u64::try_from(limit).expect("few");
+    let last = u64::try_from(limit).expect("a small number");
     (1..last).for_each(|number| drop(cluster.ok(create(new_token(number)))));
     let reply = cluster.apply(create(new_token(last))).reply;
     assert_eq!(reply, Err(Refusal::TooManyTokens { limit }));
@@ -114,7 +114,7 @@ fn so_many_tokens_there_are_and_no_more() {
 
     let reset = |number| Command::ResetAdmin { hash: hash(number) };
     let full = limit + limits::TOKENS_RESERVED;
-    let end = u64::try_from(full).expect("few") + 1;
+    let end = u64::try_from(full).expect("a small number") + 1;
     (last + 1..end).for_each(|number| drop(cluster.ok(reset(number))));
     cluster.check();
     assert_eq!(cluster.apply(reset(end)).reply, Err(Refusal::TooManyTokens { limit: full }));
@@ -135,8 +135,8 @@ fn who_has_the_machine_of_a_replica_gets_an_administrators_token_once_for_each_t
         (token.user.as_str(), token.role, token.expires_at),
         (FIRST_USER, Role::Admin, None)
     );
-    assert_eq!(again, (Reply::Ok, Vec::new()), "a proposal may come twice");
-    assert!(cluster.state.is_closed(), "also a cluster that was open");
+    assert_eq!(again, (Reply::Ok, Vec::new()), "a duplicate has no effect");
+    assert!(cluster.state.is_closed(), "a reset closes an open cluster");
     cluster.ok(create(new_token(2)));
     let refused = cluster.apply(Command::ResetAdmin { hash: hash(2) }).reply;
     assert_eq!(refused, Err(Refusal::TokenTaken(TokenId::of(hash(2)))));
@@ -188,7 +188,7 @@ fn as_many_replicas_may_be_invited_at_a_time_as_are_remembered_and_old_ones_make
     };
     let end = cluster.now_ms + 1_000;
     let limit = limits::INVITATIONS_MAX;
-    for number in 0..u64::try_from(limit).expect("few") {
+    for number in 0..u64::try_from(limit).expect("a small number") {
         cluster.ok(invite(number, end));
     }
     let refused = cluster.apply(invite(1_000, end)).reply;
@@ -196,14 +196,14 @@ fn as_many_replicas_may_be_invited_at_a_time_as_are_remembered_and_old_ones_make
     cluster.check();
     cluster.now_ms = end;
     cluster.ok(invite(1_000, end + 1));
-    assert_eq!(cluster.state.invitations().count(), 1, "expired ones make room");
+    assert_eq!(cluster.state.invitations().count(), 1, "expired invitations are dropped");
     cluster.check();
 }
 
 #[test]
 fn of_very_many_removed_replicas_the_latest_are_remembered() {
     let mut cluster = Cluster::default();
-    let limit = u64::try_from(limits::REPLICAS_REMOVED_MAX).expect("few");
+    let limit = u64::try_from(limits::REPLICAS_REMOVED_MAX).expect("a small number");
     for number in 1..=limit + 1 {
         let replica = WorkerId::new(number).expect("not zero");
         cluster.ok(Command::Members(Box::new(MembersChange::Remove { replica })));

@@ -1,13 +1,13 @@
-//! From a line of a story to a command.
+//! Parses one line of a scenario into a command.
 //!
 //! ```text
-//! after 5s | back 5s                     the leader's clock moves; nothing is in the log for that
+//! after 5s | back 5s                     moves the leader's clock without adding a log entry
 //! tick | level 2
 //! submit JOB ACTION [needs=a:1,b:2] [with=a:x,b:y] [retries=2] [in=5s] [deadline=5s] [stop=5s]
 //!     [of=JOB [lease=1]] [priority=50] [unique=KEY] [expires=5s]
 //! drain WORKER [limit=5s] | resume WORKER
 //! give-token WORKER JOB N [lease=1] [epoch=1]
-//! retry JOB of=JOB [retries=2]        what a client asks for: a new job that runs the other once more
+//! retry JOB of=JOB [retries=2]        a manual retry: a new job that runs the other again
 //! cancel JOB | delete JOB | cancel-all JOB... | delete-all JOB...
 //! pause ACTION [by=USER] [because=REASON] | unpause ACTION
 //! register WORKER actions=a,b(abandon),c(backoff=5s) [has=a:1] [incarnation=1] [ttl=10s]
@@ -29,19 +29,20 @@
 //! compact WORKER JOB OTHERS [keep=5] [age=24h] [lease=1] [epoch=1]
 //! close N | reset N | token USER ROLE N [expires=5s] [for=backups] | revoke N | refound
 //! invite N 5s | join WORKER N [disk=1] | remove WORKER | lead WORKER
-//! show | why JOB | deadline | parameters JOB | spec JOB     questions
+//! show | why JOB | deadline | parameters JOB | spec JOB     queries
 //! ```
 //!
-//! What an action says stands in brackets, with semicolons between: `abandon`, `backoff=5s`,
-//! `factor=200`, `cap=1m`, `jitter=50`, `deadline=1h`, `stop=5s`, `retries=2`, `needs=cpu:1`,
-//! `closed`, and for the parameter `p` `require=p`, `default=p:x`, `longest=p:3`, `most=p:9`.
+//! An action's settings go in parentheses, separated by semicolons: `abandon`, `backoff=5s`, `factor=200`,
+//! `cap=1m`, `jitter=50`, `deadline=1h`, `stop=5s`, `retries=2`, `needs=cpu:1`, `closed`, and for a parameter
+//! `p`: `require=p`, `default=p:x`, `longest=p:3`, `most=p:9`.
 //!
-//! A worker is its 12 digits. A job is a word; the retry of `a` is `a'`, and that of `a'` is `a''`.
-//! Epochs, renewals and leases that are not said are the current ones. NEXT is a time from now.
-//! N stands for the secret of a token; `expires` is a time from now.
-//! TICK, `next`, `passed` (the last of so many) and `mark` are instants of the story; without `mark`
-//! it is the tick that is next, and without `next` the schedule has ended.
-//! `with=nothing` is an empty map, `keep=all` and `age=any` are no bound.
+//! - WORKER is a 12-digit id. JOB is any word. The retry of `a` is `a'`, and its retry is `a''`.
+//! - Epochs, renewals and leases default to the current ones.
+//! - N is a number that stands for a token's secret.
+//! - NEXT and `expires` are relative to now. TICK, `next`, `passed` (last tick and count) and `mark` are
+//!   absolute.
+//! - `mark` defaults to the cron's next tick. Without `next`, the schedule has ended.
+//! - `with=nothing` is an empty map. `keep=all` and `age=any` mean no limit.
 
 use std::collections::BTreeMap;
 
@@ -62,8 +63,8 @@ mod runs;
 use crons::{cron, fire, no_cron};
 use runs::{exit, run};
 
-/// What a line of a story asks for.
-#[expect(clippy::large_enum_variant, reason = "there is one line at a time")]
+/// One parsed line of a scenario.
+#[expect(clippy::large_enum_variant, reason = "only one step exists at a time")]
 pub(crate) enum Step {
     Entry(Command),
     After(u64),
@@ -75,7 +76,7 @@ pub(crate) enum Step {
     Deadline,
 }
 
-/// The words of a line: those that stand by their place, and those that have a name.
+/// The positional and named arguments of a line.
 struct Words<'a> {
     plain: std::vec::IntoIter<&'a str>,
     named: BTreeMap<&'a str, &'a str>,
@@ -83,7 +84,7 @@ struct Words<'a> {
 
 impl<'a> Words<'a> {
     fn new(line: &'a str) -> Self {
-        // The traits of an action have a sign of equality, too.
+        // Split at the first `=` only, because action settings contain more.
         let split = |word: &'a str| word.split_once('=');
         let (named, plain): (Vec<_>, Vec<_>) =
             line.split_whitespace().partition(|word| split(word).is_some());
@@ -127,15 +128,15 @@ impl<'a> Words<'a> {
         self.named(name).map(span_ms).transpose()
     }
 
-    /// Nothing may be left: a misspelt word would be a story of something else.
+    /// Fails if any argument is unused, so that a typo cannot change what a scenario tests.
     fn end(mut self) -> Result<(), String> {
         let rest = self.plain.next().or_else(|| self.named.keys().next().copied());
-        rest.map_or(Ok(()), |word| Err(format!("{word} is not understood")))
+        rest.map_or(Ok(()), |word| Err(format!("unexpected argument {word}")))
     }
 }
 
 fn number(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("{text} is no number"))
+    text.parse().map_err(|_| format!("{text} is not a number"))
 }
 
 fn span_ms(text: &str) -> Result<u64, String> {
@@ -143,7 +144,7 @@ fn span_ms(text: &str) -> Result<u64, String> {
     Ok(span.map_or(0, |timeout| timeout.span().as_ms()))
 }
 
-/// `a:1,b:2`
+/// Parses `a:1,b:2`.
 fn amounts(text: &str) -> Result<CapacityMap, String> {
     let amount = |pair: &str| {
         let (name, amount) = pair.split_once(':').ok_or_else(|| format!("{pair}: no amount"))?;
@@ -152,7 +153,7 @@ fn amounts(text: &str) -> Result<CapacityMap, String> {
     text.split(',').filter(|pair| !pair.is_empty()).map(amount).collect()
 }
 
-/// `a:x,b:y`, or `nothing`
+/// Parses `a:x,b:y` or `nothing`.
 fn parameters(text: &str) -> Result<Parameters, String> {
     let parameter = |pair: &str| {
         let (name, value) = pair.split_once(':').ok_or_else(|| format!("{pair}: no value"))?;
@@ -166,14 +167,14 @@ fn timeout(text: &str) -> Result<Option<Timeout>, String> {
 }
 
 fn small(text: &str) -> Result<u32, String> {
-    text.parse().map_err(|_| format!("{text} is no small number"))
+    text.parse().map_err(|_| format!("{text} is not a u32"))
 }
 
 fn all_actions(text: &str) -> Result<BTreeMap<String, ActionOffer>, String> {
     text.split(',').map(action).collect()
 }
 
-/// `a`, or `a(backoff=5s;retries=2)`
+/// Parses `a` or `a(backoff=5s;retries=2)`.
 fn action(text: &str) -> Result<(String, ActionOffer), String> {
     let (name, said) = text.split_once('(').unwrap_or((text, ""));
     let mut offer = ActionOffer::default();
@@ -205,13 +206,13 @@ fn action(text: &str) -> Result<(String, ActionOffer), String> {
             "most" => {
                 of_parameter(&mut offer, &|declared, most| declared.maximum = most.parse().ok());
             }
-            _ => return Err(format!("{said} is nothing that an action says")),
+            _ => return Err(format!("{said} is not an action setting")),
         }
     }
     Ok((name.to_owned(), offer))
 }
 
-/// What a line says. The state is asked for what the line leaves out.
+/// Parses a line, filling in omitted arguments from the state.
 pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step, String> {
     let mut words = Words::new(line);
     let verb = words.word("a command")?;
@@ -245,7 +246,7 @@ pub(crate) fn line(line: &str, state: &State, names: &mut Names) -> Result<Step,
         }
         "tick" => Step::Entry(Command::Tick),
         "level" => {
-            Step::Entry(Command::RaiseLevel { to: Level::new(small(words.word("which")?)?) })
+            Step::Entry(Command::RaiseLevel { to: Level::new(small(words.word("the level")?)?) })
         }
         "pause" => Step::Entry(pause(&mut words)?),
         "unpause" => Step::Entry(Command::ResumeQueue { action: words.action()? }),
@@ -282,7 +283,7 @@ fn submit(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Com
     };
     let level = words.named_number("priority", 50)?;
     let policy = Policy {
-        priority: Priority::new(level).ok_or_else(|| format!("{level} is no priority"))?,
+        priority: Priority::new(level).ok_or_else(|| format!("{level} is not a valid priority"))?,
         unique_key: words.named("unique").map(str::to_owned),
         expires_at: words.named_span("expires")?.map(|ms| state.now().plus(Span::from_ms(ms))),
         placement: None,
@@ -291,7 +292,7 @@ fn submit(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Com
     Ok(Command::Submit(NewJob { scheduled_at, retries, policy, parent, ..new }))
 }
 
-/// Of a job that may be over, so that the story has to say what it needs of it: its action is scan.
+/// Parses a manual retry. The original job may be finished, so the action is assumed to be `scan`.
 fn retry(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Command, String> {
     let id = words.job(names)?;
     let of = names.id(words.named("of").ok_or("of= is missing")?);
@@ -302,7 +303,7 @@ fn retry(words: &mut Words<'_>, state: &State, names: &mut Names) -> Result<Comm
     Ok(Command::Submit(NewJob { retries, policy, retry_from: Some(of), ..new }))
 }
 
-/// A UUID by its last digits.
+/// Returns a UUID whose last digits are the `id` argument.
 fn id_bytes(words: &mut Words<'_>) -> Result<[u8; 16], String> {
     Ok(u128::from(words.named_number("id", 1)?).to_be_bytes())
 }
@@ -356,7 +357,7 @@ fn settings(words: &mut Words<'_>, state: &State) -> Result<Command, String> {
     Ok(Command::PutSettings(change))
 }
 
-/// The hash of the secret that has this number.
+/// Returns the token hash for the next argument, which is a number.
 fn hash(words: &mut Words<'_>) -> Result<TokenHash, String> {
     let mut hash = [0; 32];
     hash[24..].copy_from_slice(&words.number("the number of the secret")?.to_be_bytes());
@@ -369,7 +370,7 @@ fn token(words: &mut Words<'_>, state: &State) -> Result<Command, String> {
     let expires_in = words.named_span("expires")?;
     Ok(Command::CreateToken(Box::new(NewToken {
         user,
-        role: Role::of_name(role).ok_or_else(|| format!("{role} is no role"))?,
+        role: Role::of_name(role).ok_or_else(|| format!("{role} is not a role"))?,
         hash: hash(words)?,
         expires_at: expires_in.map(|ms| state.now().plus(Span::from_ms(ms))),
         description: words.named("for").unwrap_or_default().to_owned(),
@@ -389,7 +390,7 @@ fn register(words: &mut Words<'_>) -> Result<Command, String> {
     }))
 }
 
-/// What a worker says, or what is said of one.
+/// Parses a command whose first argument is a worker.
 fn of_worker(
     verb: &str,
     words: &mut Words<'_>,
@@ -447,7 +448,7 @@ fn of_worker(
         }
         "compact" => {
             let (job, lease) = run(words, state, names)?;
-            let others = words.word("the jobs that go")?;
+            let others = words.word("the jobs to remove")?;
             let jobs = others.split(',').map(|name| names.id(name)).collect();
             let by = Retention {
                 to_keep: words.named("keep").map(number).transpose()?,
@@ -460,6 +461,6 @@ fn of_worker(
             let runs = vec![Finished { job, lease, exit: exit(words)?, result: None }];
             Command::Finish { worker, epoch, runs }
         }
-        _ => return Err(format!("{verb} is no command")),
+        _ => return Err(format!("{verb} is not a command")),
     })
 }

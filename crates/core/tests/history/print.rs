@@ -1,4 +1,4 @@
-//! From what the state answers and tells to the lines of a story.
+//! Formats replies and events as scenario output.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use stint_core::{
     Worker,
 };
 
-/// The names that a story has for jobs.
+/// The scenario's names for jobs.
 #[derive(Default)]
 pub(crate) struct Names {
     by_id: BTreeMap<JobId, String>,
 }
 
 impl Names {
-    /// The id of the job that the story calls so; a new one if it has not been named yet.
+    /// Returns the id of the job with this name, allocating one on first use.
     pub(crate) fn id(&mut self, name: &str) -> JobId {
         if let Some((id, _)) = self.by_id.iter().find(|(_, known)| *known == name) {
             return *id;
@@ -30,13 +30,13 @@ impl Names {
         self.by_id.get(&id).map_or("a job without a name", String::as_str)
     }
 
-    /// An instant of a story, which begins at 0s.
+    /// Formats a time relative to the start of the scenario.
     pub(crate) fn time(at: Timestamp) -> String {
         let (seconds, ms) = (at.as_ms() / 1_000, at.as_ms() % 1_000);
         if ms == 0 { format!("{seconds}s") } else { format!("{seconds}.{ms:03}s") }
     }
 
-    /// A reply or a refusal, and the events below it.
+    /// Formats a reply or refusal, followed by the events.
     pub(crate) fn outcome(&mut self, outcome: &Outcome) -> String {
         for event in &outcome.events {
             if let Event::Submitted(job) = event
@@ -72,7 +72,7 @@ impl Names {
             Reply::Ok => "ok".to_owned(),
             Reply::Submitted(job) => format!("ok: {} is {}", self.of(job.id), job.status),
             Reply::SubmittedBefore(id) => {
-                format!("ok: {} was submitted before, and is over", self.of(*id))
+                format!("ok: {} was already submitted and has finished", self.of(*id))
             }
             Reply::Registered { epoch } => format!("ok: epoch {epoch}"),
             Reply::Reconnected { last_lease } => format!("ok: last lease {last_lease}"),
@@ -96,7 +96,7 @@ impl Names {
         }
     }
 
-    /// A refusal in its own words, with the story's names for the ids.
+    /// Formats a refusal, with job names in place of ids.
     fn refusal(&self, refusal: &Refusal) -> String {
         self.named(&format!("refused: {refusal}"))
     }
@@ -197,7 +197,7 @@ impl Names {
         )
     }
 
-    /// All live jobs by name, what is set, and all workers.
+    /// Formats all live jobs, the configuration and all workers.
     pub(crate) fn state(&self, state: &State) -> String {
         let jobs = state.jobs().map(|job| format!("{}\n", self.job(job)));
         let mut lines: Vec<_> = jobs.collect();
@@ -259,7 +259,7 @@ fn scheduled(cron: &Cron) -> String {
     )
 }
 
-/// The action of a cron, with its name if it has one.
+/// Formats a cron's action and optional name.
 fn called(cron: &CronKey) -> String {
     let name = cron.name.iter().map(|name| format!(" {name}"));
     std::iter::once(cron.action.clone()).chain(name).collect()
@@ -269,14 +269,14 @@ fn configured(config: &ActionConfig) -> String {
     format!("of {}: {}", config.action, parameters(config.parameters.as_ref()))
 }
 
-/// Parameters by name; that nobody set any is not the same as that somebody set none.
+/// Formats parameters, distinguishing unset (`null`) from empty (`nothing`).
 pub(crate) fn parameters(map: Option<&Parameters>) -> String {
     let Some(map) = map else { return "null".to_owned() };
     let pairs: Vec<_> = map.iter().map(|(name, value)| format!("{name}:{value}")).collect();
     if pairs.is_empty() { "nothing".to_owned() } else { pairs.join(",") }
 }
 
-/// What a job has, whoever has said so.
+/// Formats a job's effective settings.
 pub(crate) fn spec(job: &Job) -> String {
     let text = |time: &Option<stint_core::Timeout>| {
         time.as_ref().map_or("none".to_owned(), ToString::to_string)
@@ -287,7 +287,7 @@ pub(crate) fn spec(job: &Job) -> String {
     let told = parameters(job.spec.parameters.as_ref());
     let tried = job.former.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
     format!(
-        "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, told {told}{tried}"
+        "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, parameters {told}{tried}"
     )
 }
 
@@ -318,7 +318,7 @@ fn end_of_run(end: &AttemptEnd) -> String {
         AttemptEnd::DeadlineExceeded => "exceeded its deadline".to_owned(),
         AttemptEnd::Canceled => "was canceled".to_owned(),
         AttemptEnd::CouldNotStart(reason) => format!("could not start ({reason})"),
-        AttemptEnd::WorkerDead => "lost its worker to death".to_owned(),
-        AttemptEnd::WorkerShutdown => "lost its worker to a shutdown".to_owned(),
+        AttemptEnd::WorkerDead => "lost (worker died)".to_owned(),
+        AttemptEnd::WorkerShutdown => "lost (worker shut down)".to_owned(),
     }
 }

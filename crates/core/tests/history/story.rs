@@ -1,4 +1,4 @@
-//! Tells a story: applies its commands to a state and writes down what that gives.
+//! Runs a scenario: applies its commands to a state and records the output.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use stint_core::{State, Timestamp, invariant};
 use super::parse::{self, Step};
 use super::print::{Names, parameters, spec};
 
-/// The story as it goes now; an error names the line that is no command.
+/// Returns the scenario with its actual output. An error names the invalid line.
 pub(crate) fn told(written: &str) -> Result<String, String> {
     let mut teller = Teller::default();
     let mut text = String::new();
@@ -25,7 +25,7 @@ pub(crate) fn told(written: &str) -> Result<String, String> {
             teller.tell(line).map_err(|error| format!("line {number}: {error}"))?;
         }
     }
-    if teller.answers.is_empty() { Ok(text) } else { Err("it ends without ----".to_owned()) }
+    if teller.answers.is_empty() { Ok(text) } else { Err("the last block has no ----".to_owned()) }
 }
 
 #[derive(Default)]

@@ -1,4 +1,4 @@
-//! What a simulation has come by: it proves nothing about paths that it never took.
+//! Tracks the paths that a simulation took, since it proves nothing about the others.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Write};
@@ -11,22 +11,22 @@ use stint_promises::table;
 #[derive(Debug, Default)]
 pub(crate) struct Coverage {
     rows: BTreeSet<(Status, Status)>,
-    /// Of variants, as in [`NAMES`].
+    /// The variants seen, written as in [`NAMES`].
     names: BTreeSet<String>,
     words: BTreeSet<&'static str>,
-    /// How much time has passed in the log.
+    /// The simulated time that has passed.
     pub(crate) log_ms: u64,
 }
 
-/// As many attempts as take a worker that is stopped again and again.
+/// An attempt count that is only reached if a worker shuts down repeatedly.
 const DOZENS: usize = 64;
 
-/// Refusals that take more jobs, workers or lines than a simulation has; `bounds.rs` has them.
+/// Refusals that need more jobs, workers or lines than a simulation has. `bounds.rs` covers them.
 const REFUSED_IN_BOUNDS: &str = "\
     TooManyInvitations TooManyChildren TooManyPausedQueues QueueFull QueueTooLarge TooManyShapes \
     BadCronName TooManyWorkers TooManyCrons TooManyActionConfigs TooManyTokens";
 
-/// Refusals, replies, events (+), ends of runs (=) and reasons to wait (?).
+/// The expected refusals, replies, events (+), attempt ends (=) and wait reasons (?).
 const NAMES: &str = "\
     NoSuchInvitation InvitationExpired InvitationTaken InvitationTime OtherInvitation \
     ReplicaRemoved TooOld JoinsMeanwhile NoMoreChildren ExpiresTooEarly NotOver NoSuchJob \
@@ -43,7 +43,7 @@ const NAMES: &str = "\
     =Exited =Signaled =DeadlineExceeded =Canceled =CouldNotStart =WorkerDead =WorkerShutdown \
     ?Paused ?NotDue ?NoWorkerOffers ?NoWorkerHas ?CapacityInUse ?Draining ?Soon";
 
-/// Reasons of skipped ticks that a simulation has jobs and parameters enough for.
+/// The skip reasons that a simulation is large enough to reach.
 const SKIPS: [&str; 8] = [
     "missed",
     "paused",
@@ -55,32 +55,32 @@ const SKIPS: [&str; 8] = [
     "deleted",
 ];
 
-/// Paths that no other word names.
+/// Expected paths that do not correspond to a variant.
 const PATHS: [&str; 24] = [
     "a parent ended with its last child",
-    "a parent failed by a child",
+    "a parent failed because of a child",
     "a parent was canceled with its last child",
     "a parent without a worker waited for a canceled child",
     "a child with children ended",
     "a child was retried",
-    "ran as it was declared",
+    "ran a declared action",
     "expired",
     "a reclaimed job expired",
-    "was the job of its key already",
+    "matched an existing unique key",
     "failed and kept its key",
-    "failed by its reclaims",
+    "failed after too many worker deaths",
     "abandoned",
     "retried",
     "refused while something became due",
     "had dozens of attempts",
     "its retry was asked to wait",
     "had a parameter of a config",
-    "had all that its action has for it",
-    "had a parameter that a config has as well",
+    "used all of its action's defaults",
+    "overrode a config parameter",
     "put the same cron again",
     "a tick became a job",
-    "a firing was void",
-    "put the cron of the compaction",
+    "a firing was ignored",
+    "created the compaction cron",
 ];
 
 impl Coverage {
@@ -101,7 +101,7 @@ impl Coverage {
 
     fn see_name(&mut self, kind: &str, value: &impl Debug) {
         let mut name = Name(kind.to_owned());
-        // The error is its end.
+        // `Name` returns an error to stop the formatting after the variant's name.
         write!(name, "{value:?}").ok();
         self.names.insert(name.0);
     }
@@ -117,7 +117,7 @@ impl Coverage {
         }
     }
 
-    /// What became of commands that may change nothing, or a cron as well.
+    /// Records the outcomes of cron commands that may have no effect, and of settings that create a cron.
     fn see_crons(&mut self, command: &Command, outcome: &Outcome) {
         let is_change = |event: &Event| matches!(event, Event::CronChanged(_));
         if let (Command::PutCron(_), Ok(_)) = (command, &outcome.reply)
@@ -129,10 +129,10 @@ impl Coverage {
         if let (Command::Fire(_), Ok(_)) = (command, &outcome.reply)
             && !outcome.events.iter().any(is_tick)
         {
-            self.words.insert("a firing was void");
+            self.words.insert("a firing was ignored");
         }
         if let (Command::PutSettings(_), true) = (command, outcome.events.iter().any(is_change)) {
-            self.words.insert("put the cron of the compaction");
+            self.words.insert("created the compaction cron");
         }
     }
 
@@ -169,18 +169,18 @@ impl Coverage {
                 }
                 Event::Submitted(job) if !job.from_config.is_empty() => {
                     if job.left_out.iter().count() == 4 {
-                        self.words.insert("had all that its action has for it");
+                        self.words.insert("used all of its action's defaults");
                     }
                     self.words.insert("had a parameter of a config");
                     if job.spec.parameters.as_ref().is_some_and(|all| {
                         all.get("a").is_some_and(|value| value == "b") && all.contains_key("c")
                     }) {
-                        self.words.insert("had a parameter that a config has as well");
+                        self.words.insert("overrode a config parameter");
                     }
                 }
-                // No worker has it itself.
+                // No worker offers this action locally.
                 Event::Claimed(job) if job.spec.action == "unheard" => {
-                    self.words.insert("ran as it was declared");
+                    self.words.insert("ran a declared action");
                 }
                 Event::Claimed(job) if job.attempts.len() > DOZENS => {
                     self.words.insert("had dozens of attempts");
@@ -208,13 +208,13 @@ impl Coverage {
             self.words.insert("its retry was asked to wait");
         }
         match job.status {
-            Status::Error if is_lost => self.words.insert("failed by its reclaims"),
+            Status::Error if is_lost => self.words.insert("failed after too many worker deaths"),
             Status::WorkerDead => self.words.insert("abandoned"),
             Status::Done if job.children.total > 0 => {
                 self.words.insert("a parent ended with its last child")
             }
             Status::Error if job.children.failed > 0 => {
-                self.words.insert("a parent failed by a child")
+                self.words.insert("a parent failed because of a child")
             }
             Status::Cancel if job.children.total > 0 => {
                 self.words.insert("a parent was canceled with its last child")
@@ -239,7 +239,7 @@ impl Coverage {
         if let (Command::Submit(new), Ok(Reply::Submitted(job))) = (command, &outcome.reply)
             && new.id != job.id
         {
-            self.words.insert("was the job of its key already");
+            self.words.insert("matched an existing unique key");
         }
     }
 
@@ -255,7 +255,7 @@ impl Coverage {
         }
     }
 
-    /// What was never come by.
+    /// Returns the expected paths that were never taken.
     pub(crate) fn missing(&self) -> Vec<String> {
         let rows = table::ROWS.iter().filter(|(from, to, _)| !self.rows.contains(&(*from, *to)));
         let rows = rows.map(|(from, to, by)| format!("{from} to {to} by {by}"));
@@ -264,13 +264,13 @@ impl Coverage {
         rows.chain(names.chain(words.copied()).map(str::to_owned)).collect()
     }
 
-    /// What came by though it is listed as too large for a simulation.
+    /// Returns the refusals that occurred although they are listed as out of reach.
     pub(crate) fn surprises(&self) -> Vec<&'static str> {
         REFUSED_IN_BOUNDS.split(' ').filter(|name| self.names.contains(*name)).collect()
     }
 }
 
-/// The name of a variant, with which its `Debug` begins. What follows is not written.
+/// Captures the variant name at the start of a `Debug` output and discards the rest.
 struct Name(String);
 
 impl Write for Name {

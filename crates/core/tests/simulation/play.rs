@@ -1,4 +1,4 @@
-//! Plays a history on the state and on the model, and compares them after each entry.
+//! Runs a history on the state and on the model, and compares them after each entry.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,15 +15,15 @@ use super::promises::{self, Witness};
 use super::resolve::{action, numbered, resolve, worker_id};
 use super::script::{Clock, Op, Step};
 
-/// Where a history begins.
+/// The initial state of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Beginning {
     Empty,
-    /// The memory of ended jobs is nearly full, as it is after a day of work.
+    /// The list of recently ended jobs is nearly full, as after a day of work.
     Aged,
 }
 
-/// What went wrong, at which step, and what was said until then.
+/// A failed step, with the commands that led to it.
 pub(crate) struct Failure {
     pub(crate) step: usize,
     pub(crate) what: String,
@@ -32,7 +32,7 @@ pub(crate) struct Failure {
 
 struct Play {
     state: State,
-    /// A replica that began at a checkpoint.
+    /// A replica restored from a checkpoint.
     twin: Option<State>,
     model: Model,
     witness: Witness,
@@ -42,7 +42,7 @@ struct Play {
     is_aged: bool,
 }
 
-/// Plays all steps; a panic is a failure like any other.
+/// Runs all steps. A panic is returned as a failure.
 pub(crate) fn play(beginning: Beginning, steps: &[Step]) -> Result<Coverage, Failure> {
     let mut play = Play::new(beginning);
     let began = play.clock;
@@ -62,7 +62,7 @@ pub(crate) fn play(beginning: Beginning, steps: &[Step]) -> Result<Coverage, Fai
 
 fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no words").to_owned()
+    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message").to_owned()
 }
 
 fn aged() -> Parts {
@@ -84,7 +84,7 @@ impl Play {
         let parts = if is_aged { aged() } else { Parts::default() };
         let model = Model::beginning_at(&parts);
         let clock = parts.now.as_ms().max(1_000_000);
-        let state = State::from_parts(parts).expect("parts that can be");
+        let state = State::from_parts(parts).expect("a valid checkpoint");
         Self {
             witness: Witness::beginning_at(&state),
             state,
@@ -119,7 +119,7 @@ impl Play {
     fn entry(&mut self, command: &Command) -> Result<(), String> {
         let at = Timestamp::from_ms(self.clock);
         self.commands.push(brief(format!("at {}: {command:?}", self.clock)));
-        // A whole copy of an aged state costs milliseconds.
+        // Cloning an aged state takes milliseconds.
         let before = (!self.is_aged).then(|| self.state.clone());
         let outcome = self.state.apply(at, command.clone());
         invariant::check(&self.state).map_err(|violation| violation.to_string())?;
@@ -146,11 +146,11 @@ impl Play {
 
     fn checkpoint(&mut self) -> Result<(), String> {
         if let Some(twin) = self.twin.take() {
-            check(twin == self.state, "a replica that began at a checkpoint has gone its own way")?;
+            check(twin == self.state, "the restored replica has diverged")?;
         }
         let restored = State::from_parts(self.state.parts());
-        let restored = restored.map_err(|violation| format!("no checkpoint: {violation}"))?;
-        check(restored == self.state, "a checkpoint is not the state that it was taken of")?;
+        let restored = restored.map_err(|violation| format!("invalid checkpoint: {violation}"))?;
+        check(restored == self.state, "the restored state differs from the original")?;
         self.twin = Some(restored);
         Ok(())
     }
@@ -213,15 +213,15 @@ impl Play {
         same("the scheduled jobs of a queue", &queue.scheduled, &scheduled)?;
         let oldest = jobs().filter(is_due).map(|job| job.scheduled_at).min();
         same("the oldest job of a queue", &queue.oldest_due, &oldest)?;
-        same("why a queue rests", &queue.pause.as_ref(), &self.model.paused.get(action))
+        same("the pause of a queue", &queue.pause.as_ref(), &self.model.paused.get(action))
     }
 
-    /// Some instant between now and a minute ago.
+    /// Returns a time within the last minute.
     fn moment(&self, number: u64) -> Timestamp {
         Timestamp::from_ms(self.state.now().as_ms().saturating_sub(number % 60_000))
     }
 
-    /// A list as it is found by steps that look at few jobs each.
+    /// Collects a list through many short scans.
     fn walked(
         &self,
         filter: &Filter,
@@ -244,7 +244,7 @@ impl Play {
             action: which.is_multiple_of(3).then(|| action(which / 3).to_owned()),
             worker: number.is_multiple_of(4).then(|| worker_id(*worker)),
             is_running: [None, None, Some(true), Some(false)]
-                .get(usize::try_from(which % 4).expect("few"))
+                .get(usize::try_from(which % 4).expect("a small number"))
                 .copied()
                 .flatten(),
             statuses: Status::ALL
@@ -260,14 +260,14 @@ impl Play {
         let all = self.model.list(&Filter::default(), None, usize::MAX);
         let after = usize::try_from(number % 64).ok().and_then(|n| all.get(n));
         let after = after.map(|job| ListKey { scheduled_at: job.scheduled_at, id: job.id });
-        let most = usize::try_from(number / 64 % 8).expect("few");
+        let most = usize::try_from(number / 64 % 8).expect("a small number");
         for (after, most) in [(None, usize::MAX), (after, most)] {
             let expected = self.model.list(&filter, after, most);
             same("a list", &self.state.list(&filter, after, most), &expected)?;
-            let steps = usize::try_from(1 + number % 5).expect("few");
+            let steps = usize::try_from(1 + number % 5).expect("a small number");
             for order in [Order::NewestFirst, Order::OldestFirst] {
                 same(
-                    "a list in steps",
+                    "a paged list",
                     &self.walked(&filter, order, after, steps),
                     &self.model.list_in(order, &filter, after, usize::MAX),
                 )?;
@@ -298,11 +298,11 @@ impl Play {
         let config = config.map(|c| &configuration.action_configs[c]);
         same("an action config", &self.state.action_config(which).map(AsRef::as_ref), &config)?;
         let nobodys = self.state.job(JobId::from_bytes([1; 16]));
-        same("a job that nobody knows", &nobodys, &None)
+        same("an unknown job", &nobodys, &None)
     }
 }
 
-/// Whether proposing it twice is proposing it once, whatever its answer is.
+/// Returns whether the command is idempotent.
 fn is_once(command: &Command) -> bool {
     matches!(
         command,
@@ -343,13 +343,13 @@ fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "events go on with\n  {}\nand should go on with\n  {}",
+        "extra events:\n  {}\nmissing events:\n  {}",
         surplus(&got.events, expected.events.len()),
         surplus(&expected.events, got.events.len()),
     ))
 }
 
-/// What is over a limit is said in words that the model does not know.
+/// Blanks the description in `OverLimit` refusals, which the model does not produce.
 fn without_words(reply: Result<Reply, Refusal>) -> Result<Reply, Refusal> {
     match reply {
         Ok(Reply::Bulk(answers)) => {

@@ -1,4 +1,4 @@
-//! The promises, looked for in what the state itself shows and tells, without any model.
+//! Checks the promises against the state and its events, without the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use stint_core::{
 use stint_promises::table::Statuses;
 use stint_promises::{Capacities, Entry, Leases, Shape, check_jobs};
 
-/// Whoever watches a history from its beginning.
+/// Observes a history from its start.
 #[derive(Default)]
 pub(crate) struct Witness {
     now: Timestamp,
@@ -19,16 +19,16 @@ pub(crate) struct Witness {
     statuses: Statuses,
     last_generation: Generation,
     generations: BTreeMap<CronKey, Generation>,
-    /// The numbers of the crons that there are.
+    /// The generations of the existing crons.
     crons: BTreeMap<CronKey, Generation>,
-    /// The last tick of each cron that was told of.
+    /// The last reported tick of each cron.
     ticks: BTreeMap<Generation, Timestamp>,
     /// The jobs that were live after the last entry.
     live: BTreeSet<JobId>,
     over: BTreeSet<JobId>,
 }
 
-/// What became of a promise; the words say which was broken.
+/// The result of a check. The error describes the broken promise.
 type Kept = Result<(), String>;
 
 fn hold(is_kept: bool, broken: impl FnOnce() -> String) -> Kept {
@@ -47,7 +47,7 @@ impl Witness {
         }
     }
 
-    /// Looks at one entry and what it left.
+    /// Checks one entry and the resulting state.
     pub(crate) fn watch(&mut self, outcome: &Outcome, after: &State) -> Kept {
         hold(after.now() >= self.now, || format!("time went back from {:?}", self.now))?;
         self.now = after.now();
@@ -65,9 +65,10 @@ impl Witness {
         Ok(())
     }
 
-    /// What the checkers of all tests say of leases, capacity, statuses and the jobs of ticks.
+    /// Runs the shared checkers for leases, capacity, statuses and cron jobs.
     fn watch_log(&mut self, outcome: &Outcome, after: &State) -> Kept {
-        // History is elsewhere: a deletion is told of whatever is not live, also of what never was.
+        // The state has no history, so it reports a deletion for any job that is not live, even an unknown
+        // one.
         let is_known = |event: &&Event| match event {
             Event::Deleted(job) => self.statuses.of(*job).is_some(),
             _ => true,
@@ -84,7 +85,7 @@ impl Witness {
         hold(wrong.is_empty(), || wrong.join("\n"))
     }
 
-    /// A cron that is created or gets another schedule has a number that none had before.
+    /// Checks that a new or rescheduled cron gets an unused generation.
     fn watch_generations(&mut self, outcome: &Outcome) -> Kept {
         for event in &outcome.events {
             let Event::CronChanged(cron) = event else { continue };
@@ -99,7 +100,7 @@ impl Witness {
         Ok(())
     }
 
-    /// Each tick is told of once, in its order.
+    /// Checks that each tick is reported once and in order.
     fn watch_ticks(&mut self, outcome: &Outcome, after: &State) -> Kept {
         for event in &outcome.events {
             self.follow_cron(event, after);
@@ -116,7 +117,7 @@ impl Witness {
         Ok(())
     }
 
-    /// One that gets another schedule goes on after the last tick that it has had.
+    /// Tracks cron changes. A rescheduled cron continues after its last tick.
     fn follow_cron(&mut self, event: &Event, after: &State) {
         if let Event::CronDeleted(cron) = event {
             self.crons.remove(&cron.key());
@@ -129,7 +130,7 @@ impl Witness {
         }
     }
 
-    /// What is over stays over, and no job goes without a word.
+    /// Checks that finished jobs stay finished and that no job disappears without an event.
     fn watch_ends(&mut self, outcome: &Outcome, after: &State) -> Kept {
         for event in &outcome.events {
             let Event::Ended(job) = event else { continue };
@@ -140,27 +141,27 @@ impl Witness {
         let back = live.intersection(&self.over).next();
         hold(back.is_none(), || format!("{back:?} came back"))?;
         let lost = self.live.difference(&live).next();
-        hold(lost.is_none(), || format!("{lost:?} vanished without a word"))?;
+        hold(lost.is_none(), || format!("{lost:?} disappeared without an event"))?;
         self.live = live;
         Ok(())
     }
 }
 
-/// What is over has no children that are not, and what is done none that was not done.
+/// Checks that a finished job has no live children, and a successful job no failed ones.
 fn watch_families(outcome: &Outcome, after: &State) -> Kept {
     for event in &outcome.events {
         let Event::Ended(job) = event else { continue };
         let left = after.children(job.id).len();
-        hold(left == 0, || format!("{} is over, and has {left} live children", job.id))?;
+        hold(left == 0, || format!("{} finished with {left} live children", job.id))?;
         let is_done = job.status == Status::Done;
         let failed = job.children.failed;
         hold(!is_done || failed == 0, || format!("{}: done, {failed} children failed", job.id))?;
     }
     let orphan = after.jobs().find(|job| job.parent.is_some_and(|id| after.job(id).is_none()));
-    hold(orphan.is_none(), || format!("{orphan:?} is alone in the world"))
+    hold(orphan.is_none(), || format!("{orphan:?} has no live parent"))
 }
 
-/// Each job that fails and may be tried again has one retry in the same entry, and no other has.
+/// Checks that exactly the failed jobs with retries left get one retry in the same entry.
 fn watch_retries(outcome: &Outcome) -> Kept {
     let mut retries: BTreeMap<JobId, &Job> = BTreeMap::new();
     for event in &outcome.events {
@@ -190,14 +191,13 @@ fn watch_retries(outcome: &Outcome) -> Kept {
                 && retry.status == Status::Waiting
                 && retry.attempts.is_empty()
                 && retry.scheduled_at >= job.last_updated;
-            hold(is_right, || format!("{retry:?} is no right retry of {job:?}"))?;
+            hold(is_right, || format!("{retry:?} is not a valid retry of {job:?}"))?;
         }
     }
-    hold(retries.is_empty(), || format!("{retries:?} retry nothing"))
+    hold(retries.is_empty(), || format!("{retries:?} have no failed job"))
 }
 
-/// Of an action and a key one job is alive; nothing begins that has expired, and nothing of a
-/// paused queue.
+/// Checks that unique keys are unique, and that no expired job or job of a paused queue is claimed.
 fn watch_policies(outcome: &Outcome, after: &State) -> Kept {
     let mut keys = BTreeSet::new();
     for job in after.jobs() {
@@ -211,12 +211,12 @@ fn watch_policies(outcome: &Outcome, after: &State) -> Kept {
         let is_of_use = job.policy.expires_at.is_none_or(|at| at > after.now());
         hold(is_of_use, || format!("{} was claimed too late", job.id))?;
         let is_open = after.queue_of(&job.spec.action).pause.is_none();
-        hold(is_open, || format!("{} was claimed of a paused queue", job.id))?;
+        hold(is_open, || format!("{} was claimed from a paused queue", job.id))?;
     }
     Ok(())
 }
 
-/// Whoever gets a job of a declared action has looked at what is declared now, or has one of its own.
+/// Checks that a worker that claims a declared action has seen its current definition or has its own.
 fn watch_definitions(outcome: &Outcome, after: &State) -> Kept {
     for event in &outcome.events {
         let Event::Claimed(job) = event else { continue };
@@ -228,12 +228,12 @@ fn watch_definitions(outcome: &Outcome, after: &State) -> Kept {
         let looked = worker.declared.as_ref().map_or(0, |declared| declared.number);
         let is_known =
             worker.actions.contains_key(name) || number.max().is_some_and(|n| n <= looked);
-        hold(is_known, || format!("{} runs a definition of before", job.id))?;
+        hold(is_known, || format!("{} runs an outdated definition", job.id))?;
     }
     Ok(())
 }
 
-/// No job waits for a worker that will never speak for it.
+/// Checks that no job waits for a confirmation that can never come.
 fn watch_waking(after: &State) -> Kept {
     let is_returning = |job: &&std::sync::Arc<Job>| {
         job.status == Status::WorkerResurrection && job.ending.is_none()
@@ -243,12 +243,12 @@ fn watch_waking(after: &State) -> Kept {
         let worker = job.worker.and_then(|id| after.worker(id));
         let is_awaited =
             worker.is_some_and(|w| w.status == WorkerStatus::Running && !w.is_confirmed);
-        hold(is_awaited, || format!("{} waits for {:?} for ever", job.id, job.worker))?;
+        hold(is_awaited, || format!("{} waits for {:?} forever", job.id, job.worker))?;
     }
     Ok(())
 }
 
-/// A refused command has changed nothing but time and count: it is as a tick.
+/// Checks that a refused command has the same effect as a tick.
 pub(crate) fn refused_is_tick(
     mut before: State,
     at: Timestamp,
@@ -260,11 +260,11 @@ pub(crate) fn refused_is_tick(
     hold(is_kept, || "a refused command has changed something".to_owned())
 }
 
-/// What is proposed twice happens once.
+/// Checks that repeating the command has no effect.
 pub(crate) fn again_is_nothing(mut state: State, at: Timestamp, command: &Command) -> Kept {
     let mut ticked = state.clone();
     let events = ticked.apply(at, Command::Tick).events;
     let again = state.apply(at, command.clone());
     let is_kept = again.reply.is_ok() && again.events == events && state == ticked;
-    hold(is_kept, || format!("its second proposal has changed something: {again:?}"))
+    hold(is_kept, || format!("the repeated command had an effect: {again:?}"))
 }

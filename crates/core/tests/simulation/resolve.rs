@@ -1,4 +1,4 @@
-//! From the part that a step plays to the command that plays it, as things stand.
+//! Turns abstract steps into concrete commands for the current state.
 
 use stint_core::{
     CapacityMap, Command, Compaction, Disconnect, DisconnectedRun, Epoch, Exit, ExitCause,
@@ -18,14 +18,14 @@ mod members;
 mod policies;
 mod tokens;
 
-/// The command; nothing if the step is a question.
+/// Returns the step's command, or `None` for a query.
 #[expect(clippy::too_many_lines, reason = "one arm for each operation")]
 pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     let speaks = |speaker: &Speaker| (worker_id(speaker.worker), epoch(model, speaker));
     Some(match op {
         Op::Tick => Command::Tick,
         Op::Refound => Command::Refound,
-        // To what it is, below that, or up to two higher.
+        // The target may be below, at or up to two above the current level.
         Op::RaiseLevel(to) => {
             let to = (model.level + to).saturating_sub(2);
             Command::RaiseLevel { to: stint_core::Level::new(to) }
@@ -103,7 +103,7 @@ fn offers(
 ) -> Command {
     let (actions, capacity) = (actions::offered(actions_number), offer(capacity));
     let known = model.worker(worker).map_or(0, |w| model.workers[w].offer_number);
-    // Now and then one that comes late.
+    // Occasionally send an outdated offer.
     let number = known + u64::from(!actions_number.is_multiple_of(5));
     let declared = declared::looked(actions_number / 8, model);
     let offer =
@@ -132,13 +132,13 @@ pub(crate) fn worker_id(number: u64) -> WorkerId {
     WorkerId::new(number * 7).expect("a small number")
 }
 
-/// The actions, those that no worker has at the end.
+/// Picks an action. No worker offers the last one.
 pub(crate) fn action(number: u64) -> &'static str {
     ["scan", "scan", "once", "slow", "sleep", "unheard"][pick(number, 6)]
 }
 
 fn pick(number: u64, count: usize) -> usize {
-    usize::try_from(number % u64::try_from(count).expect("few")).expect("few")
+    usize::try_from(number % u64::try_from(count).expect("a small number")).expect("a small number")
 }
 
 fn amounts(list: &[(&str, u64)]) -> CapacityMap {
@@ -160,7 +160,7 @@ fn need(number: u64) -> Option<CapacityMap> {
         Some(&[("gpu", 1)]),
         Some(&[("cpu", (1 << 32) + 1)]),
     ];
-    // The last one is over the limit, which need not happen often.
+    // The last entry exceeds the limit, so pick it rarely.
     let number = if number.is_multiple_of(97) { 11 } else { pick(number, 11) };
     table[number].map(amounts)
 }
@@ -206,13 +206,13 @@ fn submission(op: &Op, model: &Model) -> Option<NewJob> {
     })
 }
 
-/// A job's id from a number, in an order that has nothing to do with time.
+/// Derives a job id from a number. The order of the ids is unrelated to time.
 pub(crate) fn numbered(number: u64) -> JobId {
     let id = u128::from(scramble(number)) << 64 | u128::from(number);
     JobId::from_bytes(id.to_be_bytes())
 }
 
-/// A submission that was proposed before. It was drawn when its job was created or earlier.
+/// Repeats an earlier submission, with an id generated no later than its job was created.
 fn again(model: &Model, whose: Whose, is_altered: bool) -> NewJob {
     let id = job_id(model, whose);
     let Some(entry) = model.jobs.iter().rev().find(|entry| entry.job.id == id) else {
@@ -221,7 +221,7 @@ fn again(model: &Model, whose: Whose, is_altered: bool) -> NewJob {
     let altered = entry.job.retries_total + u32::from(is_altered);
     let retries = if is_altered { Some(altered) } else { entry.submitted_retries };
     let (spec, policy) = (entry.submitted.clone(), entry.job.policy.clone());
-    // Only a run's own process knows its lease; whether there still is one does not matter then.
+    // The parent's lease is not checked for a duplicate, so any value will do.
     let parent = entry.job.parent.map(|job| Parent { job, lease: LeaseId(1) });
     NewJob { retries, policy, parent, ..NewJob::new(id, 0, spec) }
 }
@@ -246,7 +246,7 @@ fn job_id(model: &Model, whose: Whose) -> JobId {
     found.unwrap_or(JobId::from_bytes([0xab; 16]))
 }
 
-/// Where the memory of ended jobs is full, one of the jobs around its end.
+/// Picks a job near the cutoff of the recently ended list, if that list is full.
 fn nearly_forgotten(model: &Model, number: u64) -> Option<JobId> {
     let last = model.ended.len().checked_sub(limits::RECENTLY_ENDED_MAX)?;
     let place = (last + pick(number, 5)).checked_sub(2)?;
@@ -290,7 +290,7 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
     })
 }
 
-/// Who speaks, in which life, of which job, under which lease.
+/// A worker, its epoch, a job and its lease.
 type Claim = ((WorkerId, Epoch), (JobId, LeaseId));
 
 fn of_run(model: &Model, worker: Option<WorkerId>, number: u64, lie: Lie) -> Claim {
@@ -377,7 +377,7 @@ fn exit(number: u64) -> Exit {
         9 => not_own(ExitCause::Deadline),
         10 if number.is_multiple_of(5) => not_own(ExitCause::LeaseLost),
         10 => not_own(ExitCause::Shutdown),
-        // Its length is no multiple of its letters', and more than is kept.
+        // Longer than the limit, which falls in the middle of a character.
         _ if number.is_multiple_of(5) => not_own(ExitCause::CouldNotStart("\u{20ac}".repeat(400))),
         _ => not_own(ExitCause::CouldNotStart("no such file".to_owned())),
     }

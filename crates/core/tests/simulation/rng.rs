@@ -1,4 +1,4 @@
-//! Chance from a seed: the same on every machine and in every year.
+//! A seeded random number generator whose output never changes across platforms or versions.
 
 /// `SplitMix64` (Steele, Lea, Flood, "Fast splittable pseudorandom number generators", 2014).
 #[derive(Debug, Clone)]
@@ -14,17 +14,17 @@ impl Rng {
         scramble(self.0)
     }
 
-    /// A number below `end`.
+    /// Returns a number below `end`.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.next() % end.max(1)
     }
 
-    /// True once in `times`.
+    /// Returns true with probability 1 / `times`.
     pub(crate) fn one_in(&mut self, times: u64) -> bool {
         self.below(times) == 0
     }
 
-    /// The value whose weight a random number falls into.
+    /// Picks a value with probability proportional to its weight.
     pub(crate) fn weighted<T: Copy>(&mut self, table: &[(u64, T)]) -> T {
         let mut rest = self.below(table.iter().map(|(weight, _)| weight).sum());
         for (weight, value) in table {
@@ -33,11 +33,11 @@ impl Rng {
             }
             rest -= weight;
         }
-        unreachable!("the weights have a sum")
+        unreachable!("the number is below the sum of the weights")
     }
 }
 
-/// Spreads a number over all 64 bits, each to another.
+/// Mixes all 64 bits of a number. The mapping is one-to-one.
 pub(crate) const fn scramble(number: u64) -> u64 {
     let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,5 +1,5 @@
-//! A history before it is played: what is tried, told by the part that it plays and not by its id,
-//! so that a history from which steps are taken out is still a history.
+//! Generates abstract histories. Steps refer to jobs by role instead of by id, so a history stays valid when
+//! steps are removed.
 
 mod stories;
 
@@ -14,25 +14,25 @@ mod ticks;
 use configuration::{action_config, cron, token};
 use ticks::{late_ticks, of_ticks};
 
-/// One entry of the log and what its leader's clock does before.
+/// One log entry and the clock change before it.
 #[derive(Debug, Clone)]
 pub(crate) struct Step {
     pub(crate) clock: Clock,
     pub(crate) op: Op,
-    /// Whether a replica starts from a checkpoint here, and goes on beside the first.
+    /// Whether to restore a second replica from a checkpoint here and run it alongside.
     pub(crate) is_checkpoint: bool,
 }
 
-/// What the leader's clock does. A new leader's may be behind, and any may jump.
+/// A change of the leader's clock. A new leader's clock may be behind, and any clock may jump.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Clock {
     Forward(u64),
     Back(u64),
-    /// To the instant at which something is due.
+    /// Advances to the next deadline.
     ToDeadline,
 }
 
-/// A job by the part it plays; the number chooses among several.
+/// Selects a job by role. The number picks among the candidates.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Whose {
     Live(u64),
@@ -41,7 +41,7 @@ pub(crate) enum Whose {
     Nobodys,
 }
 
-/// A worker that speaks, and the life that it says it is in.
+/// The worker that sends a command, and the epoch that it presents.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Speaker {
     pub(crate) worker: u64,
@@ -55,25 +55,25 @@ pub(crate) enum Life {
     Next,
 }
 
-/// How a worker that speaks of a run is wrong, if it is.
+/// A fault to inject into a worker's command about a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lie {
     None,
-    /// A lease of the job that is over, or was never given.
+    /// The lease has ended or was never issued.
     StaleLease,
-    /// Another worker speaks.
+    /// Another worker sends the command.
     WrongWorker,
-    /// It speaks as of its former life.
+    /// The worker presents its previous epoch.
     FormerLife,
-    /// The job is over.
+    /// The job has finished.
     OverJob,
 }
 
-/// Where lines begin, seen from the next one.
+/// The first line number of an append, relative to the expected one.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum First {
     Next,
-    /// They are known already, or some of them are.
+    /// Some or all of the lines are duplicates.
     Before(u64),
     Gap(u64),
 }
@@ -81,14 +81,14 @@ pub(crate) enum First {
 #[derive(Debug, Clone)]
 pub(crate) enum Op {
     Tick,
-    // The cluster begins anew.
+    // Restores the cluster.
     Refound,
-    // All members know this level.
+    // Raises the feature level.
     RaiseLevel(u32),
     Submit { id: u64, kind: u64, need: u64, retries: Option<u32>, at: When, lag: u64, policy: u64 },
-    // A client wants a job to be run once more.
+    // Retries a job manually.
     Retry { whose: Whose, id: u64 },
-    // A client wants the same of several jobs: by the number canceled, deleted or retried.
+    // Cancels, deletes or retries several jobs, depending on `kind`.
     Bulk { kind: u64, id: u64, jobs: Vec<Whose> },
     PauseQueue(u64),
     ResumeQueue(u64),
@@ -98,9 +98,9 @@ pub(crate) enum Op {
     SetCapacity { worker: u64, capacity: u64 },
     Drain { worker: u64, limit: Option<u64> },
     Resume(u64),
-    // A run gets a token, by the number of its secret.
+    // Gives a run the token with this secret.
     GiveToken { run: u64, lie: Lie, secret: u64 },
-    // The process of a run submits.
+    // Submits a child from a running job.
     SubmitChild { run: u64, lie: Lie, id: u64, kind: u64, need: u64, retries: u32 },
     Register { worker: u64, incarnation: Option<u64>, actions: u64, capacity: u64, ttl: u64 },
     Offer { speaker: Speaker, actions: u64, capacity: u64 },
@@ -108,16 +108,16 @@ pub(crate) enum Op {
     Heartbeat(Speaker),
     Claim(Speaker, u32),
     Append { run: u64, lie: Lie, first: First, lines: usize },
-    // Several runs of one worker; the first chooses the worker.
+    // Finishes several runs of one worker, which the first run determines.
     Finish { runs: Vec<(u64, u64)>, lie: Lie, is_twice: bool },
     Leave(Speaker),
     Expire { speaker: Speaker, is_renewed: bool },
     Disconnect(Speaker, u64),
     PutCron { id: u64, kind: u64, need: u64, retries: u32, ticks: u64 },
-    // A cron that is there is put again, as it is or not quite.
+    // Puts an existing cron again, optionally with a change.
     PutCronAgain { number: u64, is_altered: bool },
     DeleteCron(u64),
-    // Ticks of a few crons, and how what is said of the first is wrong, if it is.
+    // Fires a few crons. `lie` selects a fault for the first firing.
     Fire { numbers: Vec<u64>, lie: Option<u64> },
     PauseCron(u64),
     ResumeCron(u64),
@@ -126,25 +126,25 @@ pub(crate) enum Op {
     PutActionConfigAgain(u64),
     DeleteActionConfig(u64),
     PutSettings(u64),
-    // Several changes at once, by their numbers; perhaps worked out from what is not declared any more.
+    // Declares several changes. With `is_late` they are based on another revision.
     Declare { changes: Vec<u64>, is_late: bool },
-    // A run removes jobs from history, by the rule that holds or by another one.
+    // Compacts history, with the current retention settings or different ones.
     Compact { run: u64, lie: Lie, jobs: Vec<Whose>, is_other_rule: bool },
     Close(u64),
-    // A lasting token of an administrator, by the number of its secret.
+    // Creates a non-expiring admin token with this secret.
     ResetAdmin(u64),
-    // A token, by the number of its secret; it expires so long after a little while ago.
+    // Creates a token. `expires` counts from slightly before now.
     CreateToken { secret: u64, user: u64, role: u64, expires: Option<u64> },
-    // A token that is there is created again, as it is or not quite.
+    // Creates an existing token again, optionally with a change.
     CreateTokenAgain { number: u64, is_altered: bool },
     RevokeToken(u64),
-    // Somebody is invited, for a time or for none.
+    // Creates an invitation, which may already have expired.
     Invite { secret: u64, good_for: u64 },
-    // A replica takes an invitation, by the number of its secret.
+    // Joins with the invitation that has this secret.
     Join { secret: u64, replica: u64, disk: u64 },
     RemoveReplica(u64),
     Lead(u64),
-    // A client asks; nothing is applied.
+    // Runs queries without applying anything.
     Ask { action: u64, worker: u64, number: u64 },
 }
 
@@ -155,15 +155,15 @@ pub(crate) enum When {
     In(u64),
 }
 
-/// How many workers there are, and how many are named: one of them never comes.
+/// The number of workers. The worker with this number never registers.
 pub(crate) const WORKERS: u64 = 4;
 
-/// A random history. Every third seed favours one kind of trouble, so that rare paths are not left
-/// to luck.
+/// Generates a random history. Seeds rotate through three fault profiles, so that rare paths are covered
+/// reliably.
 pub(crate) fn history(seed: u64, length: usize) -> Vec<Step> {
     let mut rng = Rng::new(seed);
     let mut ops = Vec::new();
-    // Two workers and some work, so that a short history is not all refusals.
+    // Start with two workers, so that a short history is not all refusals.
     for worker in 0..2 {
         ops.extend(birth(&mut rng, worker));
     }
@@ -195,7 +195,7 @@ fn clock(rng: &mut Rng) -> Clock {
     }
 }
 
-/// Draws the rest of a step that this worker may take part in.
+/// Generates an operation that may involve the given worker.
 type Draw = fn(&mut Rng, u64) -> Op;
 
 fn op(rng: &mut Rng, trouble: u64) -> Op {
@@ -254,7 +254,7 @@ fn submit(rng: &mut Rng) -> Op {
     let retries = match rng.below(40) {
         0 => Some(1_001),
         1..10 => None,
-        number => Some(u32::try_from(number % 4).expect("few")),
+        number => Some(u32::try_from(number % 4).expect("a small number")),
     };
     let lag = if rng.one_in(10) { rng.next() } else { rng.below(3) };
     let (id, kind, need, policy) = (rng.next(), rng.next(), rng.next(), rng.next());
@@ -283,7 +283,7 @@ fn drain(rng: &mut Rng, worker: u64) -> Op {
 }
 
 fn submit_child(rng: &mut Rng) -> Op {
-    let retries = u32::try_from(rng.below(3)).expect("few");
+    let retries = u32::try_from(rng.below(3)).expect("a small number");
     let (run, lie, id) = (rng.next(), lie(rng), rng.next());
     Op::SubmitChild { run, lie, id, kind: rng.next(), need: rng.next(), retries }
 }
@@ -300,7 +300,8 @@ fn append(rng: &mut Rng) -> Op {
         5..9 => First::Before(rng.below(6)),
         _ => First::Gap(1 + rng.below(3)),
     };
-    let lines = if rng.one_in(40) { 4_097 } else { usize::try_from(rng.below(5)).expect("few") };
+    let lines =
+        if rng.one_in(40) { 4_097 } else { usize::try_from(rng.below(5)).expect("a small number") };
     Op::Append { run: rng.next(), lie: lie(rng), first, lines }
 }
 
@@ -334,7 +335,7 @@ fn lie(rng: &mut Rng) -> Lie {
 
 fn speaker(rng: &mut Rng, worker: u64) -> Speaker {
     let epoch = rng.weighted(&[(12, Life::Current), (2, Life::Former), (1, Life::Next)]);
-    // Now and then, a worker that never registers.
+    // Occasionally use a worker that never registers.
     Speaker { worker: if rng.one_in(40) { WORKERS } else { worker }, epoch }
 }
 

@@ -1,10 +1,9 @@
-//! Makes a history that fails shorter, as long as it fails.
+//! Shrinks a failing history.
 
 use super::play::{Beginning, Failure, play};
 use super::script::Step;
 
-/// The shortest history that was found, and how it fails: nothing after the failure, and nothing
-/// before it that can be taken out.
+/// Removes steps for as long as the history still fails. Returns the shortest history and its failure.
 pub(crate) fn shrink(
     beginning: Beginning,
     mut steps: Vec<Step>,

@@ -1,4 +1,4 @@
-//! Rules outlive a prune for as long as their jobs, and no longer.
+//! Pruned rules stay in effect until their jobs finish, and no longer.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{by, notifier, put, some, telling};
 use crate::bounds::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, registration, worker};
 use crate::rng::Rng;
 
-/// A cluster whose worker runs all declared actions.
+/// Returns a cluster whose worker runs all declared actions.
 fn cluster(level: Level) -> Cluster {
     let mut cluster = Cluster::at(1_001, &[]);
     cluster.ok(Command::RaiseLevel { to: level });
@@ -66,7 +66,8 @@ impl Cluster {
         }
     }
 
-    /// Runs all jobs; those of notifiers succeed. Returns the most that ran at once, and the notifications.
+    /// Runs all jobs with exit code `code`, except that notifier jobs succeed. Returns the peak concurrency
+    /// and the notifications.
     fn drain(&mut self, code: i32) -> (usize, Vec<Notification>) {
         let (mut most, mut told) = (0, Vec::new());
         for _ in 0..1_000 {
@@ -164,7 +165,7 @@ fn removed_defaults_report_only_jobs_of_removed_actions() {
     cluster.rule([[remove("old"), defaults], remove_notifier("ops")].concat());
     let (_, told) = cluster.drain(1);
     assert!(told.iter().all(|one| one.subject == Subject::Action("old".into())), "{told:?}");
-    // The storm holds back four of them until long after the last job.
+    // The storm limit holds back four notifications until long after the last job.
     assert_eq!(told.iter().map(|one| one.folded).collect::<Vec<_>>(), [0, 0, 4]);
     assert!(cluster.state.health(&Subject::Action("old".into())).is_none());
 }
@@ -187,7 +188,7 @@ fn a_removed_schedule_reports_its_recovery() {
     assert_eq!((told.occasion, told.subject), (Recovery, schedule));
 }
 
-/// Changes that add or remove an action, a rule or a schedule. Some are refused in some states.
+/// Returns changes that add or remove an action, a rule or a schedule. They may be refused.
 fn random_changes(rng: &mut Rng, step: u64) -> Vec<DeclaredChange> {
     let name = rng.weighted(&[(1, "a"), (1, "b"), (1, "page")]);
     let by_whom = by(rng.weighted(&[(1, "ops"), (1, "script")]), &[Failure, Recovery]);
@@ -224,7 +225,7 @@ fn random_changes(rng: &mut Rng, step: u64) -> Vec<DeclaredChange> {
     }
 }
 
-/// The changes that remove all declarations.
+/// Returns the changes that remove all declarations.
 fn prune_all(cluster: &Cluster) -> Vec<DeclaredChange> {
     let state = &cluster.state;
     let crons = state.crons().map(|cron| DeleteCron { cron: cron.key(), undecided: None });

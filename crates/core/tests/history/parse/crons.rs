@@ -1,4 +1,4 @@
-//! Crons, and their ticks.
+//! Parses the commands for crons and their ticks.
 
 use stint_core::{
     Command, CronId, CronKey, CronPolicy, Firing, Generation, JobSpec, Missed, NewCron, Overlap,
@@ -31,7 +31,7 @@ pub(super) fn cron(words: &mut Words<'_>, state: &State) -> Result<Command, Stri
     })))
 }
 
-/// The action of a cron, and the name that it may have.
+/// Parses a cron's action and optional name.
 pub(super) fn key(words: &mut Words<'_>) -> Result<CronKey, String> {
     Ok(CronKey { action: words.action()?, name: words.named("name").map(str::to_owned) })
 }
@@ -42,7 +42,7 @@ pub(super) fn no_cron(words: &mut Words<'_>, state: &State) -> Result<Command, S
     Ok(Command::DeleteCron { cron, undecided })
 }
 
-/// The ticks of a cron that goes, as a firing names them; none are named where none stand there.
+/// Parses the undecided ticks of a cron that is being replaced or deleted, if any are listed.
 fn undecided(
     words: &mut Words<'_>,
     state: &State,
@@ -56,7 +56,7 @@ fn policy(words: &mut Words<'_>) -> Result<CronPolicy, String> {
     let span = |text: Option<&str>| {
         Timeout::parse(text.unwrap_or_default()).map_err(|error| error.to_string())
     };
-    let unknown = |word: &str| format!("{word} is no policy");
+    let unknown = |word: &str| format!("{word} is not a policy");
     let missed = match words.named("missed") {
         None => Missed::default(),
         Some(word) => {
@@ -92,7 +92,7 @@ fn firing(words: &mut Words<'_>, state: &State, key: CronKey) -> Result<Firing, 
     let passed = match words.named("passed") {
         None => None,
         Some(text) => {
-            let (last, count) = text.split_once(':').ok_or("passed: how many?")?;
+            let (last, count) = text.split_once(':').ok_or("passed: the count is missing")?;
             Some(Passed { last: instant(last)?, count: number(count)? })
         }
     };

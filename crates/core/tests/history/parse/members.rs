@@ -1,4 +1,4 @@
-//! Who is to be a replica.
+//! Parses membership changes.
 
 use stint_core::{Command, Level, MembersChange, Span, State};
 
@@ -8,7 +8,7 @@ pub(super) fn change(verb: &str, words: &mut Words<'_>, state: &State) -> Result
     let change = match verb {
         "invite" => {
             let hash = hash(words)?;
-            let good_for = Span::from_ms(span_ms(words.word("how long it is good for")?)?);
+            let good_for = Span::from_ms(span_ms(words.word("the lifetime")?)?);
             MembersChange::Invite { hash, expires_at: state.now().plus(good_for) }
         }
         "join" => {

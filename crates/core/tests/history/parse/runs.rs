@@ -1,10 +1,10 @@
-//! One run, and how it ended.
+//! Parses runs and their exits.
 
 use stint_core::{Exit, ExitCause, JobId, LeaseId, Span, State};
 
 use super::{Names, Words};
 
-/// A job and the lease that is said, or the current one.
+/// Parses a job and its lease, which defaults to the current one.
 pub(super) fn run(
     words: &mut Words<'_>,
     state: &State,
@@ -16,7 +16,7 @@ pub(super) fn run(
 }
 
 pub(super) fn exit(words: &mut Words<'_>) -> Result<Exit, String> {
-    let parsed = |text: &str| text.parse::<i32>().map_err(|_| format!("{text} is no number"));
+    let parsed = |text: &str| text.parse::<i32>().map_err(|_| format!("{text} is not a number"));
     let code = words.named("exit").map(parsed).transpose()?;
     let signal = words.named("signal").map(parsed).transpose()?;
     if code.is_some() || signal.is_some() {
@@ -26,12 +26,12 @@ pub(super) fn exit(words: &mut Words<'_>) -> Result<Exit, String> {
         let cause = ExitCause::AskedToWait(Span::from_ms(ms));
         return Ok(Exit { cause, code: 1, signal: None });
     }
-    let cause = match words.word("how it ended")? {
+    let cause = match words.word("the exit cause")? {
         "canceled" => ExitCause::Canceled,
         "deadline" => ExitCause::Deadline,
         "shutdown" => ExitCause::Shutdown,
         "not-started" => ExitCause::CouldNotStart("no such program".to_owned()),
-        other => return Err(format!("{other} is no end of a run")),
+        other => return Err(format!("{other} is not an exit cause")),
     };
     Ok(Exit { cause, code: 0, signal: None })
 }

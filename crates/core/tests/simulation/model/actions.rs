@@ -1,4 +1,4 @@
-//! What a job is that says less than it could: the rest is its action's, or the config's of it.
+//! Models how actions and action configs fill in what a job omits.
 
 use std::collections::BTreeSet;
 
@@ -25,8 +25,8 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// What is declared, or else what the worker with the lowest id says of the action; those that live come
-    /// before others.
+    /// Returns the declared action, or else a worker's offer. Live workers take precedence, then the lowest
+    /// id.
     pub(super) fn offered(&self, action: &str) -> Option<ActionOffer> {
         if let Some(declared) = self.declared.actions.iter().find(|one| one.name == action) {
             return Some(declared.offer.clone());
@@ -36,7 +36,7 @@ impl Model {
         best.map(|worker| worker.actions[action].clone())
     }
 
-    /// The spec and the retries of a new job, and what of them its submitter has not written.
+    /// Returns a new job's spec and retries, and which parts came from defaults.
     pub(super) fn whole(
         &self,
         new: &NewJob,
@@ -80,7 +80,7 @@ impl Model {
         Ok((spec, new.retries.unwrap_or(defaults.retries), from_config, left_out))
     }
 
-    /// The rules that the simulation's actions have.
+    /// Checks the kinds of parameter declarations that the simulation uses.
     pub(super) fn as_declared(
         action: &str,
         offer: &ActionOffer,
@@ -89,9 +89,9 @@ impl Model {
         let declared = &offer.declarations;
         let problem = |(name, value): (&str, &str)| match declared.parameters.get(name) {
             Some(rule)
-                if rule
-                    .bytes_max
-                    .is_some_and(|max| value.len() > usize::try_from(max).expect("few")) =>
+                if rule.bytes_max.is_some_and(|max| {
+                    value.len() > usize::try_from(max).expect("a small number")
+                }) =>
             {
                 let most = rule.bytes_max.unwrap_or_default();
                 Some((0, name.to_owned(), format!("has {} bytes, more than {most}", value.len())))
@@ -101,7 +101,7 @@ impl Model {
             }
             Some(_) | None => None,
         };
-        // What is declared and wrong is told before what is not declared.
+        // Invalid values are reported before undeclared parameters.
         match all.iter().filter_map(problem).min() {
             Some((_, parameter, problem)) => {
                 Err(Refusal::BadParameter { action: action.to_owned(), parameter, problem })

@@ -1,4 +1,4 @@
-//! Who gets which job: the first in the queue that are due, that fit, and whose action the worker has.
+//! Models claims: a worker gets the first due jobs that fit and whose action it offers.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ impl Model {
         if !self.workers[w].is_confirmed {
             return Err(Refusal::NotConfirmed(id));
         }
-        let max = usize::try_from(max.min(limits::CLAIM_MAX)).expect("few");
+        let max = usize::try_from(max.min(limits::CLAIM_MAX)).expect("a small number");
         let chosen = self.choose(&self.workers[w], max);
         for i in &chosen {
             let lease = self.next_lease();
@@ -40,10 +40,10 @@ impl Model {
             });
             self.tell(Event::Claimed, *i);
         }
-        Ok(Reply::Claimed { count: u32::try_from(chosen.len()).expect("few") })
+        Ok(Reply::Claimed { count: u32::try_from(chosen.len()).expect("a small number") })
     }
 
-    /// The places of the jobs that the worker would get.
+    /// Returns the indexes of the jobs that the worker would claim.
     pub(super) fn choose(&self, worker: &Worker, max: usize) -> Vec<usize> {
         if worker.draining.is_some() {
             return Vec::new();
@@ -54,7 +54,7 @@ impl Model {
             .filter(|i| self.offer_to(worker, &self.jobs[*i].job.spec.action).is_some())
             .filter(|i| !self.paused.contains_key(&self.jobs[*i].job.spec.action))
             .collect();
-        // The list is in the order of creation, and the sort keeps that among equals.
+        // The sort is stable, so ties stay in order of creation.
         candidates.sort_by_key(|i| Self::place(&self.jobs[*i].job));
         let mut used = self.used_by(worker.id);
         let mut chosen = Vec::new();
@@ -75,7 +75,7 @@ impl Model {
             .all(|(name, amount)| used.get(name).copied().unwrap_or(0) + amount <= has.amount(name))
     }
 
-    /// What the runs of a worker take together.
+    /// Returns the capacity that a worker's runs use.
     pub(super) fn used_by(&self, id: WorkerId) -> BTreeMap<String, u64> {
         let mut used = BTreeMap::new();
         self.runs_of(id).into_iter().for_each(|i| add(&mut used, &self.jobs[i].job));

@@ -1,4 +1,4 @@
-//! What clients and operators set: crons, action configs, settings. Lists in no order.
+//! Models crons, action configs and settings as unordered lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,9 +17,9 @@ pub(crate) struct Configuration {
     pub(crate) crons: Vec<Cron>,
     pub(crate) action_configs: Vec<ActionConfig>,
     pub(crate) settings: Settings,
-    /// All ticks that were ever decided, one by one.
+    /// Every tick decided so far, unmerged.
     pub(crate) ticks: BTreeMap<Generation, Vec<TickRecord>>,
-    /// How many crons there ever were.
+    /// The number of crons ever created.
     pub(super) cron_count: u64,
 }
 
@@ -33,7 +33,7 @@ impl Configuration {
     }
 }
 
-/// A cron that has had no tick yet.
+/// Returns a new cron without any ticks.
 fn begin(new: &NewCron, generation: Generation) -> Cron {
     Cron {
         id: new.id,
@@ -53,12 +53,12 @@ fn begin(new: &NewCron, generation: Generation) -> Cron {
     }
 }
 
-/// Whether the ticks of a cron wait.
+/// Returns whether the cron is paused.
 pub(super) fn waits(cron: &Cron) -> bool {
     cron.pause.is_some_and(|pause| pause.until.is_none())
 }
 
-/// Has the ticks of a cron wait or go on, if anybody wants that.
+/// Pauses or resumes the cron. `None` leaves it as it is.
 pub(super) fn wait(cron: &mut Cron, is_wanted: Option<bool>, now: Timestamp) {
     match (is_wanted, waits(cron)) {
         (Some(true), false) => cron.pause = Some(Pause { from: now, until: None }),
@@ -72,7 +72,7 @@ pub(super) fn wait(cron: &mut Cron, is_wanted: Option<bool>, now: Timestamp) {
 impl Model {
     pub(super) fn put_cron(&mut self, new: &NewCron) -> Answer {
         let former = self.configuration.cron(&new.key());
-        // What the second release has brought.
+        // From feature level 2 on, a cron keeps its state when it is put again.
         let stays = self.level >= 2;
         let mut cron = begin(new, Generation(self.configuration.cron_count + 1));
         if let Some(former) = former.map(|c| &self.configuration.crons[c]) {
@@ -136,8 +136,8 @@ impl Model {
         self.known(&new.spec.action)?;
         over_limit(u64::from(new.retries.unwrap_or(0)), u64::from(limits::RETRIES_MAX))?;
         new.spec.capacity_map.as_ref().map_or(Ok(()), capacity_limits)?;
-        let bytes = u64::try_from(new.schedule.len()).expect("few");
-        over_limit(bytes, u64::try_from(limits::SCHEDULE_BYTES_MAX).expect("few"))?;
+        let bytes = u64::try_from(new.schedule.len()).expect("a small number");
+        over_limit(bytes, u64::try_from(limits::SCHEDULE_BYTES_MAX).expect("a small number"))?;
         for name in new.policy.except.iter().chain(&new.policy.only) {
             if !self.declared.calendars.iter().any(|one| one.name == *name) {
                 let (calendar, cron) = (name.clone(), new.key());
@@ -190,8 +190,8 @@ impl Model {
 
     pub(super) fn put_settings(&mut self, change: &SettingsChange) -> Answer {
         if let Change::To(Some(age)) = &change.job_history_max_age {
-            let bytes = u64::try_from(age.text().len()).expect("few");
-            over_limit(bytes, u64::try_from(limits::TIMEOUT_BYTES_MAX).expect("few"))?;
+            let bytes = u64::try_from(age.text().len()).expect("a small number");
+            over_limit(bytes, u64::try_from(limits::TIMEOUT_BYTES_MAX).expect("a small number"))?;
         }
         let former = self.configuration.settings.clone();
         let settings = &mut self.configuration.settings;
@@ -222,7 +222,7 @@ impl Model {
     }
 
     pub(super) fn compact(&mut self, step: &Compaction) -> Answer {
-        let size = |n: usize| u64::try_from(n).expect("few");
+        let size = |n: usize| u64::try_from(n).expect("a small number");
         over_limit(size(step.jobs.len()), size(limits::COMPACTED_PER_ENTRY_MAX))?;
         self.holding(step.worker, step.epoch)?;
         self.held(step.worker, step.job, step.lease)?;
@@ -242,7 +242,7 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// What a job of this spec is told, and what of that only the config of its action says.
+    /// Returns a job's merged parameters, and the names of those that came from the action config.
     pub(super) fn told(&self, spec: &JobSpec) -> (Option<Parameters>, BTreeSet<String>) {
         let own = spec.parameters.clone().unwrap_or_default();
         let config = self.configuration.action_config(&spec.action);
@@ -253,7 +253,7 @@ impl Model {
         if only.is_empty() {
             return (spec.parameters.clone(), only);
         }
-        // The later of two parameters of one name is the one that counts.
+        // For duplicate names, the later value wins.
         let all = config.iter().chain(&own);
         (Some(all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()), only)
     }

@@ -8,7 +8,7 @@ use stint_core::{
 use super::{Answer, Model};
 
 impl Model {
-    /// Returns the index of the worker if it lives in this epoch, or has died in it and kept runs.
+    /// Returns the index of the worker if it is alive in this epoch, or died in it and kept its runs.
     pub(super) fn holding(&self, id: WorkerId, epoch: Epoch) -> Result<usize, Refusal> {
         let has_kept_runs = |w: &usize| {
             let worker = &self.workers[*w];

@@ -1,5 +1,4 @@
-//! Jobs that submit others, told as a rule that is looked at again and again: what has nothing left
-//! to wait for ends.
+//! Models child jobs with one rule, applied repeatedly: a job ends when it has nothing left to wait for.
 
 use stint_core::{
     Ending, Epoch, Event, Job, JobId, LeaseId, Parent, Refusal, Reply, Status, TokenHash, TokenId,
@@ -25,7 +24,7 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// Whether a parent takes a child.
+    /// Checks that the parent can have another child.
     pub(super) fn takes_child(&self, parent: Parent) -> Result<(), Refusal> {
         let Parent { job, lease } = parent;
         let stale = Refusal::StaleLease { job, lease };
@@ -38,7 +37,7 @@ impl Model {
             return Err(Refusal::NoMoreChildren(job));
         }
         let line = self.line_of(i);
-        let many = |count: usize| u64::try_from(count).expect("few");
+        let many = |count: usize| u64::try_from(count).expect("a small number");
         over_limit(many(line.len()), many(limits::GENERATIONS_MAX))?;
         let root = *line.last().expect("the parent itself");
         let descends = |i: &usize| *i != root && self.line_of(*i).contains(&root);
@@ -50,13 +49,13 @@ impl Model {
         Ok(())
     }
 
-    /// The job, its parent, and so on.
+    /// Returns the indexes of the job and its ancestors.
     fn line_of(&self, i: usize) -> Vec<usize> {
         let parent = |i: &usize| self.jobs[*i].job.parent.and_then(|id| self.live(id));
         std::iter::successors(Some(i), parent).collect()
     }
 
-    /// The places of the children that are not over, in the order of their ids.
+    /// Returns the indexes of the unfinished children, in id order.
     fn children_of(&self, i: usize) -> Vec<usize> {
         let id = Some(self.jobs[i].job.id);
         let mut children: Vec<_> = (0..self.jobs.len())
@@ -66,7 +65,7 @@ impl Model {
         children
     }
 
-    /// A new child is its parent's business, too.
+    /// Adds a new child to its parent's counts.
     pub(super) fn tell_parent_of(&mut self, i: usize) {
         let job = &self.jobs[i].job;
         let is_first_run = job.retry_from == job.id;
@@ -75,7 +74,7 @@ impl Model {
         self.jobs[p].job.children.total += u32::from(is_first_run);
     }
 
-    /// The job has nothing more to do than to wait for its children; without any it ends.
+    /// Ends the job, or makes it wait if it has unfinished children.
     pub(super) fn conclude(&mut self, i: usize, ending: Ending) {
         if self.children_of(i).is_empty() {
             return self.carry_out(i, ending);

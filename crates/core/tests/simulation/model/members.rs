@@ -1,4 +1,4 @@
-//! Who may become a replica, and who is none any more: two lists.
+//! Models invitations and removed replicas.
 
 use stint_core::{
     Level, MembersChange, MembersRefusal, Refusal, Reply, Timestamp, TokenHash, WorkerId, limits,
@@ -6,7 +6,7 @@ use stint_core::{
 
 use super::{Answer, Model};
 
-/// A replica and its disk, the level that it knows, and when it said so.
+/// A joining replica, its disk, its highest feature level and the time at which it joined.
 type Taker = (WorkerId, [u8; 16], u32, u64);
 
 #[derive(Default)]
@@ -29,7 +29,8 @@ impl Model {
         Ok(())
     }
 
-    /// No level rises over one that is being taken in; of several the one with the first invitation.
+    /// Raises the feature level unless a joining replica lacks it. The refusal names the replica with the
+    /// first invitation.
     pub(super) fn raise_level(&mut self, to: u32) -> Answer {
         if to <= self.level {
             return Ok(Reply::Ok);

@@ -1,11 +1,11 @@
-//! Who goes first, of what there is one at a time, what comes too late, and which queues rest.
+//! Models priorities, unique keys, expiry and paused queues.
 
 use stint_core::{Bulk, Event, Job, NewJob, QueuePause, Refusal, Reply, Status, Timestamp, limits};
 
 use super::{Answer, Model, over_limit};
 
 impl Model {
-    /// What waits and is of no use any more ends, the earliest first.
+    /// Ends the waiting jobs that have expired, earliest first.
     pub(super) fn end_late_ones(&mut self) {
         let now = Timestamp::from_ms(self.now);
         let mut late: Vec<_> = self
@@ -23,7 +23,7 @@ impl Model {
         }
     }
 
-    /// The live job that has the key which a new one brings.
+    /// Returns the live job with the same unique key.
     pub(super) fn twin(&self, new: &NewJob) -> Option<usize> {
         let key = new.policy.unique_key.as_ref()?;
         self.jobs.iter().position(|entry| {
@@ -38,7 +38,7 @@ impl Model {
             return Err(Refusal::NotOver(of));
         }
         let bytes = new.policy.unique_key.as_ref().map_or(0, String::len);
-        over_limit(u64::try_from(bytes).expect("few"), 128)?;
+        over_limit(u64::try_from(bytes).expect("a small number"), 128)?;
         let now = Timestamp::from_ms(self.now);
         let due_at = new.scheduled_at.unwrap_or(now).max(now);
         match new.policy.expires_at {
@@ -49,8 +49,8 @@ impl Model {
         }
     }
 
-    /// Where a job stands in the queue: by the time from which it waits, 36 seconds earlier for each
-    /// level of priority.
+    /// Returns the job's queue position: the time it started waiting, 36 seconds earlier for each priority
+    /// level.
     pub(super) fn place(job: &Job) -> u64 {
         let waits_from = job.scheduled_at.max(job.created_at).as_ms();
         waits_from.saturating_add(36_000 * (100 - u64::from(job.policy.priority.level())))

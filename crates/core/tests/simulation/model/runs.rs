@@ -1,4 +1,4 @@
-//! What a worker says of its runs: output, and how they end; and how it loses them.
+//! Models the output, completion and loss of runs.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use stint_core::{
 use super::{Answer, Model};
 
 impl Model {
-    /// The places of the jobs that a worker runs, in the order of their ids.
+    /// Returns the indexes of the jobs that a worker runs, in id order.
     pub(crate) fn runs_of(&self, id: WorkerId) -> Vec<usize> {
         let mut places: Vec<_> = (0..self.jobs.len())
             .filter(|i| !self.jobs[*i].is_over && self.jobs[*i].job.worker == Some(id))
@@ -23,7 +23,7 @@ impl Model {
         places
     }
 
-    /// The place of the job that this worker runs under this lease.
+    /// Returns the index of the job if this worker runs it under this lease.
     pub(super) fn held(
         &self,
         worker: WorkerId,
@@ -53,7 +53,7 @@ impl Model {
         if lines.len() > limits::LINES_PER_ENTRY_MAX {
             return Err(Refusal::TooManyLines { job });
         }
-        // Line by line: those that are known are skipped, the others come at the end.
+        // Skip duplicate lines and append the rest.
         let mut new = Vec::new();
         for (number, line) in (first..).zip(lines) {
             if number == self.jobs[i].job.line_count {
@@ -83,7 +83,7 @@ impl Model {
         if let ExitCause::AskedToWait(span) = exit.cause {
             let job = &mut self.jobs[i].job;
             let (tried, id) = (job.retries_total - job.retries_left, job.id);
-            let run = job.attempts.last_mut().expect("it runs");
+            let run = job.attempts.last_mut().expect("the job is running");
             let own = run.traits.backoff.wait(tried, id);
             run.traits.backoff = Backoff::constant(if own > span { own } else { span });
         }
@@ -128,7 +128,7 @@ impl Model {
         }
     }
 
-    /// The job is taken from its worker, which is dead or was stopped.
+    /// Takes the job away from a worker that died or shut down.
     pub(super) fn lose(&mut self, i: usize, how: Status, counts: bool) {
         let is_death = how == Status::WorkerDead;
         self.close(i, if is_death { AttemptEnd::WorkerDead } else { AttemptEnd::WorkerShutdown });
@@ -153,7 +153,7 @@ impl Model {
 
     fn close(&mut self, i: usize, end: AttemptEnd) {
         let now = Timestamp::from_ms(self.now);
-        self.jobs[i].job.attempts.last_mut().expect("it runs").end = Some((now, end));
+        self.jobs[i].job.attempts.last_mut().expect("the job is running").end = Some((now, end));
         self.jobs[i].job.token = None;
     }
 }

@@ -1,4 +1,4 @@
-//! Ticks of crons: which become jobs, and what becomes of the others.
+//! Models which cron ticks become jobs and which are skipped.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use stint_core::{
 use super::configuration::{wait, waits};
 use super::{Answer, Model, over_limit};
 
-/// Ticks of one fate that follow each other are one record.
+/// Merges consecutive ticks with the same outcome into one record.
 fn grouped(ticks: &[TickRecord]) -> Vec<TickRecord> {
     let mut groups: Vec<TickRecord> = Vec::new();
     for tick in ticks {
@@ -25,7 +25,7 @@ fn grouped(ticks: &[TickRecord]) -> Vec<TickRecord> {
     groups
 }
 
-/// What a cron's record says of all its ticks.
+/// Builds a cron's tick history from all its ticks.
 pub(super) fn history(ticks: &[TickRecord]) -> TickHistory {
     let mut records = grouped(ticks);
     let surplus = records.len().saturating_sub(limits::TICK_RECORDS_KEPT);
@@ -44,7 +44,7 @@ fn nothing(reason: SkipReason) -> Fate {
     Fate::Skipped(Skip { reason, job: None })
 }
 
-/// The instants that a firing names, in its order; nothing if it contradicts itself.
+/// Returns the ticks that a firing lists, or `None` if it is inconsistent.
 fn named(firing: &Firing) -> Option<Vec<Timestamp>> {
     let mut all = Vec::new();
     if let Some(passed) = firing.passed {
@@ -66,7 +66,7 @@ fn named(firing: &Firing) -> Option<Vec<Timestamp>> {
 
 impl Model {
     pub(super) fn fire(&mut self, firings: &[Firing]) -> Answer {
-        let count = |n: usize| u64::try_from(n).expect("few");
+        let count = |n: usize| u64::try_from(n).expect("a small number");
         over_limit(count(firings.len()), count(limits::FIRINGS_PER_ENTRY_MAX))?;
         let ticks = firings.iter().map(|firing| firing.ticks.len()).sum();
         over_limit(count(ticks), count(limits::TICKS_PER_ENTRY_MAX))?;
@@ -80,7 +80,7 @@ impl Model {
         let Some(c) = self.configuration.cron(&firing.cron) else { return };
         let cron = self.configuration.crons[c].clone();
         let Some(all) = named(firing) else { return };
-        let last = *all.last().expect("it names some");
+        let last = *all.last().expect("the firing has ticks");
         let has_calendars = !cron.policy.except.is_empty() || !cron.policy.only.is_empty();
         let is_for_it = cron.generation == firing.generation
             && (firing.day.is_some() || !has_calendars)
@@ -93,7 +93,7 @@ impl Model {
         let decided = match firing.day {
             Some(day) if self.is_left_out(&cron.policy, day) => {
                 let passed = firing.passed.map_or(0, |passed| passed.count);
-                let count = passed + u64::try_from(firing.ticks.len()).expect("few");
+                let count = passed + u64::try_from(firing.ticks.len()).expect("a small number");
                 let (at, fate) = (Timestamp::from_ms(self.now), nothing(SkipReason::Calendar));
                 vec![TickRecord { first: firing.mark, last, count, at, fate, worker: None }]
             }
@@ -110,7 +110,7 @@ impl Model {
         cron.next_run = firing.next_run;
     }
 
-    /// What becomes of ticks, of which `last` is the last, by the policy of their cron.
+    /// Decides the ticks up to `last` according to the cron's policy.
     fn decide(&mut self, cron: &Cron, firing: &Firing, last: Timestamp) -> Vec<TickRecord> {
         let now = Timestamp::from_ms(self.now);
         let window = cron.policy.window.as_ref().map_or(10_000, |window| window.span().as_ms());
@@ -180,7 +180,7 @@ impl Model {
         })));
     }
 
-    /// Whoever takes a cron away takes away its ticks that are due, and has to have named them all.
+    /// Returns the due ticks that are skipped when a cron is removed. The command must list all of them.
     pub(super) fn lost_ticks(
         &self,
         cron: &Cron,
@@ -200,7 +200,7 @@ impl Model {
         }
         let mut due: Vec<Timestamp> =
             told.ticks.iter().copied().filter(|tick| *tick >= first && is_due(*tick)).collect();
-        let mut count = u64::try_from(due.len()).expect("few");
+        let mut count = u64::try_from(due.len()).expect("a small number");
         match told.passed {
             Some(passed) if told.mark == first && is_due(passed.last) => {
                 due.insert(0, passed.last);
@@ -265,7 +265,7 @@ impl Model {
         }
     }
 
-    /// A job of a cron.
+    /// Creates a job for a cron.
     pub(super) fn create_for(
         &mut self,
         cron: &Cron,
@@ -314,7 +314,7 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// When the first cron is due.
+    /// Returns the earliest time at which a cron is due.
     pub(crate) fn next_cron_due(&self) -> Option<Timestamp> {
         let crons = self.configuration.crons.iter();
         let going = crons.filter(|cron| cron.pause.is_none_or(|pause| pause.until.is_some()));

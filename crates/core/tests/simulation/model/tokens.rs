@@ -1,4 +1,4 @@
-//! Who may call: the tokens. A list in no order.
+//! Models tokens as an unordered list.
 
 use std::sync::Arc;
 
@@ -62,8 +62,11 @@ impl Model {
         if !self.tokens.is_closed {
             return Err(Refusal::ClusterIsOpen);
         }
-        let bytes = |text: &str| u64::try_from(text.len()).expect("few");
-        over_limit(bytes(&new.user), u64::try_from(limits::NAME_BYTES_MAX).expect("few"))?;
+        let bytes = |text: &str| u64::try_from(text.len()).expect("a small number");
+        over_limit(
+            bytes(&new.user),
+            u64::try_from(limits::NAME_BYTES_MAX).expect("a small number"),
+        )?;
         if new.user.is_empty() || new.user.contains(':') {
             return Err(Refusal::BadUser(new.user.clone()));
         }

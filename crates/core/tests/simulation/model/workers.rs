@@ -1,4 +1,4 @@
-//! Workers come, renew, die, come back and go.
+//! Models the worker life cycle.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ impl Model {
         self.workers.iter().position(|worker| worker.id == id)
     }
 
-    /// The place of the worker, if it lives in this epoch.
+    /// Returns the index of the worker if it is alive in this epoch.
     pub(super) fn living(&self, id: WorkerId, epoch: Epoch) -> Result<usize, Refusal> {
         let w = self.worker(id).ok_or(Refusal::NoSuchWorker(id))?;
         let worker = &self.workers[w];
@@ -25,11 +25,11 @@ impl Model {
         }
     }
 
-    /// The record of a worker, with its runs worked out from the jobs.
+    /// Returns a worker's record, with its runs computed from the jobs.
     pub(crate) fn record_of(&self, w: usize) -> Worker {
         let mut worker = self.workers[w].clone();
         worker.capacity_in_use = self.used_by(worker.id).into_iter().collect();
-        let lease = |job: &Job| job.attempts.last().expect("it runs").lease;
+        let lease = |job: &Job| job.attempts.last().expect("the job is running").lease;
         let runs = self.runs_of(worker.id).into_iter().map(|i| &self.jobs[i].job);
         worker.runs = runs.map(|job| (job.id, lease(job))).collect();
         worker
@@ -141,12 +141,12 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// Everybody dies, and numbers are left out.
+    /// Marks all workers dead and skips a range of lease ids and generations.
     pub(super) fn refound(&mut self) -> Reply {
         let mut alive: Vec<_> = self.workers.iter().map(|worker| worker.id).collect();
         alive.sort_unstable();
         for id in alive {
-            let w = self.worker(id).expect("it was there");
+            let w = self.worker(id).expect("the worker exists");
             if self.workers[w].status == WorkerStatus::Running {
                 self.bury(w, WorkerStatus::Dead, Status::WorkerDead);
             }
@@ -164,19 +164,19 @@ impl Model {
     fn bury(&mut self, w: usize, as_what: WorkerStatus, jobs_as: Status) {
         let id = self.workers[w].id;
         for i in self.runs_of(id) {
-            let run = self.jobs[i].job.attempts.last().expect("it runs");
+            let run = self.jobs[i].job.attempts.last().expect("the job is running");
             if as_what == WorkerStatus::Shutdown || run.traits.disconnect_timeout.is_none() {
                 self.lose(i, jobs_as, as_what == WorkerStatus::Dead);
             }
         }
-        // Whether it has confirmed or not: after its lease, and after its goodbye, nothing runs.
+        // Confirmed or not, nothing runs after the lease expires or the worker shuts down.
         self.free_resurrected(id);
         self.workers[w].status = as_what;
         self.tell_of_worker(w);
         self.forget_removed();
     }
 
-    /// Nobody looks for the workers of replicas that are none any more, unless they live.
+    /// Drops the workers of removed replicas, unless they are alive or have runs.
     pub(super) fn forget_removed(&mut self) {
         let is_removed = |id| self.check_not_removed(id).is_err() && self.runs_of(id).is_empty();
         let gone: Vec<_> = self.workers.iter().map(|w| w.id).filter(|id| is_removed(*id)).collect();
@@ -184,7 +184,7 @@ impl Model {
             .retain(|worker| worker.status == WorkerStatus::Running || !gone.contains(&worker.id));
     }
 
-    /// In the order of lists, which no rule asks for; it only has to be the same everywhere.
+    /// Releases the worker's resurrected jobs in list order. Any order would do if it is deterministic.
     fn free_resurrected(&mut self, id: WorkerId) {
         let is_it = |job: &Job| {
             let is_here = job.worker == Some(id) && job.ending.is_none();

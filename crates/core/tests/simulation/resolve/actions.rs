@@ -1,4 +1,4 @@
-//! What workers offer.
+//! Generates the actions that workers offer.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,8 @@ use stint_core::{
 
 use super::amounts;
 
-/// One bit for each action, of which the first is nearly always there; one for how the action
-/// `slow` is offered, of which workers may differ.
+/// Builds offers from a bit set with one bit per action. The first action is more likely. Another bit selects
+/// between two versions of `slow`, so workers can disagree.
 pub(super) fn offered(actions: u64) -> BTreeMap<String, ActionOffer> {
     let known = ["scan", "once", "slow", "sleep"].into_iter().enumerate();
     let known = known.filter(|(bit, _)| (actions | (actions >> 32 & 1)) >> bit & 1 == 1);
@@ -38,7 +38,7 @@ fn growing() -> Backoff {
     }
 }
 
-/// An action that says what can be said.
+/// Returns an action that uses every setting.
 fn tuned() -> ActionOffer {
     let of_one_letter =
         Declaration { bytes_max: Some(1), default: Some("z".to_owned()), ..Default::default() };

@@ -1,4 +1,4 @@
-//! What clients and operators set.
+//! Generates commands for crons, action configs and settings.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::{action, numbered, pick, spec};
 use crate::simulation::model::Model;
 use crate::simulation::script::Op;
 
-/// The command; nothing if the step is of another kind, or asks for what is not there.
+/// Returns the step's command, or `None` if the step is of another kind or has no target.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     let action_of = |number: u64| action(number).to_owned();
     Some(match op {
@@ -54,7 +54,7 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
 
 pub(super) fn new_cron(op: &Op, model: &Model) -> Option<NewCron> {
     let Op::PutCron { id, kind, need, retries, ticks } = op else { return None };
-    // The clock of whoever evaluates the schedule is not the leader's.
+    // The schedule is evaluated on a clock that differs from the leader's.
     let anchor = (model.now + ticks % 100).saturating_sub(50);
     let is_too_early = ticks.is_multiple_of(17);
     let longest = if ticks.is_multiple_of(4) { 100_000 } else { 300 };
@@ -76,13 +76,13 @@ pub(super) fn new_cron(op: &Op, model: &Model) -> Option<NewCron> {
     })
 }
 
-/// What a gateway sends along, by chance of an action that a cron runs already.
+/// Returns the compaction cron that a gateway would attach. Its action may already have a cron.
 fn compaction_cron(number: u64, model: &Model) -> Option<Box<NewCron>> {
     let op = Op::PutCron { id: number, kind: number / 7, need: 1, retries: 0, ticks: number };
     new_cron(&op, model).map(Box::new)
 }
 
-/// The command that has put this cron, or one that differs from it.
+/// Repeats the command that created this cron, optionally with a change.
 fn again(cron: &Cron, is_altered: bool) -> NewCron {
     NewCron {
         id: cron.id,
@@ -95,13 +95,13 @@ fn again(cron: &Cron, is_altered: bool) -> NewCron {
         time_zone: cron.time_zone.clone(),
         policy: cron.policy.clone(),
         anchor: cron.anchor,
-        // What has fired since was its first.
+        // The original first tick, which may have fired since.
         next_run: Timestamp::from_ms(cron.anchor.as_ms() + 1),
         undecided: None,
     }
 }
 
-/// A calendar, if the number is within the range.
+/// Returns one calendar if the number is in the range, and none otherwise.
 fn named(number: u64, range: std::ops::Range<u64>) -> BTreeSet<String> {
     let name = || CALENDARS[pick(number, 2)].to_owned();
     range.contains(&number).then(name).into_iter().collect()
@@ -124,13 +124,13 @@ fn policy(number: u64) -> CronPolicy {
     }
 }
 
-/// A cron of this action: by the number the one without a name, mostly, or one of two others.
+/// Picks a cron key for this action: usually the unnamed cron, sometimes one of two named ones.
 fn key(number: u64, action: &str) -> CronKey {
     let name = [None, None, Some("daily"), Some("weekly")][pick(number, 4)];
     CronKey { action: action.to_owned(), name: name.map(str::to_owned) }
 }
 
-/// A cron that there is, mostly.
+/// Picks a cron, usually an existing one.
 fn cron_of(number: u64, model: &Model) -> CronKey {
     let crons = &model.configuration.crons;
     match crons.get(pick(number, crons.len() + 1)) {
@@ -139,7 +139,7 @@ fn cron_of(number: u64, model: &Model) -> CronKey {
     }
 }
 
-/// What a leader says of the ticks of a few crons; some of it is wrong.
+/// Generates firings for a few crons, some of them invalid.
 fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
     let Op::Fire { numbers, lie } = op else { return None };
     let crons = &model.configuration.crons;
@@ -150,8 +150,8 @@ fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
         })
         .collect();
     if lie.is_some() {
-        // A wrong mark becomes the right one once another of the same cron has been carried out, and
-        // no leader sends two.
+        // A wrong cursor could become right after another firing of the same cron. A real leader never sends
+        // two.
         let mut named = BTreeSet::new();
         all.retain(|firing| named.insert(firing.cron.clone()));
     }
@@ -182,9 +182,10 @@ fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
     let mut ticks: Vec<_> = (0..wanted).map(nth).take_while(is_due).collect();
     let mut passed = None;
     if number.is_multiple_of(7) && !ticks.is_empty() {
-        let count = 1 + usize::try_from(number / 64 % 3).expect("few").min(ticks.len() - 1);
+        let count =
+            1 + usize::try_from(number / 64 % 3).expect("a small number").min(ticks.len() - 1);
         let gone: Vec<_> = ticks.drain(..count).collect();
-        let count = u64::try_from(gone.len()).expect("few");
+        let count = u64::try_from(gone.len()).expect("a small number");
         passed = gone.last().map(|last| Passed { last: *last, count });
     }
     Firing {
@@ -195,19 +196,20 @@ fn firing(cron: &Cron, number: u64, model: &Model) -> Firing {
         ticks,
         has_more: number.is_multiple_of(5),
         next_run: (!number.is_multiple_of(23)).then(|| nth(wanted)),
-        day: (!number.is_multiple_of(9)).then(|| Day(i32::try_from(number % 3).expect("few"))),
+        day: (!number.is_multiple_of(9))
+            .then(|| Day(i32::try_from(number % 3).expect("a small number"))),
     }
 }
 
-/// What a gateway says of the ticks that go with a cron: right mostly, or from before others were
-/// decided, or nothing, as gateways once did.
+/// Generates the undecided ticks that a gateway sends when it removes a cron. They are usually right,
+/// sometimes outdated, and sometimes missing, as with older gateways.
 pub(super) fn undecided(key: &CronKey, number: u64, model: &Model) -> Option<Firing> {
     let cron = &model.configuration.crons[model.configuration.cron(key)?];
     let mut named = firing(cron, number, model);
     if number.is_multiple_of(5) {
         return None;
     }
-    // Those that are yet to come are named, too, so many that none is missing, or too few.
+    // Also list future ticks, sometimes too few.
     let step = [1, 10, 100, 1_000][pick(number / 8, 4)];
     let ahead = [4, 100, 1_000][pick(number / 3, 3)];
     let last = named.ticks.last().copied().or(named.passed.map(|passed| passed.last));
@@ -227,7 +229,7 @@ pub(super) fn undecided(key: &CronKey, number: u64, model: &Model) -> Option<Fir
     Some(named)
 }
 
-/// Parameters of a config; jobs have `a` themselves, or nothing.
+/// Picks action config parameters. Jobs set only `a`, if anything.
 fn configured(number: u64) -> Option<Parameters> {
     let table: [Option<&[(&str, &str)]>; 5] = [
         None,

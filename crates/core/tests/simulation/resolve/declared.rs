@@ -1,4 +1,4 @@
-//! What texts declare, and what workers say of that.
+//! Generates declarations and the workers' responses to them.
 
 use stint_core::{
     ActionConfig, ActionConfigId, Command, CronKey, Day, Declare, DeclaredChange, DeclaredOffer,
@@ -9,10 +9,10 @@ use super::{actions, configuration, numbered, pick};
 use crate::simulation::model::Model;
 use crate::simulation::script::Op;
 
-/// Actions that are declared. The first is no worker's own, the others may be.
+/// The declared actions. Workers may offer all but the first locally.
 const NAMES: [&str; 4] = ["unheard", "unheard", "slow", "once"];
 
-/// Calendars, which are not always there.
+/// Calendar names, which are not always declared.
 pub(super) const CALENDARS: [&str; 2] = ["feasts", "workdays"];
 
 pub(super) fn declare(changes: &[u64], is_late: bool, model: &Model) -> Command {
@@ -50,7 +50,7 @@ fn change(number: u64, model: &Model) -> Option<DeclaredChange> {
         }),
         15 => DeclaredChange::DeleteActionConfig { action: name },
         16..20 => {
-            // Of the three days that there are.
+            // The simulation only uses three days.
             let days = (0..3).filter(|day| ((number / 64) >> day) & 1 == 1).map(Day).collect();
             DeclaredChange::PutCalendar { name: calendar, days }
         }
@@ -58,7 +58,8 @@ fn change(number: u64, model: &Model) -> Option<DeclaredChange> {
     })
 }
 
-/// Most workers have looked at all actions, some refuse one, and some accept none.
+/// Returns a worker's response to the declarations. Most are up to date, some refuse one action, and some
+/// accept none.
 pub(super) fn looked(number: u64, model: &Model) -> Option<DeclaredOffer> {
     let refused = number.is_multiple_of(7).then(|| ("unheard".to_owned(), "not here".to_owned()));
     let refused = std::sync::Arc::new(refused.into_iter().collect());

@@ -1,4 +1,4 @@
-//! Drains, and jobs that submit others.
+//! Generates drains, job tokens and child jobs.
 
 use stint_core::{Command, NewJob, Parent, Span};
 
@@ -6,7 +6,7 @@ use super::{numbered, of_run, spec, tokens, worker_id};
 use crate::simulation::model::Model;
 use crate::simulation::script::Op;
 
-/// The command; nothing if the step is of another kind.
+/// Returns the step's command, or `None` if the step is of another kind.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     Some(match op {
         Op::Drain { worker, limit } => {

@@ -1,4 +1,4 @@
-//! Who is to be a replica.
+//! Generates membership changes.
 
 use stint_core::{Command, Level, MembersChange, Timestamp};
 
@@ -7,9 +7,9 @@ use super::worker_id;
 use crate::simulation::model::Model;
 use crate::simulation::script::Op;
 
-/// The command; nothing if the step is of another kind.
+/// Returns the step's command, or `None` if the step is of another kind.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
-    // Beyond the workers there are replicas that have none.
+    // Replicas numbered above the workers have no worker.
     let replica_id = |number: u64| worker_id(number + 4);
     let change = match op {
         Op::Invite { secret, good_for } => {
@@ -22,13 +22,13 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
         }
         Op::Join { secret, replica, disk } => {
             let disk = [u8::try_from(*disk).expect("one of two"); 16];
-            // Some know as much as the cluster has, which is too little as soon as it rises, and some know less.
+            // Some replicas support exactly the current level, which blocks a raise, and some support less.
             let too_little = u32::from((secret + replica) % 2 == 0 && model.level > 1);
             let knows = Level::new(model.level.max(1) - too_little);
             let replica = replica_id(*replica);
             MembersChange::Join { hash: hash(*secret), replica, disk, knows }
         }
-        // Now and then one with a worker, which is of no use any more.
+        // Occasionally remove a replica that has a worker, which disables that worker.
         Op::RemoveReplica(3) => MembersChange::Remove { replica: worker_id(3) },
         Op::RemoveReplica(number) => MembersChange::Remove { replica: replica_id(number % 6) },
         Op::Lead(number) => MembersChange::Lead { replica: replica_id(*number) },

@@ -1,4 +1,4 @@
-//! Who goes first, of what there is one, until when; and the same for several jobs.
+//! Generates priorities, unique keys, expiries, paused queues and bulk commands.
 
 use stint_core::{Bulk, Command, NewJob, Policy, Priority, Timestamp};
 
@@ -6,7 +6,7 @@ use super::{action, job_id, numbered, pick, spec};
 use crate::simulation::model::Model;
 use crate::simulation::script::{Op, Whose};
 
-/// The command; nothing if the step is of another kind.
+/// Returns the step's command, or `None` if the step is of another kind.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     Some(match op {
         Op::Retry { whose, id } => Command::Submit(retry(model, *whose, *id)),
@@ -47,7 +47,7 @@ pub(super) fn policy(model: &Model, number: u64) -> Policy {
     }
 }
 
-/// As the gateway would ask for it, from the record of the job.
+/// Builds a manual retry from the job's record, as the gateway would.
 fn retry(model: &Model, whose: Whose, id: u64) -> NewJob {
     let of = job_id(model, whose);
     let job = model.jobs.iter().rev().map(|entry| &entry.job).find(|job| job.id == of);

@@ -1,4 +1,4 @@
-//! Who may call: the tokens; and who is to be a replica.
+//! Generates token commands, and delegates membership changes.
 
 use stint_core::{Command, NewToken, Role, Timestamp, Token, TokenHash, TokenId};
 
@@ -6,7 +6,7 @@ use super::pick;
 use crate::simulation::model::Model;
 use crate::simulation::script::Op;
 
-/// The command; nothing if the step is of another kind, or asks for what is not there.
+/// Returns the step's command, or `None` if the step is of another kind or has no target.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     Some(match op {
         Op::Close(number) => Command::Close { hash: hash(*number) },

@@ -1,4 +1,4 @@
-//! What clients and operators set: crons, action configs, tokens.
+//! Generates steps for crons, action configs, declarations, members and tokens.
 
 use super::Op;
 use crate::simulation::rng::Rng;
@@ -28,7 +28,8 @@ pub(super) fn declare(rng: &mut Rng) -> Op {
     Op::Declare { changes, is_late: rng.one_in(12) }
 }
 
-/// Secrets of few numbers, so that some are met again. The removed replicas are no workers but one.
+/// Generates a membership step. There are few secrets, so they collide. Only one removable replica has a
+/// worker.
 pub(super) fn members(rng: &mut Rng) -> Op {
     let (secret, replica) = (rng.below(2), rng.below(6));
     match rng.below(16) {

@@ -1,10 +1,10 @@
-//! What happens in a row: paths that steps drawn one by one would hardly take.
+//! Sequences of steps that independent random steps would rarely produce.
 
 use stint_core::Status;
 
 use super::{Lie, Op, Rng, WORKERS, When, Whose, current, leave_or_expire, op};
 
-/// A worker with every action begins a life and confirms.
+/// Registers and confirms a worker that offers every action.
 pub(super) fn birth(rng: &mut Rng, worker: u64) -> [Op; 2] {
     let (incarnation, capacity) = (Some(rng.next()), rng.next());
     [
@@ -13,7 +13,7 @@ pub(super) fn birth(rng: &mut Rng, worker: u64) -> [Op; 2] {
     ]
 }
 
-/// A worker dies with work in its hands and comes back; something is asked of its jobs meanwhile.
+/// A worker dies with running jobs and returns. Its jobs may be canceled or deleted in between.
 pub(super) fn return_of(rng: &mut Rng) -> Vec<Op> {
     let worker = rng.below(WORKERS);
     let mut ops = vec![Op::Claim(current(worker), 3)];
@@ -32,7 +32,7 @@ pub(super) fn return_of(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// Jobs that have children end, and then these.
+/// Jobs submit children and finish, and then the children finish.
 pub(super) fn family(rng: &mut Rng) -> Vec<Op> {
     let worker = rng.below(WORKERS);
     let finish = |rng: &mut Rng| {
@@ -55,7 +55,7 @@ pub(super) fn family(rng: &mut Rng) -> Vec<Op> {
     ops
 }
 
-/// Replicas are invited that know less than the cluster has, or will have in a moment.
+/// Replicas join that do not support the current feature level, or the next one.
 pub(super) fn newcomer(rng: &mut Rng) -> [Op; 5] {
     let secret = rng.below(2);
     let join = |replica| Op::Join { secret, replica, disk: 0 };
@@ -63,7 +63,7 @@ pub(super) fn newcomer(rng: &mut Rng) -> [Op; 5] {
     [invite, Op::RaiseLevel(3), join(secret), join(secret + 1), Op::RaiseLevel(3)]
 }
 
-/// An action is declared that no worker has itself, one looks at it, and runs a job of it.
+/// Declares an action that no worker offers locally, has a worker accept it, and runs a job.
 pub(super) fn as_declared(rng: &mut Rng) -> [Op; 4] {
     let (speaker, kind) = (current(rng.below(WORKERS)), 5);
     let (id, need, policy) = (rng.next(), 0, rng.next());
@@ -75,10 +75,10 @@ pub(super) fn as_declared(rng: &mut Rng) -> [Op; 4] {
     ]
 }
 
-/// Calendars are declared, a cron names one or both, and somebody would take them back.
+/// Declares calendars, uses them in a cron, and tries to remove them.
 pub(super) fn with_calendars(rng: &mut Rng) -> [Op; 5] {
     let declare = |changes: &[u64]| Op::Declare { changes: changes.to_vec(), is_late: false };
-    // Of the numbers of a cron's ticks the high part is what it says of calendars.
+    // The high part of `ticks` selects the cron's calendars.
     let step = 128 * 1_800;
     let ticks = step * (1 + rng.below(3)) + rng.below(step);
     let (id, kind) = (rng.next(), rng.next());
@@ -91,8 +91,7 @@ pub(super) fn with_calendars(rng: &mut Rng) -> [Op; 5] {
     ]
 }
 
-/// One worker that loses all that it runs again and again, until a job has had its share of deaths
-/// or more attempts than are kept.
+/// A worker loses its runs repeatedly, until a job reaches the limit on deaths or attempts.
 pub(super) fn hard_luck(rng: &mut Rng) -> Vec<Op> {
     let worker = rng.below(WORKERS);
     let (lives, is_drained) = if rng.one_in(2) { (66, true) } else { (12, false) };

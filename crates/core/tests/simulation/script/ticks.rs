@@ -1,4 +1,4 @@
-//! Ticks of crons: what a leader says of them, and crons whose ticks wait.
+//! Generates steps that fire, pause and delay cron ticks.
 
 use super::{Op, WORKERS};
 use crate::simulation::rng::Rng;
@@ -19,9 +19,9 @@ pub(super) fn of_ticks(rng: &mut Rng) -> Op {
     }
 }
 
-/// A cron whose ticks wait for a while: it is paused, or no worker has its action any more.
+/// Delays a cron's ticks, either by pausing it or by removing its action from all workers.
 pub(super) fn late_ticks(rng: &mut Rng) -> Vec<Op> {
-    // Its action is "once", and its number stays the same as long as no cron is put or deleted.
+    // The action is "once". `number` selects the same cron until one is put or deleted.
     let (id, need, ticks, number) = (rng.next(), rng.next(), rng.next(), rng.next());
     let mut ops = vec![Op::PutCron { id, kind: 2, need, retries: 0, ticks }];
     let is_pause = rng.one_in(2);
