@@ -8,6 +8,7 @@ use crate::actions::wait_for_newest_level;
 use crate::harness::{Cluster, Options, wait_for};
 
 mod fenced;
+mod outage;
 mod pulled;
 mod runs;
 

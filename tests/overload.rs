@@ -18,6 +18,8 @@ cpu_time = "1s"
 command = ["sleep", "600"]
 [actions.fill]
 command = ["sh", "-c", "dd if=/dev/zero bs=100M count=1 | sleep 600"]
+[actions.niceness]
+command = ["nice"]
 [actions.quick]
 command = ["true"]
 "#;
@@ -89,6 +91,36 @@ fn sleeping_jobs_run_up_to_runs_max() {
     });
 }
 
+/// Starts one replica through a shell script, whose last command gets the program and its arguments.
+fn wrapped(script: &str) -> Cluster {
+    use std::os::unix::fs::PermissionsExt as _;
+    let mut cluster = Cluster::prepare(&one_replica());
+    let wrapper = cluster.dir().join("wrapper");
+    let script = format!("#!/bin/sh\n{script} '{}' \"$@\"\n", under_test().display());
+    fs::write(&wrapper, script).expect("the script is written");
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).expect("the mode is set");
+    cluster.replicas[0].program = wrapper;
+    cluster.spawn(0);
+    cluster.wait_until_whole();
+    cluster
+}
+
+#[test]
+#[ignore = "needs root to hide the cgroups"]
+fn without_cgroups_runs_beyond_32_are_niced() {
+    let hide = r#"exec unshare --mount sh -c 'umount -R /sys/fs/cgroup && exec "$@"' -"#;
+    let mut cluster = wrapped(hide);
+    let niceness = || cluster.tell(&["job", "submit", "niceness", "--follow"]).trim().to_owned();
+    assert_ne!(niceness(), "19");
+    cluster.submit_many(40, &json!({"action": "doze"}));
+    wait_for("all to run", || {
+        let running = jobs(&cluster, "doze", "running").len();
+        if running == 40 { Ok(()) } else { Err(running) }
+    });
+    assert_eq!(niceness(), "19");
+    assert_eq!(cluster.stop(0), Some(0));
+}
+
 /// A cgroup that limits memory. It is removed, with the cgroups below it, when this is dropped.
 struct MemoryLimit(PathBuf);
 
@@ -103,18 +135,6 @@ impl MemoryLimit {
         fs::create_dir(&dir).expect("root can create a cgroup");
         fs::write(dir.join(file), limit).expect("the cgroup can limit memory");
         Self(dir)
-    }
-
-    /// Writes a program that runs the program under test in this cgroup.
-    fn wrap(&self, at: &Path) {
-        use std::os::unix::fs::PermissionsExt as _;
-        let (dir, program) = (self.0.display(), under_test());
-        let script = format!(
-            "#!/bin/sh\necho $$ > '{dir}/cgroup.procs'\nexec '{}' \"$@\"\n",
-            program.display()
-        );
-        fs::write(at, script).expect("a script");
-        fs::set_permissions(at, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
 }
 
@@ -132,11 +152,7 @@ impl Drop for MemoryLimit {
 #[ignore = "needs root and a cgroup that limits memory"]
 fn large_jobs_wait_for_memory_while_small_ones_run() {
     let limit = MemoryLimit::new("1G");
-    let mut cluster = Cluster::prepare(&one_replica());
-    cluster.replicas[0].program = cluster.dir().join("limited");
-    limit.wrap(&cluster.replicas[0].program);
-    cluster.spawn(0);
-    cluster.wait_until_whole();
+    let mut cluster = wrapped(&format!("echo $$ > '{}/cgroup.procs'; exec", limit.0.display()));
 
     cluster.submit_many(100, &json!({"action": "fill"}));
     wait_for("memory to be the bottleneck", || {
