@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::json;
+
 use super::over;
 use crate::harness::http::{self, Answer};
 use crate::harness::{Cluster, Options, wait_for};
@@ -17,7 +19,7 @@ exec sleep 600
 ''']\n\n[actions.mute]\ncommand = [\"sh\", \"-c\", \"echo $STINT_TOKEN; echo $STINT_ADDRESS\"]\n"
     );
     let actions = Box::leak(actions.into_boxed_str());
-    Cluster::start(&Options { actions, is_closed, ..Options::default() })
+    Cluster::start(&Options { actions, is_closed, capacity: "{ scan = 1 }", ..Options::default() })
 }
 
 /// The token of the run of a job.
@@ -101,4 +103,52 @@ fn a_runs_token_is_worth_nothing_when_the_run_is_over_whoever_has_kept_it() {
     assert_eq!(submit(&cluster, other, &tokens[1]).status, 401);
     assert_eq!(submit(&cluster, other, &next).status, 202);
     cluster.kill(frozen);
+}
+
+#[test]
+fn a_runs_token_learns_nothing_about_foreign_jobs() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let cluster = cluster(dir.path(), true);
+    let parent = cluster.submit(0, r#"{"action":"tell"}"#);
+    let bearer = format!("Bearer {}", token(dir.path(), &parent));
+    let ask = |method: &str, path: &str, body: Option<&str>| {
+        http::ask(&cluster.replicas[0].address, method, path, Some(&bearer), body)
+            .expect("an answer")
+    };
+    // These take all capacity. Their idempotency keys give them ids with unrelated prefixes.
+    let foreign = ["a", "b", "c"].map(|key| {
+        let job = json!({"action": "sleep", "uniqueKey": key, "capacityMap": {"scan": 1},
+            "parameters": {"seconds": "600", "card": "private"}});
+        let batch = json!({"jobs": [job], "idempotencyKey": key}).to_string();
+        let answer = cluster.post(0, "/api/v0/jobs/batch", &batch).expect("an answer").json();
+        let id = answer["jobs"][0]["id"].as_str().expect("an id").to_owned();
+        cluster.wait_for_status(0, &id, "running");
+        id
+    });
+    let waiting = r#"{"action":"sleep","uniqueKey":"own","capacityMap":{"scan":1}}"#;
+    let child = ask("POST", "/api/v0/jobs", Some(waiting));
+    let child_id = child.json()["id"].as_str().expect("an id").to_owned();
+    assert_eq!(child.json()["waitDetail"]["kind"], "capacity_in_use", "{child:?}");
+    assert_eq!(ask("POST", "/api/v0/jobs", Some(waiting)).json()["id"], child_id.as_str());
+
+    let twin = r#"{"action":"sleep","uniqueKey":"a"}"#;
+    let single = ask("POST", "/api/v0/jobs", Some(twin));
+    assert_eq!(single.json()["existing"], true, "{single:?}");
+    let unrelated = cluster.submit(0, r#"{"action":"noop"}"#);
+    let get = |id: &str| ask("GET", &format!("/api/v0/jobs/{id}"), None);
+    for (answer, status) in [
+        (ask("GET", "/metrics", None), 403),
+        (ask("POST", "/api/v0/jobs/batch", Some(&format!(r#"{{"jobs":[{twin}]}}"#))), 202),
+        (get(single.json()["id"].as_str().expect("an id")), 403),
+        (get(&foreign[0][..8]), 403),
+        (get(&unrelated[..4]), 403),
+        (get(&child_id[..34]), 200),
+        (single, 202),
+        (child, 202),
+    ] {
+        assert_eq!(answer.status, status, "{answer:?}");
+        for secret in foreign.iter().map(String::as_str).chain([&unrelated, "private"]) {
+            assert!(!answer.body.contains(secret), "{secret} in {answer:?}");
+        }
+    }
 }

@@ -14,6 +14,7 @@ mod declarations;
 mod diagnostics;
 mod events;
 mod follow;
+mod foreign;
 pub(crate) mod health;
 mod idempotency;
 pub(crate) mod issues;

@@ -10,6 +10,7 @@ use stint_core::{JobId, Parent, Role, State, Timestamp, Token, TokenHash, TokenI
 use subtle::ConstantTimeEq as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::foreign::HIDDEN_ID;
 use super::{Api, ApiError};
 use crate::admission::Client;
 use crate::identity::{Credentials, Sent};
@@ -271,6 +272,11 @@ impl Api {
         reach: Reach,
     ) -> Result<(), ApiError> {
         let Some(Parent { job: own, .. }) = caller.parent() else { return Ok(()) };
+        if id == HIDDEN_ID {
+            return Err(ApiError::NotAuthorized(format!(
+                "the job with this unique key does not descend from job {own}, whose token this is"
+            )));
+        }
         let is_live = |state: &State| state.ancestors(id).any(|job| job.id == own);
         if reach == Reach::Itself && id == own || self.replica.with_state(is_live) {
             return Ok(());

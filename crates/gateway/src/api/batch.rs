@@ -92,7 +92,7 @@ impl Api {
         let reply = reply.map_err(|refusal| refused(refusal, &places))?;
         let Reply::SubmittedAll(answers) = reply else { return Err(impossible(&reply)) };
         for (proposed, answer) in all.iter_mut().filter(|job| job.is_new).zip(answers) {
-            *proposed = answer;
+            *proposed = self.accepted_without_foreign(caller, proposed.id, answer).await;
         }
         Ok(all)
     }

@@ -155,7 +155,8 @@ impl Api {
             |key| key.job_of(caller.user().unwrap_or_default()),
         );
         let new = new.into_job(caller, id, drawn);
-        self.submit_new(caller, new, has_key).await
+        let view = self.submit_new(caller, new, has_key).await?;
+        Ok(self.without_foreign(caller, view).await)
     }
 
     /// Proposes a submission, once if it has a key.
@@ -204,6 +205,9 @@ impl Api {
         }
         let _turn = self.turn_to_call(caller).await?;
         let found = self.replica.job_ids(ids, 2).await.map_err(ApiError::of_read)?;
+        if caller.parent().is_some() {
+            return self.own_job_with_prefix(caller, text, &Vec::from_iter(found)).await;
+        }
         let mut found = found.into_iter();
         match (found.next(), found.next()) {
             (None, _) => Err(ApiError::NoSuchJob(shown(text).to_owned())),
@@ -220,7 +224,8 @@ impl Api {
         caller.asks_about(id);
         self.within_reach(caller, id, Reach::Itself).await?;
         let _turn = self.turn_to_call(caller).await?;
-        self.existing(id).await.map(|job| self.view(job))
+        let view = self.view(self.existing(id).await?);
+        Ok(self.without_foreign(caller, view).await)
     }
 
     /// Cancels a job that is not over. Asking twice is asking once.

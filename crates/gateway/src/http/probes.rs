@@ -2,22 +2,23 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use http::{StatusCode, header};
 use serde_json::json;
 
-use super::answer;
 use super::docs::{self, API_VERSION};
+use super::{answer, status};
 use crate::VERSION;
-use crate::api::Api;
+use crate::api::{Api, Caller};
 use crate::metrics::CONTENT_TYPE;
+use crate::operation::Operation;
 
 /// Where the process says that it lives: answered however busy it is.
 pub(crate) const ALIVE_PATH: &str = "/healthz";
 
-/// What this replica counts, for Prometheus. Whoever may call at all may read it.
+/// What this replica counts, for Prometheus. It needs the same role as the statistics.
 const METRICS_PATH: &str = "/metrics";
 
 const READY_PATH: &str = "/readyz";
@@ -42,7 +43,12 @@ pub(super) fn router(api: &Arc<Api>) -> Router {
     for slash in ["", "/"] {
         let (of_health, api, measured) = (api, Arc::clone(api), Arc::clone(api));
         router = router
-            .route(&format!("{METRICS_PATH}{slash}"), get(|| async move { metrics(&measured) }))
+            .route(
+                &format!("{METRICS_PATH}{slash}"),
+                get(move |Extension(caller): Extension<Caller>| async move {
+                    metrics(&measured, &caller)
+                }),
+            )
             .route(&format!("{ALIVE_PATH}{slash}"), get(|| async { "ok\n" }))
             .route(&format!("{READY_PATH}{slash}"), get(move || ready(api)))
             .route(&format!("{VERSION_PATH}{slash}"), get(|| async { version() }));
@@ -69,7 +75,10 @@ async fn health(api: Arc<Api>) -> Response {
     answer::json(status, &json!({"Healthy": status == StatusCode::OK, "Error": error}))
 }
 
-fn metrics(api: &Api) -> Response {
+fn metrics(api: &Api, caller: &Caller) -> Response {
+    if let Err(error) = caller.may(Operation::GetStatistics) {
+        return status::response(&error);
+    }
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], api.metrics.text()).into_response()
 }
 
