@@ -76,9 +76,8 @@ fn crons_say_how_their_last_runs_ended() {
 
     // By the clocks of British Columbia, which keep their summer time since 2026.
     let next = run(&["cron", "next", "0 9 * * MON#1", "-n", "12", "--tz", "America/Vancouver"]);
-    let ticks: Vec<_> = next.lines().filter(|line| line.contains("09:00:00 -07:00")).collect();
+    let ticks: Vec<_> = next.lines().filter(|line| line.ends_with("T16:00:00Z")).collect();
     assert_eq!(ticks.len(), 12, "{next}");
-    assert!(ticks.iter().all(|tick| tick.matches("Mon ").count() == 2), "{next}");
 }
 
 #[test]

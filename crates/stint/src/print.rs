@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal, Read as _, Write};
 use std::time::SystemTime;
 
 use serde::Serialize;
@@ -15,6 +15,7 @@ mod attention;
 pub(crate) mod documents;
 mod load;
 mod table;
+mod terminal;
 mod workers;
 
 pub(crate) use attention::shell_word;
@@ -38,24 +39,42 @@ impl From<io::Error> for Error {
     }
 }
 
-/// Prints this text and a line feed.
-pub(crate) fn line(text: &str) -> Result<(), Error> {
-    let mut out = io::stdout().lock();
-    out.write_all(text.as_bytes())?;
-    out.write_all(b"\n")?;
-    Ok(out.flush()?)
+/// Bytes of a long line that are filtered at once for a terminal.
+const PIECE_BYTES_MAX: u64 = 1024 * 1024;
+
+/// Writes bytes unchanged to a pipe or file, and filtered to a terminal.
+fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
+    if out.is_terminal() {
+        out.write_all(terminal::safe(&String::from_utf8_lossy(bytes)).as_bytes())?;
+    } else {
+        out.write_all(bytes)?;
+    }
+    out.flush()
 }
 
-/// Prints this text as it is.
+/// Prints this text and a line feed.
+pub(crate) fn line(text: &str) -> Result<(), Error> {
+    self::text(&format!("{text}\n"))
+}
+
+/// Prints this text without adding a line feed.
 pub(crate) fn text(text: &str) -> Result<(), Error> {
-    raw(text.as_bytes())
+    Ok(write(io::stdout().lock(), text.as_bytes())?)
 }
 
 /// Prints all that there is to read.
 pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
     let mut out = io::stdout().lock();
-    io::copy(&mut source, &mut out)?;
-    Ok(out.flush()?)
+    if !out.is_terminal() {
+        io::copy(&mut source, &mut out)?;
+        return Ok(out.flush()?);
+    }
+    let (mut source, mut piece) = (io::BufReader::new(source), Vec::new());
+    while source.by_ref().take(PIECE_BYTES_MAX).read_until(b'\n', &mut piece)? > 0 {
+        write(io::stdout().lock(), &piece)?;
+        piece.clear();
+    }
+    Ok(())
 }
 
 /// Prints a line of output as the job has written it.
@@ -64,15 +83,13 @@ fn written(log: &stint_client::v0::LogLine) -> Result<(), Error> {
     if is_ended {
         bytes.push(b'\n');
     }
-    let mut out = io::stdout().lock();
-    out.write_all(&bytes)?;
-    Ok(out.flush()?)
+    Ok(write(io::stdout().lock(), &bytes)?)
 }
 
 /// Prints this as JSON: indented for a terminal, else in one line.
 pub(crate) fn json(value: &impl Serialize) -> Result<(), Error> {
     let text = if io::stdout().is_terminal() {
-        serde_json::to_string_pretty(value)
+        serde_json::to_string_pretty(value).map(|text| terminal::safe_json(&text))
     } else {
         serde_json::to_string(value)
     };
@@ -107,7 +124,7 @@ fn place() -> table::Medium {
 /// Says something beside the result, on standard error.
 pub(crate) fn note(text: &str) {
     // Nobody is left to be told that standard error is closed.
-    drop(writeln!(io::stderr().lock(), "{text}"));
+    drop(write(io::stderr().lock(), format!("{text}\n").as_bytes()));
 }
 
 /// How many there are of something: 1 job, 2 jobs.
@@ -383,7 +400,9 @@ impl Printer {
         foretold: &stint_client::v0::PreviewScheduleResponse,
     ) -> Result<(), Error> {
         match self.0 {
-            Output::Table => line(&table::preview(foretold)),
+            Output::Table if io::stdout().is_terminal() => line(&table::preview(foretold)),
+            // Scripts read one RFC 3339 time per line.
+            Output::Table => foretold.ticks.iter().try_for_each(|tick| line(&tick.to_string())),
             Output::Json => json(foretold),
         }
     }

@@ -1,6 +1,6 @@
 // Actions: what jobs can run, who says what they are, and when they run by themselves.
 
-import { act, dialog, fill, h, keyed } from "./dom.js";
+import { act, dialog, fill, h, keyed, visible } from "./dom.js";
 import { declare, declareAsShown, get, may } from "./api.js";
 import { called, declaredBy, edit, nextRun, outcome, place } from "./cron.js";
 import { differences, outdated } from "./diff.js";
@@ -90,7 +90,7 @@ function one() {
       return void fill(main, h("div.title", h("h1", "No such action")), h("p", error.message), h("p", h("a", { href: "/actions" }, "All actions")));
     }
     const { crons } = await get("/crons", { all: true, action: chosen, limit: CRONS_MAX });
-    document.title = `${chosen} · actions · stint`;
+    document.title = visible(`${chosen} · actions · stint`);
     fill(title, h("h1", chosen), !action.workers.length && runners(action), h("div.buttons",
       may("SubmitJob") && action.workers.length > 0 && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
       may("Declare") && action.set && [

@@ -1,6 +1,6 @@
 // Crons: when each comes next, what became of its ticks, and the schedules themselves.
 
-import { act, confirm, fill, h, keyed, s, toast } from "./dom.js";
+import { act, confirm, fill, h, keyed, s, toast, visible } from "./dom.js";
 import { get, may, post, remove } from "./api.js";
 import { called, declaredBy, edit, lastJob, nextRun, outcome, place, ticksOf } from "./cron.js";
 import { amounts, clock, counted, number, parameters, short, shownZone, span, time } from "./format.js";
@@ -157,7 +157,7 @@ function one() {
       if (error.status !== 404) throw error;
       return void fill(main, h("div.title", h("h1", "No such cron")), h("p", error.message), h("p", h("a", { href: "/crons" }, "All crons")));
     }
-    document.title = `${called(cron)} · crons · stint`;
+    document.title = visible(`${called(cron)} · crons · stint`);
     const [ahead, { history }] = await Promise.all([get("/schedules/next", { action: chosen, name: cron.name, n: 10 }), get(place(cron, "/history"))]);
     const state = JSON.stringify([cron, ahead.ticks, history]);
     if (state === drawn) return;

@@ -2,6 +2,9 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 
+// Replaces the bidi controls, with which a user's text could reorder the text around it.
+export const visible = (text) => text.replace(/[\u202a-\u202e\u2066-\u2069]/g, "\ufffd");
+
 // An element: h("td.wide", {title: "x", onclick: f}, "text", other elements, lists, or nothing).
 export function h(what, ...rest) {
   return build(document.createElement(what.split(".")[0]), what, rest);
@@ -21,7 +24,7 @@ function build(element, what, rest) {
     rest.shift();
     for (const [name, value] of Object.entries(first)) set(element, name, value);
   }
-  element.append(...nodes(rest));
+  element.append(...nodes(element, rest));
   return element;
 }
 
@@ -29,16 +32,19 @@ function set(element, name, value) {
   if (value === undefined || value === null || value === false) return;
   if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
   else if (name === "value" || name === "checked" || name === "disabled" || name === "selected") element[name] = value;
+  else if (name === "title") element.setAttribute(name, visible(String(value)));
   else element.setAttribute(name, value === true ? "" : value);
 }
 
-function nodes(things) {
-  return things.flat(Infinity).filter((it) => it !== undefined && it !== null && it !== false && it !== "");
+function nodes(parent, things) {
+  const all = things.flat(Infinity).filter((it) => it !== undefined && it !== null && it !== false && it !== "");
+  // The text of a textarea is sent back to the cluster, so it must stay as it is.
+  return parent.localName === "textarea" ? all : all.map((it) => (typeof it === "string" ? visible(it) : it));
 }
 
 // Puts these in the place of what an element has.
 export function fill(element, ...things) {
-  element.replaceChildren(...nodes(things));
+  element.replaceChildren(...nodes(element, things));
   return element;
 }
 

@@ -1,6 +1,6 @@
 // One job: what it is, what became of it, and its output.
 
-import { act, confirm, fill, h, keyed, toast } from "./dom.js";
+import { act, confirm, fill, h, keyed, toast, visible } from "./dom.js";
 import { get, may, post, query, remove } from "./api.js";
 import { amounts, bytes, clock, ending, pill, selector, short, span, statusName, time } from "./format.js";
 import { ago } from "./time.js";
@@ -46,7 +46,7 @@ async function load() {
     id = job.id;
     history.replaceState(null, "", `/jobs/${id}${location.hash}`);
   }
-  document.title = `${statusName(job.status)}: ${job.action} ${short(id)} · stint`;
+  document.title = visible(`${statusName(job.status)}: ${job.action} ${short(id)} · stint`);
   const state = JSON.stringify(job);
   if (state !== drawn) draw();
   drawn = state;

@@ -106,4 +106,13 @@ def a_hundred_thousand_lines_stay_smooth(cluster, browser):
     browser.find("[aria-pressed=false]")
 
 
-TESTS = [output_is_followed_searched_and_told_apart, output_is_read_from_both_ends_wrapped_and_downloaded, a_hundred_thousand_lines_stay_smooth]
+def bidi_controls_cannot_reorder_the_page(cluster, browser):
+    job = cluster.submit("say", parameters={"text": "left\u202eright"})
+    cluster.until_status(job, "done")
+    browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
+    browser.go(f"{cluster.url(0)}/jobs/{job}")
+    browser.until_text("left\ufffdright", ".log")
+    assert "\u202e" not in browser.js("return document.body.textContent")
+
+
+TESTS = [bidi_controls_cannot_reorder_the_page, output_is_followed_searched_and_told_apart, output_is_read_from_both_ends_wrapped_and_downloaded, a_hundred_thousand_lines_stay_smooth]
