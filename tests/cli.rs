@@ -2,6 +2,8 @@
 
 mod dev;
 mod import;
+mod released;
+mod terminal;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};

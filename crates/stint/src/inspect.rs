@@ -26,7 +26,7 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     let config = Config::load(&layers)?;
     Certificates::load(&config)?;
     logging::filter(&config.log)?;
-    nothing_is_missing(&layers)?;
+    check_actions(&layers)?;
     let file = layered.config.display();
     let dir = config.data_dir.display();
     match init::owner(&config.data_dir)? {
@@ -56,12 +56,26 @@ fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
     let layers = layered.layers()?;
     let config = Machine::load(&layers)?;
     logging::filter(&config.log)?;
-    nothing_is_missing(&layers)?;
+    check_actions(&layers)?;
     if let Some(note) = machine::check(&config)? {
         print::note(&note);
     }
     print::text(&format!("{}: a worker can start with it\n", layered.config.display()))?;
     Ok(Exit::Done)
+}
+
+/// Checks that the jobs of all actions could start. For a reload this only warns, as the running process does: one
+/// missing program must not keep out new certificates and all other actions.
+fn check_actions(layers: &Layers) -> anyhow::Result<()> {
+    // systemd sets this for `ExecReload=`, so units of earlier releases need no flag.
+    if std::env::var_os("MAINPID").is_none() {
+        return nothing_is_missing(layers);
+    }
+    let config::Found { missing, doubts } = config::look(layers)?;
+    for problem in doubts.iter().chain(&missing) {
+        print::note(&format!("warning: {problem}"));
+    }
+    Ok(())
 }
 
 /// Refuses actions of which no job could ever start here, and names all that is missing.

@@ -9,6 +9,7 @@ use super::worker::amounts;
 use super::{Caller, job, parameters};
 use crate::args::cron::{Command, Next, One, Put, Run};
 use crate::exit::{Exit, Usage};
+use crate::print;
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
@@ -28,6 +29,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             }
             let cron = caller.client.put_cron(wanted).await?;
             caller.printer.cron(&cron)?;
+            note_disabled_retries(caller, &cron).await;
         }
         Command::Delete(one) => cron_of(caller, one).delete().await?,
         Command::Pause(one) => {
@@ -55,6 +57,19 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
     }
     Ok(Exit::Done)
+}
+
+/// In an earlier release `--retries 0` selected the action's retries. Says so where that makes a difference.
+async fn note_disabled_retries(caller: &Caller, cron: &v0::Cron) {
+    if cron.no_retries
+        && let Ok(action) = caller.client.get_action(&cron.action).await
+        && action.retries > 0
+    {
+        print::note(&format!(
+            "--retries 0 turns retries off; leave it out to use the action's retries = {}",
+            action.retries
+        ));
+    }
 }
 
 fn cron_of(caller: &Caller, One { action, name }: One) -> OneCron {

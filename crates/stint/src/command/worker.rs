@@ -38,6 +38,8 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
         }
         Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
             caller.printer.capacity(&find(caller, &ids::worker(&id)).await?)?;
+            // An earlier release cleared the capacity here.
+            print::note("nothing was changed; NAME=AMOUNT sets the capacity, and --none clears it");
         }
         Call::Capacity { id, capacity, .. } => {
             caller.client.set_worker_capacity(&ids::worker(&id), amounts(&capacity)?).await?;
