@@ -1,5 +1,6 @@
 //! A cluster gets another version, one replica after the other, while clients go on.
 
+mod client_api;
 mod formats;
 mod in_place;
 pub(crate) mod installation;

@@ -132,7 +132,8 @@ fn shown(failures: &[Failure]) -> String {
     })
 }
 
-/// The codes of the v0 API.
+/// The codes of the v0 API. No variant is ever added, because programs match on all of them: later codes are
+/// [`Code::Other`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Code {
     /// `INVALID_PARAMETERS`: the request is wrong.

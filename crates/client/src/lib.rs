@@ -20,6 +20,16 @@
 //! ```
 //!
 //! Start at [`Client`]; the messages are those of [`v0`].
+//!
+//! # Compatibility
+//!
+//! A program keeps compiling with later releases if it follows protobuf's rule: **messages gain fields**.
+//!
+//! - Build a message with `..Default::default()`, even if you set every field or it has none, and destructure it
+//!   with `..`. Fields are never removed, renamed or given another type.
+//! - The `*_server` traits in [`v0`] gain methods. They are for stint itself.
+//! - [`Error`], [`Code`], [`Failure`], [`LogRange`], [`WatchRange`] and [`Written`] gain no variants and no fields, so
+//!   exhaustive matches and full literals are safe. A new error code arrives as [`Code::Other`].
 #![deny(missing_docs)]
 
 mod action_configs;
