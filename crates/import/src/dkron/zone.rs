@@ -3,7 +3,7 @@
 //! A job without `timezone` runs by the server's clock, whose zone is not in the API. The job's `next` run
 //! shows the zone's current offset.
 
-use chrono::DateTime;
+use chrono::{DateTime, FixedOffset};
 use stint_core::Timestamp;
 use stint_schedule::Schedule;
 
@@ -38,7 +38,8 @@ impl Sample {
         if has("timezone") || has("parent_job") || !uses_a_zone(&schedule) {
             return None;
         }
-        let next = DateTime::parse_from_rfc3339(job.text_of("next")?).ok()?;
+        // This also accepts an offset without a colon, such as +0900.
+        let next: DateTime<FixedOffset> = job.text_of("next")?.parse().ok()?;
         Some(Self {
             schedule: timing::of(&schedule, Dialect::Go, None).ok()?.text,
             next_ms: u64::try_from(next.timestamp_millis()).ok()?,

@@ -90,6 +90,8 @@ fn the_next_run_shows_the_zone_of_the_server() {
     for (next, zone) in [
         ("2027-01-04T09:00:00Z", Some("Etc/GMT-9")),
         ("2027-01-04T18:00:00-10:00", Some("Etc/GMT+10")),
+        ("2027-01-04T18:00:00+09:00", Some("Etc/GMT-9")),
+        ("2027-01-04T18:00:00+0900", Some("Etc/GMT-9")),
         ("2027-01-04T12:30:00Z", Some("Asia/Kolkata")),
         ("2027-01-04T18:00:00Z", None),
         ("0001-01-01T00:00:00Z", None),
