@@ -3,6 +3,8 @@
 //! `writer` groups what is queued, `segments` keeps it on the disk, `replay` finds it there again.
 
 mod contents;
+#[cfg(test)]
+mod fuzz;
 mod record;
 mod redb_file;
 mod replay;

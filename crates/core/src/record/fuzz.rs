@@ -1,6 +1,6 @@
 //! What clients write as text: whatever it is, it is refused in words or means one thing.
 
-use crate::record::Timeout;
+use crate::record::{Selector, Timeout};
 
 #[test]
 fn a_duration_text_is_refused_or_means_the_same_when_read_again() {
@@ -16,6 +16,32 @@ fn a_duration_text_is_refused_or_means_the_same_when_read_again() {
                 assert_eq!(again, Ok(Some(timeout.span())), "{text} is {ms}");
             }
             Err(error) => assert!(error.to_string().len() < 512, "{error}"),
+        }
+    });
+}
+
+#[test]
+fn a_selector_is_refused_or_can_be_evaluated() {
+    const WORDS: [&str; 16] = [
+        "zone", "gpu", "eu", " ", "==", "!=", "&&", "||", "!", "(", ")", " in ", "[", "]", ",",
+        "\"",
+    ];
+    bolero::check!().for_each(|bytes| {
+        // Most bytes stand for words, so that random input gets past the first token.
+        let word = |byte: &u8| match byte.checked_sub(128) {
+            Some(number) => WORDS[usize::from(number) % WORDS.len()].to_owned(),
+            None => char::from(*byte).to_string(),
+        };
+        for text in [bytes.iter().map(word).collect(), String::from_utf8_lossy(bytes).into_owned()]
+        {
+            match text.parse::<Selector>() {
+                Ok(selector) => {
+                    let labels = [("zone".to_owned(), "eu".to_owned())].into();
+                    let again: Selector = selector.text().parse().expect("its text is read back");
+                    assert_eq!(again.matches(&labels), selector.matches(&labels), "{text}");
+                }
+                Err(error) => assert!(!error.to_string().is_empty()),
+            }
         }
     });
 }

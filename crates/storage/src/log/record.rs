@@ -72,14 +72,16 @@ impl<'a> Record<'a> {
     }
 
     fn take(fields: &mut Fields<'a>) -> Option<Self> {
+        // An index must have a successor.
+        let index = |fields: &mut Fields<'a>| fields.u64().filter(|index| *index < u64::MAX);
         Some(match fields.u8()? {
             1 => {
-                let (bytes, first, last) = (fields.u64()?, fields.u64()?, fields.u64()?);
+                let (bytes, first, last) = (fields.u64()?, fields.u64()?, index(fields)?);
                 Self::Begin { bytes, span: (first <= last).then_some((first, last)) }
             }
-            2 => Self::Entry(fields.u64()?, fields.bytes()?),
+            2 => Self::Entry(index(fields)?, fields.bytes()?),
             3 => Self::Truncate(fields.u64()?),
-            4 => Self::Purge(fields.u64()?, fields.bytes()?),
+            4 => Self::Purge(index(fields)?, fields.bytes()?),
             5 => Self::Put(str::from_utf8(fields.bytes()?).ok()?, fields.bytes()?),
             6 => Self::Seal,
             _ => return None,
