@@ -1,7 +1,8 @@
 //! What workers say of their actions: taken in, and used where a submission says nothing.
 //!
 //! Names, rules, defaults and backoff are in the log, so that every replica refuses, explains and fills in
-//! alike; command lines never are.
+//! alike. An offer has no command line: that stays in the worker's file. Only the commands of declared actions are in
+//! the log (see `declare`).
 
 use std::collections::BTreeSet;
 
