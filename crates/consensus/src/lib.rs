@@ -48,7 +48,7 @@ pub use raft::silence::Silence;
 pub use recovery::join::{Joining, join, join_over};
 pub use recovery::recover::{Recovered, Recovering, recover};
 pub use recovery::repair::{Survivor, examine, repair};
-pub use recovery::restore::{BackupInfo, read_backup, restore};
+pub use recovery::restore::{BackupInfo, read_backup, restore, verify_backup};
 pub use replica::Replica;
 pub use requests::audit::{AuditFilter, AuditPage};
 pub use requests::backup::Backup;

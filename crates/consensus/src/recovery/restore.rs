@@ -67,7 +67,17 @@ pub struct BackupInfo {
 ///
 /// # Errors
 /// [`Error::Storage`] says which part of it is damaged.
+/// [`Error::TooOld`] if this version cannot restore it.
 pub fn read_backup(file: &Path) -> Result<BackupInfo, Error> {
+    let info = verify_backup(file)?;
+    if info.level > Level::NEWEST {
+        return Err(Error::TooOld { what: file.display().to_string(), level: info.level });
+    }
+    Ok(info)
+}
+
+/// Like [`read_backup`], but accepts any feature level: checksums do not depend on it.
+pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
     let mut digest = Sha256::new();
     let (mut about, mut summary) = (None, None);
     let mut reader = open(file)?;
@@ -95,9 +105,6 @@ pub fn read_backup(file: &Path) -> Result<BackupInfo, Error> {
     let (about, summary) =
         about.zip(summary).ok_or_else(|| unfit("it does not say what is in it"))?;
     let level = Level::new(about.level);
-    if level > Level::NEWEST {
-        return Err(Error::TooOld { what: file.display().to_string(), level });
-    }
     let applied = about.applied.as_ref().map(log_id_of);
     Ok(BackupInfo {
         cluster: about.cluster.try_into().map_err(|_| unfit("it does not name its cluster"))?,

@@ -23,8 +23,9 @@ use crate::inner::Inner;
 use crate::limits::{FORWARD_BYTES_MAX, LEADER_PAUSE};
 use crate::peers::Lane;
 use crate::peers::troubles::unanswered;
+use crate::replica::Replica;
 use crate::requests::gather::{PACE, gather};
-use crate::requests::memory::Source;
+use crate::requests::memory::{Filling, Source};
 use crate::requests::room::Need;
 
 /// What became of one proposal.
@@ -103,6 +104,23 @@ fn may_be_repeated(command: &Command) -> bool {
     }
 }
 
+impl Replica {
+    /// Makes the checks that [`Self::propose_for`] makes before a command reaches the log: free disk space and
+    /// memory, feature level and size. Proposes nothing.
+    pub async fn check_proposal(
+        &self,
+        origin: &Origin,
+        command: &Command,
+    ) -> Result<Result<(), Refusal>, Error> {
+        Ok(self.inner().prepare(command, Some(origin)).await?.map(drop))
+    }
+
+    /// Returns this replica's memory use and limit.
+    pub fn memory(&self) -> Filling {
+        self.inner().health.memory.look()
+    }
+}
+
 impl Inner {
     /// Has the command carried out, wherever the leader is, within the time of a request.
     pub(crate) async fn propose(
@@ -120,18 +138,19 @@ impl Inner {
         outcome
     }
 
-    async fn propose_until_answered(
+    /// Encodes a command, unless it must be refused before it reaches the log.
+    async fn prepare(
         &self,
-        command: Command,
+        command: &Command,
         origin: Option<&Origin>,
-    ) -> Result<Result<Reply, Refusal>, Error> {
-        self.room_to_propose(&command)?;
-        self.is_level_for(&command).await?;
-        if let Some(refusal) = self.id_of_a_member(&command) {
+    ) -> Result<Result<Bytes, Refusal>, Error> {
+        self.room_to_propose(command)?;
+        self.is_level_for(command).await?;
+        if let Some(refusal) = self.id_of_a_member(command) {
             return Ok(Err(refusal));
         }
-        let (repeatable, bytes_max) = (may_be_repeated(&command), bytes_max(&command));
-        let mut command = encode_command(&command);
+        let bytes_max = bytes_max(command);
+        let mut command = encode_command(command);
         if let Some(origin) = origin {
             command = with_origin(&command, origin);
         }
@@ -142,6 +161,19 @@ impl Inner {
             let (got, limit) = (number(command.len()), number(bytes_max));
             return Ok(Err(Refusal::OverLimit { what, got, limit }));
         }
+        Ok(Ok(command))
+    }
+
+    async fn propose_until_answered(
+        &self,
+        command: Command,
+        origin: Option<&Origin>,
+    ) -> Result<Result<Reply, Refusal>, Error> {
+        let repeatable = may_be_repeated(&command);
+        let command = match self.prepare(&command, origin).await? {
+            Ok(encoded) => encoded,
+            Err(refusal) => return Ok(Err(refusal)),
+        };
         let end = Instant::now() + self.timing.request;
         let mut unknown = None;
         loop {

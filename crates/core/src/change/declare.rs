@@ -10,6 +10,7 @@ use crate::record::{
 };
 use crate::state::State;
 
+mod dry_run;
 mod former;
 pub(super) mod retain;
 
@@ -21,6 +22,29 @@ use retain::Candidates;
 /// They were worked out from a state that others may have changed meanwhile. Then they are refused, and
 /// whoever proposed them works them out anew; so a proposal that arrives twice takes effect once.
 pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> Answer {
+    let number = state.revision + 1;
+    let Changed { candidates, formers, is_of_actions, is_of_rules } = make_all(state, events, new)?;
+    let has_retained_changed = candidates.keep(state);
+    if is_of_rules || has_retained_changed {
+        rule::take_effect(state, events, formers.iter().filter_map(Former::rule));
+    }
+    if is_of_actions {
+        state.declared_number = number;
+        events.push(Event::ActionsDeclared { number });
+    }
+    Ok(Reply::Ok)
+}
+
+/// Changes that are stored, and have not taken effect on jobs yet.
+struct Changed {
+    candidates: Candidates,
+    formers: Vec<Former>,
+    is_of_actions: bool,
+    is_of_rules: bool,
+}
+
+/// Stores all changes or none. Every refusal of a declaration comes from here, so a dry run needs nothing else.
+fn make_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Changed, Refusal> {
     if new.revision != state.revision {
         return Err(Refusal::OtherDeclarations { revision: state.revision });
     }
@@ -55,15 +79,7 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
         events.truncate(said);
         return Err(refusal);
     }
-    let has_retained_changed = candidates.keep(state);
-    if is_of_rules || has_retained_changed {
-        rule::take_effect(state, events, formers.iter().filter_map(Former::rule));
-    }
-    if is_of_actions {
-        state.declared_number = number;
-        events.push(Event::ActionsDeclared { number });
-    }
-    Ok(Reply::Ok)
+    Ok(Changed { candidates, formers, is_of_actions, is_of_rules })
 }
 
 /// Makes one change, and says whether there was anything to change.

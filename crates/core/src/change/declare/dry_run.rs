@@ -1,0 +1,28 @@
+//! Dry runs of declarations. They run the code of the real command on a copy, so both refuse the same.
+
+use crate::record::{Declare, Events, Refusal};
+use crate::state::State;
+
+impl State {
+    /// Returns a function that checks a declaration against this state, and changes nothing. The function owns a copy
+    /// of the parts that declarations read, so it can run without a lock on the state.
+    pub fn dry_run(&self) -> impl FnOnce(Declare) -> Result<(), Refusal> + Send + use<> {
+        let mut copy = Self {
+            now: self.now,
+            level: self.level,
+            revision: self.revision,
+            last_generation: self.last_generation,
+            index: self.index.clone(),
+            workers: self.workers.clone(),
+            roster: self.roster.clone(),
+            crons: self.crons.clone(),
+            action_configs: self.action_configs.clone(),
+            declared: self.declared.clone(),
+            calendars: self.calendars.clone(),
+            rules: self.rules.clone(),
+            retained: self.retained.clone(),
+            ..Self::default()
+        };
+        move |new| super::make_all(&mut copy, &mut Events::new(), new).map(drop)
+    }
+}
