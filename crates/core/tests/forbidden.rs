@@ -18,7 +18,7 @@ macro_rules! banned_methods {
 }
 
 #[test]
-fn each_ban_is_met_by_a_use_that_expects_it() {
+fn every_ban_has_a_use_that_expects_its_lint() {
     let source = include_str!("forbidden.rs");
     let bans = include_str!("../clippy.toml").lines().filter_map(|line| {
         let (_, rest) = line.split_once("{ path = \"")?;
@@ -36,7 +36,7 @@ fn each_ban_is_met_by_a_use_that_expects_it() {
 }
 
 #[test]
-fn the_bans_are_in_force() {
+fn banned_items_trigger_their_lints() {
     banned_types![
         std::collections::HashMap<u8, u8>,
         std::collections::HashSet<u8>,

@@ -18,7 +18,7 @@ use std::{env, fs};
 use history::story::told;
 
 #[test]
-fn each_story_goes_as_it_is_written() {
+fn scenarios_produce_their_expected_output() {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
     let mut stories: Vec<_> = fs::read_dir(&dir)
         .expect("the scenario directory exists")

@@ -51,7 +51,7 @@ const AGED_SEEDS: u64 = 4;
 const STEPS: u64 = 200;
 
 #[test]
-fn the_table_of_the_code_is_the_table_of_the_design() {
+fn status_transitions_match_the_design() {
     for from in Status::ALL {
         for to in Status::ALL {
             let (code, design) = (from.may_become(to), table::has_row(from, to));
@@ -82,7 +82,7 @@ fn play_or_explain(beginning: Beginning, seed: u64, steps: u64) -> Coverage {
 }
 
 #[test]
-fn the_state_does_what_the_naive_model_does_and_keeps_its_promises() {
+fn the_state_matches_the_model_and_keeps_its_promises() {
     let first = from_env("STINT_SIMULATION_FIRST_SEED", 0);
     let seeds = from_env("STINT_SIMULATION_SEEDS", SEEDS);
     let steps = from_env("STINT_SIMULATION_STEPS", STEPS);

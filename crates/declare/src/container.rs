@@ -181,14 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn a_container_is_written_as_it_was_read() {
+    fn a_container_round_trips() {
         let full = r#"{ image = "r.example.org:5000/a/b@sha256:0f", volumes = ["/a b:/a:ro", "cache:/c"], network = "jobs", pull = "always", credentials = "{secret:r}" }"#;
         assert_eq!(read(full).unwrap().definition(), full);
         assert_eq!(read("{ image = 'a', network = 'none' }"), read("{ image = 'a' }"));
     }
 
     #[test]
-    fn a_mistake_is_told_with_what_would_be_right() {
+    fn container_errors_suggest_a_fix() {
         for (value, expected) in [
             ("'alpine'", "a table like"),
             ("{ image = '' }", "not an image"),

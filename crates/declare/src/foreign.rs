@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_of_another_tool_is_known_by_what_stands_in_it() {
+    fn detects_files_of_other_schedulers() {
         for (text, import) in [
             ("# nightly\nMAILTO=a\n0 3 * * MON-FRI /bin/a\n", "crontab"),
             ("@daily /bin/a", "crontab"),

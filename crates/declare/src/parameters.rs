@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_costs_no_more_than_its_length_and_that_of_the_value() {
+    fn pattern_matching_time_is_bounded() {
         // A backtracking engine would take exponential time on this.
         let declarations = declared("v", pattern("(a*)*b"));
         let given = [("v".to_owned(), "a".repeat(20_000))].into();
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn declarations_that_make_no_sense_are_told() {
+    fn invalid_parameter_declarations_are_rejected() {
         let default = |text: &str, rest| Declaration { default: Some(text.to_owned()), ..rest };
         let number = Declaration { maximum: Some(9), ..Declaration::default() };
         let both = Declaration { is_required: true, ..default("1", Declaration::default()) };

@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_read_as_people_save_its_files() {
+    fn reads_the_files_of_a_directory() {
         let dir = tempfile::tempdir().unwrap();
         let save = |name: &str, bytes: &[u8]| fs::write(dir.path().join(name), bytes).unwrap();
         save("b.toml", b"\xef\xbb\xbf[actions.a]\r\nshell\xc2\xa0= 'a'\r\n");

@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_of_memory_has_a_unit() {
+    fn a_memory_size_needs_a_unit() {
         for (text, bytes) in [("512MiB", 512 << 20), ("1 GiB", 1 << 30), ("7B", 7), ("0KiB", 0)] {
             assert_eq!(Size::try_from(text.to_owned()), Ok(Size(bytes)), "{text}");
         }
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_length_is_none() {
+    fn an_empty_duration_is_none() {
         assert!(length("").is_err());
         assert_eq!(length("1.5s"), Ok(Duration::from_millis(1_500)));
     }

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_read_as_it_was() {
+    fn toml_strings_round_trip() {
         for (written, expected) in [
             ("", "\"\""),
             ("it's", "\"it's\""),

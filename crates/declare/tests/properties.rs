@@ -216,12 +216,12 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_written_is_read_as_the_same(file in file()) {
+    fn files_round_trip(file in file()) {
         prop_assert_eq!(read_again(&file), Ok(file));
     }
 
     #[test]
-    fn a_definition_is_the_text_of_its_action(action in action()) {
+    fn a_definition_round_trips_to_its_action(action in action()) {
         let text = action.definition();
         let read = Action::parse("a", &text);
         prop_assert_eq!(read.as_ref(), Ok(&action), "{}", text);
@@ -229,7 +229,7 @@ proptest! {
     }
 
     #[test]
-    fn only_what_is_another_differs((now, wanted) in (file(), file())) {
+    fn only_changed_items_appear_in_the_diff((now, wanted) in (file(), file())) {
         prop_assert_eq!(differences(&wanted, &wanted, true), vec![]);
         let all = differences(&now, &wanted, true);
         let kept = differences(&now, &wanted, false);

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_of_others_are_read_and_written_as_ours() {
+    fn converts_systemd_and_coreutils_durations() {
         for (text, written_ours) in [
             ("90", Some("1m30s")),
             ("1h 30min", Some("1h30m")),

@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_called_by_what_it_does() {
+    fn actions_are_named_after_their_program() {
         for (line, name) in [
             ("/usr/local/bin/backup.sh --all > /dev/null 2>&1", "backup"),
             ("cd /srv && ./manage.py clearsessions", "manage-clearsessions"),
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_have_one_name_and_none_that_of_a_built_in_action() {
+    fn names_are_unique_and_avoid_built_in_actions() {
         let mut names = Names::default();
         let mut name = |line: &str| names.of_words(&of_command(line));
         assert_eq!(name("run-parts /etc/cron.daily"), "run-parts");

@@ -383,7 +383,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_know_their_lines() {
+    fn values_keep_their_line_numbers() {
         let text = "a: 1\nb:\n  - x\n  - |\n    one # no comment\n    two\nc: {d: [1,\n  2]}\n---\ne: null\n";
         let (mut all, _) = documents(text).unwrap();
         assert_eq!(all.len(), 2);
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_read_as_programs_write_it() {
+    fn parses_surrogate_pairs_and_concatenated_json() {
         let text =
             "{\"a\": \"\\ud83d\\ude00 \\\\ud83d \\/\",\n\t\"b\": {\"c\": \"\"}}\n{\"a\": \"2\"}";
         let (mut all, _) = documents(text).unwrap();
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alias_stands_for_what_it_names_and_never_for_too_much() {
+    fn aliases_are_expanded_within_limits() {
         let (mut all, _) = documents("a: &x {b: 1}\nc:\n  <<: *x\n  d: 2\n").unwrap();
         let names: Vec<_> =
             all[0].take("c").unwrap().into_pairs().into_iter().map(|(n, _)| n.text).collect();

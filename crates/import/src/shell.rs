@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_split_as_a_shell_does_it() {
+    fn tokenizes_like_a_shell() {
         assert_eq!(words("a 'b c' \"d $(e f)\" g\\ h"), ["a", "'b c'", "\"d $(e f)\"", "g\\ h"]);
         assert_eq!(
             words("a>b 2>&1&&c;d # e"),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_plain_if_the_shell_changes_nothing_in_it() {
+    fn a_word_is_plain_if_it_has_no_expansions() {
         for (word, expected) in [
             ("'a b'", Some("a b")),
             ("a\\ b", Some("a b")),

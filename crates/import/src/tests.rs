@@ -90,7 +90,7 @@ impl Applied {
 }
 
 #[test]
-fn a_text_of_another_tool_is_named() {
+fn input_for_another_tool_names_the_right_command() {
     let crontab = "# nightly\n0 3 * * * /bin/a\n";
     let timer = "[Timer]\nOnCalendar=daily\n[Service]\nExecStart=/bin/a\n";
     let manifest = "apiVersion: batch/v1\nkind: CronJob\n";
@@ -110,7 +110,7 @@ fn a_text_of_another_tool_is_named() {
 }
 
 #[test]
-fn all_that_is_wrong_is_told_at_once_with_its_line() {
+fn reports_all_errors_with_their_lines() {
     let error = refused(Tool::Crontab, "61 * * * * /bin/a\n\n0 0 * * * /bin/b\nhello\n");
     assert!(
         error.contains("line 1: the minutes field") && error.contains("line 4: `hello`"),
@@ -129,7 +129,7 @@ fn all_that_is_wrong_is_told_at_once_with_its_line() {
 }
 
 #[test]
-fn a_job_that_has_no_equal_is_told_and_the_others_are_there() {
+fn an_unsupported_job_does_not_block_the_others() {
     let file = imported(
         Tool::Dkron,
         "[{\"name\": \"a\", \"schedule\": \"@daily\", \"executor\": \"rabbitmq\"},\n\
@@ -140,7 +140,7 @@ fn a_job_that_has_no_equal_is_told_and_the_others_are_there() {
 }
 
 #[test]
-fn no_setting_that_changes_what_a_job_does_is_lost_in_silence() {
+fn no_setting_is_dropped_silently() {
     let unit = |timer: &str, service: &str| {
         format!(
             "# a.timer\n[Timer]\nOnCalendar=daily\n{timer}\n# a.service\n[Service]\n{service}\nExecStart=/bin/a"
@@ -183,7 +183,7 @@ fn declared(tool: Tool, text: &str, mail_server: Option<&str>) -> String {
 }
 
 #[test]
-fn who_got_mail_is_told_of_failures_once_the_server_is_known() {
+fn mail_recipients_become_notifiers() {
     let crontab = "MAILTO=a@b.org\n@daily /bin/one\nMAILTO=\"\"\n@daily /bin/two\n";
     let jobs = r#"{"name": "one", "command": "/bin/one", "owner_email": "a@b.org"}"#;
     for (tool, text) in [(Tool::Crontab, crontab), (Tool::Dkron, jobs)] {
@@ -196,7 +196,7 @@ fn who_got_mail_is_told_of_failures_once_the_server_is_known() {
 }
 
 #[test]
-fn images_node_selectors_and_tags_say_where_it_runs() {
+fn translates_images_node_selectors_and_tags() {
     let pod = |container: &str| {
         format!(
             "kind: CronJob\nmetadata: {{name: a}}\nspec:\n  schedule: '@daily'\n  jobTemplate: {{spec: \

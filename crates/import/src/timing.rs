@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_means_what_it_meant_to_cron() {
+    fn cron_schedules_keep_their_meaning() {
         for (theirs, ours) in [
             ("30 2 * * 1-5", "30 2 * * 1-5"),
             ("0\t0 */2 * mon", "0 0 */2 * mon"),
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_means_what_it_meant_to_go() {
+    fn go_schedules_keep_their_meaning() {
         for (theirs, ours) in [
             ("0 0 */2 * 1", "0 0 1-31/2 * 1"),
             ("0 0 1 * */2", "0 0 1 * 0-6/2"),
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_schedule_is_refused_in_words() {
+    fn invalid_schedules_are_rejected() {
         assert!(
             of("61 * * * *", Dialect::Cron, None)
                 .unwrap_err()

@@ -5,7 +5,7 @@ use stint_core::Timestamp;
 use crate::Schedule;
 
 #[test]
-fn a_cron_text_is_refused_or_has_ticks_that_go_forward() {
+fn any_text_is_rejected_or_has_increasing_ticks() {
     bolero::check!().for_each(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let (zone, text) = text.split_once('\n').unwrap_or(("", &text));

@@ -104,12 +104,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_is_counted() {
+    fn counts_due_ticks() {
         assert_eq!(due("@every 10s", 35), (10, 30, 3));
     }
 
     #[test]
-    fn of_very_many_the_last_is_right_and_the_count_stops() {
+    fn the_count_is_capped_but_the_last_tick_is_exact() {
         let max = limits::UNDECIDED_COUNTED_MAX;
         assert_eq!(due("* * * * * *", YEAR), (1, YEAR, max));
         assert_eq!(due("@every 1s", YEAR), (1, YEAR, max));

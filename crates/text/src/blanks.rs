@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn odd_blanks_are_blanks_where_only_blanks_can_be() {
+    fn unicode_spaces_are_replaced_outside_of_quotes() {
         for (written, expected) in [
             ("a\u{a0}=\u{202f}1\n\u{a0}\u{a0}b = 2", "a = 1\n  b = 2"),
             ("\u{3000}[t]\u{200b}\n\u{feff}[u]", " [t] \n [u]"),
@@ -103,13 +103,13 @@ mod tests {
     }
 
     #[test]
-    fn an_odd_blank_in_a_script_is_found() {
+    fn finds_a_unicode_space_in_a_script() {
         assert_eq!(odd_blank("cd /\n\u{a0}ls\n\u{a0}ls"), Some(2));
         assert_eq!(odd_blank("echo é\n\tls"), None);
     }
 
     #[test]
-    fn what_stands_alone_has_nothing_around_it() {
+    fn trims_invisible_characters_around_a_word() {
         assert_eq!(word("\u{feff} stint_secret\u{a0}\r\n\n"), "stint_secret");
         assert_eq!(line("a b \r\n"), "a b ");
     }

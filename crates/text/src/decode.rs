@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_editors_save_is_the_same_text() {
+    fn decodes_the_encodings_that_editors_use() {
         let windows = MEANT.replace('\n', "\r\n");
         for (name, bytes) in [
             ("plain UTF-8", MEANT.as_bytes().to_vec()),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_no_certain_encoding_is_refused_with_its_place() {
+    fn an_unknown_encoding_is_rejected_with_its_location() {
         let unmarked = utf16(MEANT, u16::to_le_bytes);
         for (bytes, place, words) in [
             (&b"a = 1\nb = \"Pr\xfcft\"\n"[..], (2, 8), "save the file as UTF-8"),

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_is_read_as_it_was_meant_and_no_further_than_its_bound() {
+    fn reads_decoded_text_up_to_the_size_limit() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("a.toml");
         std::fs::write(&file, b"\xef\xbb\xbfa = 1\r\nb = 2").unwrap();

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn no_certificate_is_lost_where_files_were_put_together() {
+    fn concatenated_files_keep_all_certificates() {
         let (old, new) = (section("CERTIFICATE", "b2xk\nb2xk"), section("CERTIFICATE", "bmV3"));
         let whole = format!("{old}{new}");
         for (name, saved) in [
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_as_a_section_is_refused_with_its_line() {
+    fn a_malformed_section_is_rejected_with_its_line() {
         let one = section("CERTIFICATE", "b2xk");
         let (begin, end) = ("-----BEGIN CERTIFICATE-----\n", "-----END CERTIFICATE-----\n");
         for (saved, line, words) in [
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_encrypted_keeps_its_fields() {
+    fn an_encrypted_key_keeps_its_headers() {
         let key =
             section("RSA PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nb2xk");
         assert_eq!(pem(key.as_bytes()).unwrap(), key.replace("\n\n", "\n"));

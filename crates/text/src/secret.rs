@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_the_same_whatever_editor_has_saved_it() {
+    fn secrets_ignore_editor_encodings() {
         let meant = b"a-test-secret-0123".to_vec();
         let utf16 = "\u{feff}a-test-secret-0123\r\n".encode_utf16().flat_map(u16::to_le_bytes);
         for saved in [
@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_stay_as_they_are() {
+    fn binary_secrets_are_unchanged() {
         for (saved, expected) in [
             (&b"\xff\xfe\x01\xd0\x02\x10"[..], &b"\xff\xfe\x01\xd0\x02\x10"[..]),
             (b"\x00\xc3\r\r\n", b"\x00\xc3\r\r"),

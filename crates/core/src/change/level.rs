@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_join_and_a_raise_that_do_not_go_together_the_later_entry_is_refused() {
+    fn the_later_of_a_conflicting_join_and_raise_is_refused() {
         let replica = WorkerId::new(4).expect("an id");
         let mut state = invited();
         assert_eq!(apply(&mut state, 2, raise(2)), Ok(Reply::Ok));
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_rises_and_never_falls() {
+    fn the_feature_level_never_decreases() {
         let mut state = State::default();
         let seen = [1, 3, 2, 3, 0, 4].map(|to| {
             let outcome =

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_go_up_and_never_run_out() {
+    fn skipped_numbers_increase_without_overflowing() {
         assert_eq!(passed_over(7), 7 + NUMBERS_PASSED_OVER);
         let last = passed_over(u64::MAX / 2 - 1);
         assert_eq!((last, passed_over(last)), (u64::MAX / 2, u64::MAX / 2));

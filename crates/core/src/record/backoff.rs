@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_is_constant_or_grows_up_to_its_cap() {
+    fn backoff_is_constant_or_grows_up_to_its_cap() {
         let second = Span::from_ms(1_000);
         let constant = Backoff::constant(second);
         assert_eq!(waits(constant, 3), [1_000, 1_000, 1_000]);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_takes_off_its_part_evenly_and_the_same_everywhere() {
+    fn jitter_is_uniform_and_deterministic() {
         let wait = Span::from_ms(10_000);
         let backoff = Backoff { jitter_percent: 50, ..Backoff::constant(wait) };
         let waits: Vec<_> = (0..1_000).map(|n| backoff.wait(0, job(n)).as_ms()).collect();

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_wins_over_what_is_kept_to() {
+    fn except_takes_precedence_over_only() {
         assert_eq!(kept(&[&[1, 2], &[2, 7]], None), [0, 3, 4, 5, 6, 8, 9]);
         assert_eq!(kept(&[], Some(&[&[1, 2], &[5]])), [1, 2, 5]);
         assert_eq!(kept(&[&[2, 3]], Some(&[&[1, 2, 3, 8]])), [1, 8]);

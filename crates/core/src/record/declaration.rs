@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_keeps_each_rule_or_is_told_which_not() {
+    fn invalid_values_name_the_violated_rule() {
         let length = Declaration { bytes_max: Some(3), ..Declaration::default() };
         let number = Declaration { minimum: Some(-1), maximum: Some(10), ..Declaration::default() };
         let one_of =
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_required_is_there_and_what_is_unknown_only_if_it_may_be() {
+    fn required_and_undeclared_parameters_are_checked() {
         let required = Declaration { is_required: true, ..Declaration::default() };
         let mut declared =
             Declarations { parameters: [("image".to_owned(), required)].into(), is_closed: false };

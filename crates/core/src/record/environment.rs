@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_no_process_can_be_told_is_named_with_the_reason() {
+    fn unpassable_parameters_are_rejected_with_a_reason() {
         let most = VARIABLE_BYTES_MAX - "STINT_PARAM_D=".len() - 1;
         for (parameters, problem) in [
             (vec![("d", "x".repeat(most))], None),

@@ -3,7 +3,7 @@
 use crate::record::{Selector, Timeout};
 
 #[test]
-fn a_duration_text_is_refused_or_means_the_same_when_read_again() {
+fn durations_are_rejected_or_round_trip() {
     bolero::check!().for_each(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         match Timeout::parse(&text) {

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_derived_id_is_a_uuid_of_version_7_in_the_order_of_time() {
+    fn derived_ids_are_time_ordered_v7_uuids() {
         let parent = JobId::from_bytes([7; 16]);
         let early = parent.derive(Timestamp::from_ms(1_000), "retry");
         let late = parent.derive(Timestamp::from_ms(1_001), "retry");

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn parameters_are_a_map_in_the_order_of_its_names() {
+    fn parameters_are_sorted_by_name() {
         let mut map = BTreeMap::new();
         let mut parameters = Parameters::new();
         for (name, value) in pairs(&[("b", "1"), ("a", "2"), ("c", "3"), ("b", "4"), ("", "5")]) {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_a_set() {
+    fn names_are_sorted_and_deduplicated() {
         let names: Names = ["b", "a", "b"].map(str::to_owned).into_iter().collect();
         assert_eq!(names.iter().collect::<Vec<_>>(), ["a", "b"]);
         assert!(names.contains("b") && !names.contains("c"));

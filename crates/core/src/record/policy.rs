@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_is_a_head_start_in_time() {
+    fn priority_gives_a_head_start() {
         let (low, high) =
             (Priority::new(10).expect("a level"), Priority::new(12).expect("a level"));
         let at = Timestamp::from_ms(1_000_000);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_is_no_overflow() {
+    fn the_maximum_time_does_not_overflow() {
         let end = Timestamp::from_ms(u64::MAX);
         assert_eq!(Priority::default().place(end), end);
     }

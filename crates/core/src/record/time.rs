@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_mean_what_go_says() {
+    fn durations_parse_as_in_go() {
         for (text, expected) in [
             ("30s", 30_000),
             ("1h30m", 5_400_000),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_go_rejects_is_rejected() {
+    fn durations_that_go_rejects_are_rejected() {
         for text in ["5", "s", "1x", "1h 2m", ".", ".s", "+", "1h2", "3 s", "١s", "1e3s"] {
             let outcome = Timeout::parse(text);
             assert!(matches!(outcome, Err(ParseTimeoutError::Malformed(_))), "{text}: {outcome:?}");
@@ -255,12 +255,12 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_keeps_the_text_it_came_as() {
+    fn a_duration_keeps_its_original_text() {
         assert_eq!(Timeout::parse("1.5h").unwrap().unwrap().to_string(), "1.5h");
     }
 
     #[test]
-    fn days_and_weeks_are_read_and_kept_as_go_reads_them() {
+    fn days_and_weeks_are_stored_in_go_syntax() {
         for (text, kept) in [
             ("1d", "24h"),
             ("7d", "168h"),

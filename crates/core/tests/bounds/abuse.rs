@@ -11,7 +11,7 @@ fn retry_of(events: &[Event]) -> &Job {
 }
 
 #[test]
-fn jobs_that_need_nothing_of_a_capacity_are_counted_rightly() {
+fn zero_capacity_needs_are_counted_correctly() {
     let mut cluster = Cluster::with_worker(&[("scan", 5)]);
     for (number, need) in [(1, 0), (2, 0), (3, 5), (4, 0)] {
         cluster.submit(needing(number, &[("scan", need)]));
@@ -24,7 +24,7 @@ fn jobs_that_need_nothing_of_a_capacity_are_counted_rightly() {
 }
 
 #[test]
-fn a_job_with_the_id_that_a_retry_would_get_does_no_harm() {
+fn a_retry_avoids_an_id_that_is_taken() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(NewJob { retries: Some(3), ..new_job(1) });
     let run = cluster.claim(1).remove(0);
@@ -42,7 +42,7 @@ fn a_job_with_the_id_that_a_retry_would_get_does_no_harm() {
 }
 
 #[test]
-fn a_job_scheduled_for_later_is_one_of_the_capacity_maps_that_are_bounded() {
+fn scheduled_jobs_count_towards_the_shape_limit() {
     let mut cluster = Cluster::with_worker(&[]);
     let later = Timestamp::from_ms(cluster.now_ms + 1_000);
     let shapes = u64::try_from(limits::SHAPES_PER_ACTION_MAX).expect("a small number");
@@ -58,7 +58,7 @@ fn a_job_scheduled_for_later_is_one_of_the_capacity_maps_that_are_bounded() {
 }
 
 #[test]
-fn a_running_job_is_one_of_the_capacity_maps_that_are_bounded() {
+fn running_jobs_count_towards_the_shape_limit() {
     let mut cluster = Cluster::with_worker(&[("scan", 1 << 32)]);
     let shapes = u64::try_from(limits::SHAPES_PER_ACTION_MAX).expect("a small number");
     for number in 0..shapes {
@@ -75,7 +75,7 @@ fn a_running_job_is_one_of_the_capacity_maps_that_are_bounded() {
 }
 
 #[test]
-fn the_text_of_a_timeout_is_bounded() {
+fn timeout_strings_have_a_length_limit() {
     let mut cluster = Cluster::with_worker(&[]);
     let timeout = |bytes: usize| Timeout::parse(&format!("{:0>bytes$}", "1s")).expect("a duration");
     let most = limits::TIMEOUT_BYTES_MAX;

@@ -7,7 +7,7 @@ use super::fleet::placed;
 use crate::rng::Rng;
 
 #[test]
-fn a_batch_does_what_its_submissions_would_or_names_the_first_that_is_refused() {
+fn a_batch_equals_its_submissions_or_has_no_effect() {
     let mut refused = 0;
     for seed in 0..300 {
         let (mut cluster, mut rng) = (Cluster::fleet(&[]), Rng::new(seed));
@@ -49,7 +49,7 @@ fn a_batch_does_what_its_submissions_would_or_names_the_first_that_is_refused() 
 }
 
 #[test]
-fn the_jobs_of_a_batch_count_against_the_limits_together() {
+fn a_batch_counts_against_limits_as_a_whole() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(0));
     let parent = Some(Parent { job: job(0), lease: cluster.claim(1)[0].lease().unwrap() });

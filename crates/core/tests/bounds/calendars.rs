@@ -69,7 +69,7 @@ fn fire(cluster: &mut Cluster, day: Option<Day>) -> Option<SkipReason> {
 }
 
 #[test]
-fn a_tick_on_a_day_that_is_left_out_becomes_no_job_and_says_why() {
+fn a_tick_on_an_excluded_day_is_skipped() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     let next_run = Timestamp::from_ms(cluster.now_ms + 10);
@@ -85,7 +85,7 @@ fn a_tick_on_a_day_that_is_left_out_becomes_no_job_and_says_why() {
 }
 
 #[test]
-fn the_calendar_counts_that_there_is_when_the_tick_is_carried_out() {
+fn calendars_are_evaluated_when_the_tick_fires() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[])]);
     cluster.ok(put_cron(cron_of(policy(&[FEASTS], &[]))));
@@ -97,7 +97,7 @@ fn the_calendar_counts_that_there_is_when_the_tick_is_carried_out() {
 }
 
 #[test]
-fn ticks_of_a_day_that_is_left_out_are_told_of_together_however_late_they_are() {
+fn ticks_on_an_excluded_day_share_one_record() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     let policy = CronPolicy { missed: Missed::All, ..policy(&[FEASTS], &[]) };
@@ -122,7 +122,7 @@ fn ticks_of_a_day_that_is_left_out_are_told_of_together_however_late_they_are() 
 }
 
 #[test]
-fn ticks_whose_day_nobody_has_named_wait_where_calendars_are_asked() {
+fn a_firing_without_a_day_is_ignored_with_calendars() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     cluster.ok(put_cron(new_cron()));
@@ -135,7 +135,7 @@ fn ticks_whose_day_nobody_has_named_wait_where_calendars_are_asked() {
 }
 
 #[test]
-fn a_cron_names_calendars_that_are_there_and_these_stay() {
+fn calendars_must_exist_while_a_cron_uses_them() {
     let mut cluster = cluster();
     let cron = || cron_of(policy(&["workdays"], &[FEASTS]));
     let refusal = cluster.apply(put_cron(cron())).reply.expect_err("the calendar is missing");
@@ -155,7 +155,7 @@ fn a_cron_names_calendars_that_are_there_and_these_stay() {
 }
 
 #[test]
-fn a_calendar_that_is_declared_again_is_no_change_and_a_refused_text_changes_none() {
+fn repeated_or_refused_calendar_changes_have_no_effect() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     let revision = cluster.state.revision();
@@ -171,7 +171,7 @@ fn a_calendar_that_is_declared_again_is_no_change_and_a_refused_text_changes_non
 }
 
 #[test]
-fn there_are_so_many_calendars_days_and_names_in_a_cron_and_no_more() {
+fn calendar_limits_are_exact() {
     let mut cluster = cluster();
     let over = |refusal| {
         let Refusal::OverLimit { got, limit, .. } = refusal else { panic!("{refusal}") };
@@ -198,7 +198,7 @@ fn there_are_so_many_calendars_days_and_names_in_a_cron_and_no_more() {
 }
 
 #[test]
-fn a_checkpoint_with_calendars_that_cannot_be_is_found() {
+fn a_checkpoint_with_invalid_calendars_is_rejected() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     cluster.ok(put_cron(cron_of(policy(&[FEASTS], &[]))));

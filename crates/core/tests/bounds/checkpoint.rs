@@ -35,7 +35,7 @@ fn became_due(outcome: &Outcome) -> Vec<(Timestamp, JobId)> {
 }
 
 #[test]
-fn a_flood_of_due_jobs_is_spread_over_entries_in_order_and_none_is_lost() {
+fn a_flood_of_due_jobs_is_promoted_in_order() {
     let mut cluster = before_the_flood();
     let mut due = Vec::new();
     while cluster.state.next_deadline().is_some_and(|at| at.as_ms() <= cluster.now_ms) {
@@ -52,7 +52,7 @@ fn a_flood_of_due_jobs_is_spread_over_entries_in_order_and_none_is_lost() {
 }
 
 #[test]
-fn a_job_submitted_in_a_flood_becomes_due_in_its_turn() {
+fn a_job_submitted_during_a_flood_waits_its_turn() {
     let mut cluster = before_the_flood();
     cluster.ok(Command::Tick);
     let early = Timestamp::from_ms(cluster.now_ms - 9_000);
@@ -89,7 +89,7 @@ fn next(number: u64, state: &State) -> Command {
 }
 
 #[test]
-fn a_checkpoint_in_the_middle_of_a_flood_goes_on_as_the_state_does() {
+fn a_checkpoint_during_a_flood_behaves_like_the_original() {
     // Take the checkpoint before the first entry that makes jobs due, and after each such entry.
     for entries in 0..4 {
         let mut cluster = before_the_flood();
@@ -108,7 +108,7 @@ fn a_checkpoint_in_the_middle_of_a_flood_goes_on_as_the_state_does() {
 }
 
 #[test]
-fn a_state_does_not_change_while_a_checkpoint_of_it_is_written() {
+fn a_checkpoint_is_isolated_from_later_changes() {
     let mut cluster = Cluster::with_worker(&[("scan", 1)]);
     cluster.submit(needing(1, &[("scan", 1)]));
     let (copy, parts) = (cluster.state.clone(), cluster.state.parts());
@@ -137,7 +137,7 @@ fn record(parts: &mut Parts, number: u64) -> &mut Job {
 }
 
 #[test]
-fn a_checkpoint_that_no_state_has_is_an_error_and_says_what_is_wrong() {
+fn an_invalid_checkpoint_names_its_violation() {
     let spoils: [Spoil; 11] = [
         |parts| {
             record(parts, 2).status = Status::Done;

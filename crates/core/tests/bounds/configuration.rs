@@ -37,7 +37,7 @@ fn timeout(bytes: usize) -> Option<Timeout> {
 }
 
 #[test]
-fn a_cron_may_be_as_large_as_each_limit_and_no_larger() {
+fn cron_size_limits_are_exact() {
     let with = |spec| NewCron { spec, ..new_cron() };
     let told = |parameters| with(JobSpec { parameters: Some(parameters), ..spec(None) });
     let needs = |count: usize| with(spec(Some((0..count).map(|n| (n.to_string(), 0)).collect())));
@@ -73,7 +73,7 @@ fn a_cron_may_be_as_large_as_each_limit_and_no_larger() {
 }
 
 #[test]
-fn a_cron_whose_first_run_is_not_after_its_anchor_is_refused() {
+fn the_first_run_must_be_after_the_anchor() {
     let mut cluster = Cluster::with_worker(&[]);
     let (anchor, next_run) = (Timestamp::from_ms(u64::MAX), Timestamp::ZERO);
     let reply = cluster.apply(put_cron(NewCron { anchor, next_run, ..new_cron() })).reply;
@@ -82,7 +82,7 @@ fn a_cron_whose_first_run_is_not_after_its_anchor_is_refused() {
 }
 
 #[test]
-fn a_config_may_be_as_large_as_each_limit_and_no_larger() {
+fn action_config_size_limits_are_exact() {
     let bytes = limits::PARAMETER_BYTES_MAX;
     for (what, fits, is_too_large) in [
         ("parameters", many("", limits::PARAMETERS_MAX), many("", limits::PARAMETERS_MAX + 1)),
@@ -102,7 +102,7 @@ fn a_config_may_be_as_large_as_each_limit_and_no_larger() {
 }
 
 #[test]
-fn a_job_and_its_config_have_no_more_parameters_together_than_one_job_may_have() {
+fn config_parameters_count_towards_the_job_limit() {
     let (bytes, count) = (limits::PARAMETER_BYTES_MAX, limits::PARAMETERS_MAX);
     for (what, config, fits, is_too_large) in [
         ("bytes", of_bytes("a", 100), of_bytes("b", bytes - 100), of_bytes("b", bytes - 99)),
@@ -125,7 +125,7 @@ fn a_job_and_its_config_have_no_more_parameters_together_than_one_job_may_have()
 }
 
 #[test]
-fn a_maximum_age_has_a_text_that_is_bounded() {
+fn the_max_age_string_has_a_length_limit() {
     let mut cluster = Cluster::with_worker(&[]);
     let put = |bytes| {
         let job_history_max_age = Change::To(timeout(bytes));
@@ -137,7 +137,7 @@ fn a_maximum_age_has_a_text_that_is_bounded() {
 }
 
 #[test]
-fn so_many_actions_have_a_cron_and_no_more_but_each_may_be_replaced() {
+fn crons_can_be_replaced_at_the_cron_limit() {
     let limit = limits::crons_max(Level::FIRST);
     let mut cluster = with_actions(limit + 1);
     for n in 0..limit {
@@ -156,7 +156,7 @@ fn so_many_actions_have_a_cron_and_no_more_but_each_may_be_replaced() {
 }
 
 #[test]
-fn all_crons_together_are_as_large_as_their_limit_and_no_larger() {
+fn the_total_size_of_crons_is_limited() {
     let mut cluster = with_actions(1_000);
     let most = limits::PARAMETER_BYTES_MAX;
     let of = |n: usize, bytes: usize| {
@@ -186,7 +186,7 @@ fn all_crons_together_are_as_large_as_their_limit_and_no_larger() {
 }
 
 #[test]
-fn so_many_actions_have_a_config_and_no_more_but_each_may_be_replaced() {
+fn configs_can_be_replaced_at_the_config_limit() {
     let limit = limits::ACTION_CONFIGS_MAX;
     let mut cluster = with_actions(limit + 1);
     for n in 0..limit {
@@ -202,7 +202,7 @@ fn so_many_actions_have_a_config_and_no_more_but_each_may_be_replaced() {
 }
 
 #[test]
-fn no_refusal_repeats_more_than_a_name_of_an_action() {
+fn refusals_truncate_long_action_names() {
     let mut cluster = Cluster::with_worker(&[]);
     let action = "\u{20ac}".repeat(100_000);
     let shown = "\u{20ac}".repeat(limits::NAME_BYTES_MAX);
@@ -220,7 +220,7 @@ fn no_refusal_repeats_more_than_a_name_of_an_action() {
 }
 
 #[test]
-fn a_cron_that_has_fired_stays_so_when_its_command_comes_once_more() {
+fn repeating_a_put_does_not_reset_a_fired_cron() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(put_cron(new_cron()));
     cluster.ok(Command::Fire(vec![cluster.next_tick()]));
@@ -241,7 +241,7 @@ fn fired_at(at: Timestamp) -> TickRecord {
 }
 
 #[test]
-fn a_checkpoint_with_a_cron_or_a_config_that_cannot_be_is_an_error() {
+fn a_checkpoint_with_an_invalid_cron_or_config_is_rejected() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(put_cron(new_cron()));
     cluster.ok(Command::PutActionConfig(config_of(ACTION, Some(of_bytes("a", 2)))));
@@ -306,7 +306,7 @@ fn a_checkpoint_with_a_cron_or_a_config_that_cannot_be_is_an_error() {
 }
 
 #[test]
-fn a_job_is_asked_for_by_its_own_submission_and_by_no_other() {
+fn a_job_matches_only_its_own_submission() {
     let mut cluster = Cluster::with_worker(&[]);
     let config = Some(of_bytes("a", 100));
     cluster.ok(Command::PutActionConfig(config_of(ACTION, config)));

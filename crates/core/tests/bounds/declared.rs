@@ -93,7 +93,7 @@ fn ids(jobs: &[Arc<Job>]) -> Vec<stint_core::JobId> {
 }
 
 #[test]
-fn a_job_waits_until_a_worker_has_looked_at_the_definition_of_its_action() {
+fn a_job_waits_for_a_worker_with_the_current_definition() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one")]);
     let first = cluster.submit(of(1, BACKUP));
@@ -115,7 +115,7 @@ fn a_job_waits_until_a_worker_has_looked_at_the_definition_of_its_action() {
 }
 
 #[test]
-fn another_action_that_changes_holds_up_no_job() {
+fn changing_one_action_does_not_delay_another() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one"), put("report", "one")]);
     looks_at_all(&mut cluster);
@@ -126,7 +126,7 @@ fn another_action_that_changes_holds_up_no_job() {
 }
 
 #[test]
-fn a_worker_gets_no_job_of_an_action_that_it_refuses_and_its_own_actions_win() {
+fn refused_and_local_actions_override_declared_ones() {
     let mut cluster = cluster();
     let slow = Backoff::constant(Span::from_ms(5_000));
     let traits = stint_core::ActionTraits { backoff: slow, ..Default::default() };
@@ -150,7 +150,7 @@ fn a_worker_gets_no_job_of_an_action_that_it_refuses_and_its_own_actions_win() {
 }
 
 #[test]
-fn a_submission_is_completed_by_what_is_declared() {
+fn a_declared_action_provides_job_defaults() {
     let mut cluster = cluster();
     let deadline = Timeout::parse("2h").expect("a duration");
     let defaults = Defaults { deadline: deadline.clone(), retries: 2, ..Defaults::default() };
@@ -161,7 +161,7 @@ fn a_submission_is_completed_by_what_is_declared() {
 }
 
 #[test]
-fn declarations_are_made_as_a_whole_or_not_at_all() {
+fn declarations_are_atomic() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one"), put("busy", "one"), put("old", "one")]);
     declared(&mut cluster, vec![cron_of(BACKUP), config_of(BACKUP)]);
@@ -194,7 +194,7 @@ fn declarations_are_made_as_a_whole_or_not_at_all() {
 }
 
 #[test]
-fn declarations_that_were_worked_out_from_others_are_refused() {
+fn declarations_with_a_stale_revision_are_refused() {
     let mut cluster = cluster();
     let late = declare(&cluster, vec![put(BACKUP, "one")]);
     cluster.ok(put_cron(new_cron()));
@@ -207,7 +207,7 @@ fn declarations_that_were_worked_out_from_others_are_refused() {
 }
 
 #[test]
-fn the_number_of_changes_stays_0_where_older_replicas_would_not_know_it() {
+fn the_revision_stays_zero_below_level_3() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.ok(put_cron(new_cron()));
     assert_eq!(cluster.state.revision(), 0);
@@ -217,7 +217,7 @@ fn the_number_of_changes_stays_0_where_older_replicas_would_not_know_it() {
 }
 
 #[test]
-fn a_removed_action_takes_no_new_jobs_and_leaves_with_its_last_one() {
+fn a_removed_action_stays_until_its_last_job_ends() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one")]);
     looks_at_all(&mut cluster);
@@ -239,7 +239,7 @@ fn a_removed_action_takes_no_new_jobs_and_leaves_with_its_last_one() {
 }
 
 #[test]
-fn an_action_that_leaves_can_be_declared_again() {
+fn a_removed_action_can_be_declared_again() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one")]);
     cluster.submit(of(1, BACKUP));
@@ -270,7 +270,7 @@ fn over(cluster: &mut Cluster, changes: Vec<DeclaredChange>) -> (u64, u64) {
 }
 
 #[test]
-fn so_many_actions_are_declared_in_one_entry_and_no_more() {
+fn the_number_of_declared_actions_is_limited() {
     let mut cluster = cluster();
     let all = |count: usize| (0..count).map(|n| put(&n.to_string(), "one")).collect::<Vec<_>>();
     let most = limits::DECLARED_ACTIONS_MAX;
@@ -282,7 +282,7 @@ fn so_many_actions_are_declared_in_one_entry_and_no_more() {
 }
 
 #[test]
-fn a_definition_and_all_of_them_together_have_so_many_bytes_and_no_more() {
+fn definition_sizes_are_limited() {
     let mut cluster = cluster();
     let most = limits::DEFINITION_BYTES_MAX;
     let (got, limit) = over(&mut cluster, vec![put(BACKUP, &"x".repeat(most + 1))]);
@@ -296,7 +296,7 @@ fn a_definition_and_all_of_them_together_have_so_many_bytes_and_no_more() {
 }
 
 #[test]
-fn a_checkpoint_of_declared_actions_that_cannot_be_is_found() {
+fn a_checkpoint_with_invalid_declarations_is_rejected() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one"), put("report", "one")]);
     cluster.submit(of(1, "report"));

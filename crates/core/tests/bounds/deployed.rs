@@ -42,7 +42,7 @@ fn cron(cluster: &Cluster) -> Arc<Cron> {
 }
 
 #[test]
-fn the_same_cron_changes_nothing() {
+fn putting_an_identical_cron_changes_nothing() {
     let mut cluster = ticking(Level::SECOND);
     cluster.ok(Command::PauseCron { cron: ACTION.into() });
     let before = cron(&cluster);
@@ -53,7 +53,7 @@ fn the_same_cron_changes_nothing() {
 }
 
 #[test]
-fn a_cron_that_changes_in_another_way_keeps_its_ticks() {
+fn a_policy_change_keeps_the_ticks() {
     let mut cluster = ticking(Level::SECOND);
     let before = cron(&cluster);
     let policy = CronPolicy { overlap: Overlap::Skip, ..CronPolicy::default() };
@@ -65,7 +65,7 @@ fn a_cron_that_changes_in_another_way_keeps_its_ticks() {
 }
 
 #[test]
-fn another_schedule_keeps_pause_and_history_and_tells_of_the_ticks_that_it_takes_away() {
+fn a_schedule_change_keeps_the_pause_and_history() {
     let mut cluster = ticking(Level::SECOND);
     cluster.ok(Command::PauseCron { cron: ACTION.into() });
     let before = cron(&cluster);
@@ -90,7 +90,7 @@ fn another_schedule_keeps_pause_and_history_and_tells_of_the_ticks_that_it_takes
 }
 
 #[test]
-fn in_a_cluster_of_the_first_release_a_cron_begins_anew() {
+fn putting_a_cron_resets_it_at_level_1() {
     let mut cluster = ticking(Level::FIRST);
     cluster.ok(Command::PauseCron { cron: ACTION.into() });
     cluster.ok(put_cron(wanted(2, 15)));

@@ -48,7 +48,7 @@ impl Cluster {
 }
 
 #[test]
-fn only_a_job_for_one_host_has_a_timeout_by_default() {
+fn only_pinned_jobs_have_a_default_timeout() {
     let second = Some(Span::from_ms(1_000));
     for (of_action, selector, expected) in [
         (None, "", None),
@@ -95,7 +95,7 @@ fn a_worker_with_runs_is_not_forgotten() {
 }
 
 #[test]
-fn a_restart_ends_the_wait_if_it_has_recorded_the_claim() {
+fn a_restart_releases_only_recorded_claims() {
     for (recorded_claims, expected) in [(1, Status::Running), (2, Status::Waiting)] {
         let mut cluster = Cluster::with_timeout(HOUR);
         cluster.takes(1, 1);
@@ -139,7 +139,7 @@ fn after_a_repair_a_run_is_kept_but_cannot_reconnect() {
 }
 
 #[test]
-fn only_deaths_of_the_worker_use_up_a_jobs_attempts() {
+fn only_worker_deaths_count_as_reclaims() {
     let mut cluster = Cluster::with_timeout(None);
     let id = cluster.start_where(1, "");
     for _ in 0..2 * limits::RECLAIMS_MAX {

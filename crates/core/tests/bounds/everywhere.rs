@@ -88,7 +88,7 @@ fn a_success_on_one_worker_does_not_hide_a_failure_on_another() {
 }
 
 #[test]
-fn many_ticks_for_many_workers_take_several_entries_and_the_reasons_are_kept() {
+fn a_large_fan_out_spans_several_entries() {
     let workers = limits::EVERYWHERE_PER_ENTRY_MAX / 2;
     let mut cluster = Cluster::fleet(&vec![""; workers]);
     cluster.ok(put_everywhere(Overlap::Allow, 0));

@@ -10,7 +10,7 @@ fn child(n: u64, parent: &Job) -> NewJob {
 }
 
 #[test]
-fn a_line_of_descent_has_so_many_generations_and_no_more() {
+fn the_depth_of_child_jobs_is_limited() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(0));
     let mut last = cluster.claim(1).remove(0);
@@ -25,7 +25,7 @@ fn a_line_of_descent_has_so_many_generations_and_no_more() {
 }
 
 #[test]
-fn a_family_has_so_many_live_jobs_and_one_cancel_ends_them_all() {
+fn descendants_are_limited_and_canceled_together() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(0));
     let root = cluster.claim(1).remove(0);

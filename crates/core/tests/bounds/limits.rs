@@ -29,7 +29,7 @@ fn many_names(count: usize) -> CapacityMap {
 }
 
 #[test]
-fn a_job_whose_workers_stop_for_ever_keeps_all_its_attempts_and_ends() {
+fn repeated_shutdowns_end_a_job_at_the_attempt_limit() {
     let mut cluster = Cluster::with_worker(&[]);
     let id = cluster.submit(new_job(1)).id;
     let stopped = Exit { cause: ExitCause::Shutdown, code: 0, signal: None };
@@ -52,7 +52,7 @@ fn a_job_whose_workers_stop_for_ever_keeps_all_its_attempts_and_ends() {
 }
 
 #[test]
-fn a_submission_may_be_as_large_as_each_limit_and_no_larger() {
+fn submission_size_limits_are_exact() {
     let with_parameters = |parameters| NewJob {
         spec: JobSpec { parameters: Some(parameters), ..spec(None) },
         ..new_job(1)
@@ -101,7 +101,7 @@ fn a_submission_may_be_as_large_as_each_limit_and_no_larger() {
 }
 
 #[test]
-fn a_registration_may_be_as_large_as_each_limit_and_no_larger() {
+fn registration_size_limits_are_exact() {
     let actions = |names: &mut dyn Iterator<Item = String>| Registration {
         actions: names.map(|name| (name, ActionOffer::default())).collect(),
         ..registration(2)
@@ -137,7 +137,7 @@ fn a_registration_may_be_as_large_as_each_limit_and_no_larger() {
 }
 
 #[test]
-fn a_capacity_that_an_operator_sets_is_bounded_as_any_other() {
+fn an_operator_set_capacity_is_limited() {
     let mut cluster = Cluster::with_worker(&[]);
     let set = |capacity| Command::SetCapacity { worker: worker(1), capacity };
     cluster.refused_over("capacity map", set(many_names(limits::CAPACITY_NAMES_MAX + 1)));
@@ -147,7 +147,7 @@ fn a_capacity_that_an_operator_sets_is_bounded_as_any_other() {
 }
 
 #[test]
-fn there_are_so_many_workers_and_no_more_but_each_may_come_back() {
+fn known_workers_can_register_at_the_worker_limit() {
     let mut cluster = Cluster::default();
     for n in 0..number(limits::workers_max(stint_core::Level::FIRST)) {
         cluster.ok(Command::Register(registration(n)));
@@ -162,7 +162,7 @@ fn there_are_so_many_workers_and_no_more_but_each_may_come_back() {
 }
 
 #[test]
-fn one_claim_hands_out_so_many_jobs_and_no_more() {
+fn the_size_of_a_claim_is_limited() {
     let mut cluster = Cluster::with_worker(&[]);
     for n in 0..=u64::from(limits::CLAIM_MAX) {
         cluster.submit(new_job(n));
@@ -179,7 +179,7 @@ fn append(job: &Job, lease: LeaseId, first: u64, count: usize) -> Command {
 }
 
 #[test]
-fn one_entry_and_one_job_have_so_many_lines_and_no_more() {
+fn output_lines_are_limited_per_entry_and_per_job() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(1));
     let run = cluster.claim(1).remove(0);
@@ -219,7 +219,7 @@ fn with_a_full_memory() -> Cluster {
 }
 
 #[test]
-fn a_submission_is_refused_when_nobody_can_say_any_more_whether_it_was_had() {
+fn a_submission_too_old_to_deduplicate_is_refused() {
     let mut cluster = with_a_full_memory();
     let first = || new_job(1);
     assert_eq!(cluster.ok(Command::Submit(first())).0, Reply::SubmittedBefore(job(1)));
@@ -254,7 +254,7 @@ fn with_many_jobs(count: usize) -> Cluster {
 }
 
 #[test]
-fn so_many_jobs_may_be_live_and_no_more_but_a_failed_one_is_still_retried() {
+fn retries_are_allowed_when_the_queue_is_full() {
     let mut cluster = with_many_jobs(limits::LIVE_JOBS_MAX - 1);
     let last = NewJob { retries: Some(1), ..new_job(number(limits::LIVE_JOBS_MAX)) };
     cluster.submit(last);
@@ -271,7 +271,7 @@ fn so_many_jobs_may_be_live_and_no_more_but_a_failed_one_is_still_retried() {
 }
 
 #[test]
-fn the_parameters_of_live_jobs_have_so_many_bytes_in_all_and_no_more() {
+fn the_total_size_of_live_parameters_is_limited() {
     let mut cluster = Cluster::with_worker(&[]);
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
     let name = "p".to_owned();
@@ -304,7 +304,7 @@ fn the_parameters_of_live_jobs_have_so_many_bytes_in_all_and_no_more() {
 }
 
 #[test]
-fn a_refusal_never_repeats_more_than_a_name_of_what_a_client_sent() {
+fn refusals_truncate_long_client_input() {
     let mut cluster = Cluster::with_worker(&[]);
     let action = "\u{20ac}".repeat(100_000);
     let new = NewJob { spec: JobSpec { action, ..spec(None) }, ..new_job(1) };
@@ -314,7 +314,7 @@ fn a_refusal_never_repeats_more_than_a_name_of_what_a_client_sent() {
 }
 
 #[test]
-fn nothing_is_refused_that_only_looks_odd() {
+fn unusual_but_valid_input_is_accepted() {
     let mut cluster = Cluster::with_worker(&[("", 1)]);
     let odd = JobSpec {
         action: ACTION.to_owned(),

@@ -13,7 +13,7 @@ use super::cluster::{ACTION, Cluster, job, new_job, number, registration, worker
 use super::fleet::{OPEN, admit, invite, labels, revoke};
 
 #[test]
-fn an_invitation_admits_so_many_for_so_long_and_each_refusal_says_why() {
+fn invitations_enforce_their_uses_and_expiry() {
     let mut cluster = Cluster::fleet(&[""]);
     let [once, brief, other] = [2, 3, 4].map(|byte| TokenHash([byte; 32]));
     cluster.ok(Command::Register(registration(9)));
@@ -49,7 +49,7 @@ fn an_invitation_admits_so_many_for_so_long_and_each_refusal_says_why() {
 }
 
 #[test]
-fn a_revoked_machine_is_not_heard_and_its_jobs_move_only_when_its_lease_is_over() {
+fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
     let mut cluster = Cluster::fleet(&["", ""]);
     cluster.submit(new_job(1));
     cluster.takes(1, 1);
@@ -77,7 +77,7 @@ fn a_revoked_machine_is_not_heard_and_its_jobs_move_only_when_its_lease_is_over(
 }
 
 #[test]
-fn a_copied_identity_waits_for_the_lease_of_the_original_and_a_restart_does_not() {
+fn a_copied_identity_waits_for_the_original_lease() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.boot(1, "");
     let copy = Command::Register(cluster.life_of(1, "", 2));
@@ -89,7 +89,7 @@ fn a_copied_identity_waits_for_the_lease_of_the_original_and_a_restart_does_not(
 }
 
 #[test]
-fn a_machine_does_not_say_what_the_action_of_a_replica_is() {
+fn a_remote_worker_cannot_override_a_replica_action() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.rule([stint_core::DeclaredChange::RemoveAction { name: ACTION.into() }]);
     cluster.ok(Command::Register(registration(9)));
@@ -101,7 +101,7 @@ fn a_machine_does_not_say_what_the_action_of_a_replica_is() {
 }
 
 #[test]
-fn a_machine_that_stays_away_is_forgotten_and_may_join_again() {
+fn a_forgotten_worker_can_join_again() {
     let mut cluster = Cluster::fleet(&["", ""]);
     cluster.ok(Command::Register(registration(9)));
     let forget_workers_after = Change::To(Timeout::parse("1h").unwrap());
@@ -121,7 +121,7 @@ fn a_machine_that_stays_away_is_forgotten_and_may_join_again() {
 }
 
 #[test]
-fn machines_come_back_to_a_cluster_that_is_restored_from_an_old_backup() {
+fn remote_workers_survive_a_restore_from_an_old_backup() {
     let mut cluster = Cluster::fleet(&["", "", ""]);
     cluster.ok(revoke(3));
     cluster.ok(Command::Refound);
@@ -134,7 +134,7 @@ fn machines_come_back_to_a_cluster_that_is_restored_from_an_old_backup() {
 }
 
 #[test]
-fn machines_leave_room_for_replicas_and_are_forgotten_some_at_a_time() {
+fn remote_workers_leave_slots_for_replicas() {
     let limit = limits::WORKERS_MAX - limits::WORKERS_RESERVED;
     let mut cluster = Cluster::fleet(&[]);
     for machine in 1..=number(limit) {

@@ -71,7 +71,7 @@ fn in_the_way(fate: Fate) -> bool {
 }
 
 #[test]
-fn an_action_has_one_cron_of_each_name_and_a_change_meets_that_one_alone() {
+fn a_change_affects_only_the_named_cron() {
     let mut cluster = cluster();
     for (id, name) in [(1, None), (2, Some("daily")), (3, Some("weekly"))] {
         cluster.ok(put_cron(of_name(id, name)));
@@ -94,7 +94,7 @@ fn an_action_has_one_cron_of_each_name_and_a_change_meets_that_one_alone() {
 }
 
 #[test]
-fn a_tick_waits_for_no_job_of_another_cron() {
+fn overlap_ignores_jobs_of_other_crons() {
     let mut cluster = cluster();
     cluster.ok(put_cron(of_name(1, None)));
     cluster.ok(put_cron(of_name(2, Some("daily"))));
@@ -108,7 +108,7 @@ fn a_tick_waits_for_no_job_of_another_cron() {
 }
 
 #[test]
-fn the_cron_without_a_name_knows_the_jobs_of_the_one_that_was_deleted_before() {
+fn an_unnamed_cron_inherits_jobs_of_its_predecessor() {
     let mut cluster = cluster();
     cluster.ok(put_cron(of_name(1, None)));
     fire(&mut cluster, None);
@@ -121,7 +121,7 @@ fn the_cron_without_a_name_knows_the_jobs_of_the_one_that_was_deleted_before() {
 }
 
 #[test]
-fn a_cron_can_be_put_paused_and_goes_on_only_when_somebody_says_so() {
+fn a_cron_stays_paused_until_explicitly_resumed() {
     let mut cluster = cluster();
     let put = |paused| put_cron(NewCron { paused, ..of_name(1, Some("daily")) });
     cluster.ok(put(Some(true)));
@@ -136,7 +136,7 @@ fn a_cron_can_be_put_paused_and_goes_on_only_when_somebody_says_so() {
 }
 
 #[test]
-fn a_cron_belongs_to_the_set_that_says_what_it_is_until_somebody_changes_it_by_hand() {
+fn a_manual_change_removes_a_cron_from_its_set() {
     let mut cluster = cluster();
     let of_set = |set: Option<&str>| NewCron { set: set.map(str::to_owned), ..of_name(1, None) };
     let other = |new| NewCron { id: CronId::from_bytes([9; 16]), ..new };
@@ -153,7 +153,7 @@ fn a_cron_belongs_to_the_set_that_says_what_it_is_until_somebody_changes_it_by_h
 }
 
 #[test]
-fn what_is_no_name_is_refused() {
+fn invalid_cron_names_are_refused() {
     let mut cluster = cluster();
     for name in ["", "a b", "a/b", &"a".repeat(limits::CRON_NAME_BYTES_MAX + 1)] {
         let refusal = Refusal::BadCronName(name.to_owned());
@@ -166,7 +166,7 @@ fn what_is_no_name_is_refused() {
 }
 
 #[test]
-fn all_crons_may_be_of_one_action() {
+fn one_action_can_have_all_the_crons() {
     let mut cluster = cluster();
     let limit = limits::CRONS_MAX;
     let of = |n: usize| {

@@ -10,7 +10,7 @@ use super::rules::put;
 use crate::rng::Rng;
 
 #[test]
-fn a_selector_means_what_it_says_or_says_where_it_is_wrong() {
+fn selectors_match_or_report_the_error_position() {
     let has = labels("gpu=a100 zone=eu spot city=Köln");
     for (text, holds) in [
         ("gpu && zone != us", true),
@@ -40,7 +40,7 @@ fn a_selector_means_what_it_says_or_says_where_it_is_wrong() {
 }
 
 #[test]
-fn a_job_narrows_the_where_of_its_action_as_that_is_now_and_says_which_label_nobody_has() {
+fn a_job_must_match_its_own_and_its_action_selector() {
     let mut cluster = Cluster::fleet(&["gpu zone=us", "zone=eu"]);
     cluster.place_action("gpu", None);
     cluster.submit(placed(1, "!spot && zone == eu", None));
@@ -66,7 +66,7 @@ fn selectors_count_as_shapes() {
 }
 
 #[test]
-fn a_job_goes_to_a_worker_only_if_no_better_one_could_take_it() {
+fn jobs_go_to_the_preferred_worker() {
     // Worker 2 already runs one job. Each claim is (worker, jobs requested, jobs expected).
     for (prefer, claims) in [
         (Spread, [(2, 2, 0), (1, 3, 2), (2, 2, 2)]),
@@ -86,7 +86,7 @@ fn a_job_goes_to_a_worker_only_if_no_better_one_could_take_it() {
 }
 
 #[test]
-fn anybody_may_have_a_job_whose_preferred_worker_does_not_come() {
+fn a_reservation_for_a_preferred_worker_expires() {
     let mut cluster = Cluster::fleet(&["", ""]);
     cluster.place_action("", Some(Spread));
     cluster.submit(new_job(1));
@@ -127,7 +127,7 @@ fn stir(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
 }
 
 #[test]
-fn whatever_happens_jobs_run_only_where_they_may_and_none_is_kept_from_all() {
+fn random_histories_respect_placement_and_never_starve() {
     let mut claims = 0;
     for seed in 0..40 {
         let (mut cluster, mut rng) = (Cluster::fleet(&FLEET), Rng::new(seed));

@@ -27,7 +27,7 @@ fn expired(events: &[Event]) -> usize {
 }
 
 #[test]
-fn a_unique_key_has_so_many_bytes_and_no_more() {
+fn unique_keys_have_a_length_limit() {
     let keyed = |n, bytes| {
         let unique_key = Some("k".repeat(bytes));
         with_policy(n, Policy { unique_key, ..Policy::default() })
@@ -42,7 +42,7 @@ fn a_unique_key_has_so_many_bytes_and_no_more() {
 }
 
 #[test]
-fn a_job_expires_after_it_is_due_or_is_refused() {
+fn an_expiry_must_be_after_the_due_time() {
     let mut cluster = Cluster::with_worker(&[]);
     let now_ms = cluster.now_ms;
     let later = |n, expires_ms| NewJob {
@@ -72,7 +72,7 @@ fn a_job_expires_after_it_is_due_or_is_refused() {
 }
 
 #[test]
-fn one_entry_ends_so_many_expired_jobs_and_none_of_the_others_runs_meanwhile() {
+fn expired_jobs_never_run_while_awaiting_cleanup() {
     let mut cluster = Cluster::with_worker(&[]);
     let (most, rest) = (limits::EXPIRIES_PER_ENTRY_MAX, 300);
     let at_ms = cluster.now_ms + 10;
@@ -91,7 +91,7 @@ fn one_entry_ends_so_many_expired_jobs_and_none_of_the_others_runs_meanwhile() {
 }
 
 #[test]
-fn the_highest_priority_passes_what_has_waited_for_less_than_the_span_and_nothing_else() {
+fn top_priority_only_overtakes_jobs_within_the_span() {
     for (head_start_ms, first) in
         [(limits::PRIORITY_SPAN.as_ms() - 1, 2), (limits::PRIORITY_SPAN.as_ms(), 1)]
     {
@@ -105,7 +105,7 @@ fn the_highest_priority_passes_what_has_waited_for_less_than_the_span_and_nothin
 }
 
 #[test]
-fn of_an_endless_stream_of_urgent_jobs_only_those_of_the_span_pass_another() {
+fn urgent_jobs_cannot_starve_other_jobs() {
     let mut cluster = Cluster::with_worker(&[("cpu", 1)]);
     cluster.submit(at_level(0, 0));
     let step_ms = 60_000;
@@ -127,7 +127,7 @@ fn of_an_endless_stream_of_urgent_jobs_only_those_of_the_span_pass_another() {
 }
 
 #[test]
-fn so_many_queues_are_paused_and_no_more_but_one_that_is_may_be_paused_again() {
+fn a_paused_queue_can_be_paused_again_at_the_limit() {
     let limit = limits::PAUSED_QUEUES_MAX;
     let mut cluster = with_actions(limit + 1);
     let pause = |n: usize| pause_queue(&n.to_string(), "ann", "");
@@ -152,7 +152,7 @@ fn so_many_queues_are_paused_and_no_more_but_one_that_is_may_be_paused_again() {
 }
 
 #[test]
-fn who_pauses_a_queue_and_why_is_so_long_and_no_longer() {
+fn the_pause_user_and_reason_have_length_limits() {
     let mut cluster = with_actions(1);
     let (name, reason) = ("x".repeat(limits::NAME_BYTES_MAX), "é".repeat(128));
     assert_eq!(reason.len(), limits::PAUSE_REASON_BYTES_MAX);
@@ -177,7 +177,7 @@ fn pause_queue(action: &str, by: &str, reason: &str) -> Command {
 }
 
 #[test]
-fn one_entry_is_about_so_many_jobs_and_no_more() {
+fn bulk_commands_have_a_size_limit() {
     let mut cluster = Cluster::with_worker(&[]);
     let most = number(limits::BULK_MAX);
     for n in 0..=most {

@@ -21,7 +21,7 @@ fn finish(job: &Job, exit: Exit, bytes: usize) -> Command {
 }
 
 #[test]
-fn a_result_is_bounded_and_stays_with_a_job_that_waits_for_children() {
+fn a_bounded_result_survives_waiting_for_children() {
     let (mut cluster, most) = (Cluster::with_worker(&[]), limits::RESULT_BYTES_MAX);
     cluster.submit(new_job(1));
     let run = cluster.claim(1).remove(0);

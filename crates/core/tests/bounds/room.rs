@@ -58,7 +58,7 @@ fn early() -> Cluster {
 }
 
 #[test]
-fn a_tick_whose_parameters_find_no_room_is_skipped_and_a_run_at_once_is_refused() {
+fn cron_jobs_respect_the_parameter_size_limit() {
     let mut cluster = early();
     cluster.ok(put(of_bytes(100), Overlap::Allow));
     with_room_for(&mut cluster, 99);
@@ -74,7 +74,7 @@ fn a_tick_whose_parameters_find_no_room_is_skipped_and_a_run_at_once_is_refused(
 }
 
 #[test]
-fn a_tick_that_would_be_one_job_too_many_is_skipped() {
+fn a_tick_is_skipped_when_the_queue_is_full() {
     let mut cluster = early();
     cluster.ok(put(spec(None), Overlap::Allow));
     let template = cluster.submit(new_job(100));
@@ -97,7 +97,7 @@ fn a_tick_that_would_be_one_job_too_many_is_skipped() {
 }
 
 #[test]
-fn children_and_retries_that_a_client_asks_for_find_room_or_are_refused() {
+fn children_and_manual_retries_respect_the_queue_limits() {
     let mut cluster = Cluster::with_worker(&[]);
     cluster.submit(new_job(1));
     cluster.submit(NewJob { spec: of_bytes(100), ..new_job(2) });
@@ -125,7 +125,7 @@ fn children_and_retries_that_a_client_asks_for_find_room_or_are_refused() {
 }
 
 #[test]
-fn a_tick_that_replaces_very_many_jobs_cancels_some_and_is_skipped_until_the_rest_is_fewer() {
+fn replacing_many_jobs_takes_several_ticks() {
     let mut cluster = early();
     cluster.ok(put(spec(None), Overlap::Replace));
     let most = number(limits::REPLACED_PER_TICK_MAX);
@@ -141,7 +141,7 @@ fn a_tick_that_replaces_very_many_jobs_cancels_some_and_is_skipped_until_the_res
 }
 
 #[test]
-fn one_entry_carries_out_so_many_ticks_of_so_many_crons_and_no_more() {
+fn firings_and_ticks_per_entry_are_limited() {
     let mut cluster = early();
     cluster.ok(put(spec(None), Overlap::Allow));
     let firing = cluster.next_tick();

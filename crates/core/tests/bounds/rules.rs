@@ -65,7 +65,7 @@ impl Cluster {
 }
 
 #[test]
-fn rules_that_name_what_is_not_there_are_refused_by_name_and_change_nothing() {
+fn rules_with_unknown_references_are_refused() {
     let mut cluster = Cluster::with_notifier(10);
     cluster.rule([telling(action(), by("ops", &[Occasion::Failure]))]);
     let uses = ActionLimits { uses: ["db".to_owned()].into(), ..ActionLimits::default() };

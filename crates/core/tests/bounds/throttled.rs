@@ -31,7 +31,7 @@ struct Play {
 }
 
 #[test]
-fn limits_are_never_exceeded_and_hold_back_nothing_that_could_run() {
+fn limits_hold_and_never_block_runnable_jobs() {
     let mut reasons = BTreeSet::new();
     for seed in 0..SEEDS {
         let mut cluster = Cluster::with_notifier(2);

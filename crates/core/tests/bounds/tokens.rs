@@ -38,7 +38,7 @@ fn closed() -> Cluster {
 }
 
 #[test]
-fn the_first_token_is_an_administrators_for_ever_and_closes_the_cluster() {
+fn the_first_token_is_a_permanent_admin_token() {
     let mut cluster = Cluster::with_worker(&[]);
     assert!(!cluster.state.is_closed());
     let open = cluster.apply(create(new_token(1))).reply;
@@ -59,7 +59,7 @@ fn the_first_token_is_an_administrators_for_ever_and_closes_the_cluster() {
 }
 
 #[test]
-fn a_token_may_be_as_large_as_each_limit_and_no_larger() {
+fn token_size_limits_are_exact() {
     let user = |bytes| NewToken { user: "a".repeat(bytes), ..new_token(1) };
     let described = |bytes| NewToken { description: "a".repeat(bytes), ..new_token(1) };
     let (name, text) = (limits::NAME_BYTES_MAX, limits::DESCRIPTION_BYTES_MAX);
@@ -75,7 +75,7 @@ fn a_token_may_be_as_large_as_each_limit_and_no_larger() {
 }
 
 #[test]
-fn a_user_has_a_name_that_basic_authentication_can_say() {
+fn user_names_must_work_in_basic_auth() {
     for user in ["", ":", "a:b", "a\nb", "a\u{7f}"] {
         let reply =
             closed().apply(create(NewToken { user: user.to_owned(), ..new_token(1) })).reply;
@@ -100,7 +100,7 @@ fn a_token_is_valid_until_just_before_it_expires() {
 }
 
 #[test]
-fn so_many_tokens_there_are_and_no_more() {
+fn the_number_of_tokens_is_limited() {
     let mut cluster = closed();
     let limit = limits::TOKENS_MAX;
     let last = u64::try_from(limit).expect("a small number");
@@ -123,7 +123,7 @@ fn so_many_tokens_there_are_and_no_more() {
 }
 
 #[test]
-fn who_has_the_machine_of_a_replica_gets_an_administrators_token_once_for_each_that_is_drawn() {
+fn resetting_the_admin_token_is_idempotent() {
     let mut cluster = Cluster::with_worker(&[]);
     let reset = Command::ResetAdmin { hash: hash(1) };
 
@@ -148,7 +148,7 @@ fn token(parts: &mut Parts) -> &mut Token {
 }
 
 #[test]
-fn a_checkpoint_with_tokens_that_cannot_be_is_an_error() {
+fn a_checkpoint_with_invalid_tokens_is_rejected() {
     let spoils: [Spoil; 6] = [
         |parts| {
             let twin = Arc::clone(&parts.tokens[0]);
@@ -180,7 +180,7 @@ fn a_checkpoint_with_tokens_that_cannot_be_is_an_error() {
 }
 
 #[test]
-fn as_many_replicas_may_be_invited_at_a_time_as_are_remembered_and_old_ones_make_room() {
+fn expired_invitations_free_their_slots() {
     let mut cluster = Cluster::default();
     let invite = |number: u64, at: u64| {
         let expires_at = Timestamp::from_ms(at);
@@ -201,7 +201,7 @@ fn as_many_replicas_may_be_invited_at_a_time_as_are_remembered_and_old_ones_make
 }
 
 #[test]
-fn of_very_many_removed_replicas_the_latest_are_remembered() {
+fn only_the_latest_removed_replicas_are_remembered() {
     let mut cluster = Cluster::default();
     let limit = u64::try_from(limits::REPLICAS_REMOVED_MAX).expect("a small number");
     for number in 1..=limit + 1 {

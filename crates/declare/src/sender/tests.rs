@@ -15,7 +15,7 @@ fn webhook(more: &str) -> String {
 }
 
 #[test]
-fn a_definition_is_read_as_what_it_was_written_from() {
+fn a_notifier_definition_round_trips() {
     let times = "\nretries = 0\nbackoff = '1s'\ndeadline = '5s'\npage_url = 'https://s/x/'";
     for (text, secrets) in [
         (mail("to = ['\"Müller, A.\" <a@example.org>', 'root@localhost']") + times, ""),
@@ -33,7 +33,7 @@ fn a_definition_is_read_as_what_it_was_written_from() {
 }
 
 #[test]
-fn mail_is_encrypted_unless_it_says_otherwise() {
+fn mail_is_encrypted_by_default() {
     for (more, port, tls) in [
         ("server = 'mx'", 587, MailTls::Starttls),
         ("server = 'localhost:25'", 25, MailTls::Starttls),
@@ -48,7 +48,7 @@ fn mail_is_encrypted_unless_it_says_otherwise() {
 }
 
 #[test]
-fn what_cannot_be_sent_is_refused_by_its_key_and_no_password_is_repeated() {
+fn notifier_errors_name_the_key_and_hide_passwords() {
     for (text, complaint) in [
         ("retries = 1".to_owned(), "notifiers.ops: missing key \"mail\""),
         (mail("to = []"), "mail.to: it has 0 addresses"),
@@ -80,7 +80,7 @@ fn what_cannot_be_sent_is_refused_by_its_key_and_no_password_is_repeated() {
 }
 
 #[test]
-fn a_value_stays_where_its_placeholder_was() {
+fn template_values_cannot_escape_their_placeholder() {
     for (encoding, text, expected) in [
         (Encoding::Json, r#"{"a":{"b":"{output}"}}"#, r#"{"a":{"b":"\"&\n{secret:x}"}}"#),
         (Encoding::Form, "a={output}&b={secret:x}", "a=%22%26%0A%7Bsecret%3Ax%7D&b=s"),

@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_came_with_the_file_is_known() {
+    fn detects_boilerplate_comments() {
         for line in [
             "# m h  dom mon dow   command",
             "# *  *  *  *  * user-name command to be executed",
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sentence_describes_and_a_story_stays_a_comment() {
+    fn only_short_comments_become_descriptions() {
         let description = |lines: &[&str]| {
             description(&lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>())
         };

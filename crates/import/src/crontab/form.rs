@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_form_shows_in_what_stands_before_commands() {
+    fn detects_the_user_column() {
         for (rests, is_system) in [
             (
                 &["root cd / && run-parts /etc/cron.hourly", "operator /usr/libexec/save-entropy"]

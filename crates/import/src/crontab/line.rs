@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_what_cron_takes_it_for() {
+    fn parses_entries_and_variables() {
         let variable =
             |name: &str, value: &str| Parsed::Variable(name.to_owned(), value.to_owned());
         assert_eq!(read(" MAILTO = \"a b\" "), variable("MAILTO", "a b"));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn percent_signs_are_what_a_command_reads() {
+    fn percent_signs_start_standard_input() {
         for (text, cron, command, input) in [
             (r"date +\%F", Cron::Debian, "date +%F", None),
             ("mail joe%Joe,%%Where?", Cron::Debian, "mail joe", Some("Joe,\n\nWhere?\n")),
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_is_called_by_its_time() {
+    fn schedules_are_named_after_their_time() {
         for (schedule, name) in [
             ("0 19 * * *", Some("at-19-00")),
             ("5 6 * * 7", Some("sun-06-05")),

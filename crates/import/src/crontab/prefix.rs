@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lock_that_makes_later_runs_give_up_or_wait_is_known() {
+    fn strips_supported_flock_wrappers() {
         for (command, rest) in [
             ("/usr/bin/flock -n /tmp/a.lock /opt/a.sh > /dev/null", Some("/opt/a.sh > /dev/null")),
             ("flock -xn /tmp/a -c 'a; b'", Some("a; b")),
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_of_time_is_taken_off() {
+    fn strips_supported_timeout_wrappers() {
         for (command, expected) in [
             ("timeout 5m a b", Some((300, None))),
             ("timeout -k 10 --foreground 1h a", Some((3_600, Some(10)))),

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_comment_is_found_where_yaml_has_one() {
+    fn finds_comments_outside_of_quotes() {
         for (line, comment) in [
             ("# a", Some("# a")),
             ("a: 1  # b", Some("# b")),

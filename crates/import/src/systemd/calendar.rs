@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_calendar_is_a_crontab_line_where_there_is_one() {
+    fn translates_calendar_expressions() {
         for (calendar, cron) in [
             ("weekly", "0 0 * * MON"),
             ("*:0/5", "*/5 *"),
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_crontab_cannot_say_is_told() {
+    fn unsupported_expressions_give_a_reason() {
         for (calendar, why) in [
             ("Fri *-*-13", "either the date or the weekday"),
             ("2030-12-24", "no years"),

@@ -167,7 +167,7 @@ mod tests {
 
     /// The expected words are those that `systemd-analyze verify` 252 prints.
     #[test]
-    fn a_value_is_split_as_systemd_does_it() {
+    fn splits_values_like_systemd() {
         let words =
             split(r#"a '.*\.tmp' 'a\x2db' a\ b \101 \u00e9 a"b c"d '' ; e \; ";""#).unwrap();
         let first = vec!["a", r".*\.tmp", "a-b", r"a\ b", "A", "é", "ab cd", ""];

@@ -19,7 +19,7 @@ fn day(text: &str) -> Day {
 }
 
 #[test]
-fn a_date_is_a_number_of_days_and_back() {
+fn dates_round_trip_through_day_numbers() {
     for (text, number) in [("1970-01-01", 0), ("1969-12-31", -1), ("2026-12-25", 20_812)] {
         let date: NaiveDate = text.parse().expect("a date");
         assert_eq!((day_of(date), date_of(Day(number))), (Day(number), Some(date)));
@@ -28,7 +28,7 @@ fn a_date_is_a_number_of_days_and_back() {
 }
 
 #[test]
-fn the_day_is_that_of_the_clocks_of_the_schedule() {
+fn the_day_uses_the_schedule_time_zone() {
     let tick = at("2026-12-24T23:30:00Z");
     for text in ["0 * * * *", "@every 1h"] {
         assert_eq!(schedule(text, None).day(tick), day("2026-12-24"));
@@ -37,7 +37,7 @@ fn the_day_is_that_of_the_clocks_of_the_schedule() {
 }
 
 #[test]
-fn the_next_tick_on_a_kept_day_is_found_as_if_all_were_looked_at() {
+fn skipping_excluded_days_matches_a_linear_search() {
     // The first zone skips midnight in spring, and the second repeats it in autumn.
     let zones = ["America/Asuncion", "America/Havana", "Australia/Lord_Howe", "Europe/Berlin"];
     let (from, until) = (at("2023-09-25T00:00:00Z"), at("2023-11-10T00:00:00Z"));
@@ -70,7 +70,7 @@ fn the_next_tick_on_a_kept_day_is_found_as_if_all_were_looked_at() {
 }
 
 #[test]
-fn a_schedule_whose_days_are_all_left_out_has_no_next_run() {
+fn a_schedule_with_all_days_excluded_never_runs() {
     let daily = schedule("@daily", None);
     let from = at("2026-12-24T12:00:00Z");
     let years = day("2026-01-01").0..day("2036-01-01").0;

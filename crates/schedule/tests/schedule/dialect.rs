@@ -16,7 +16,7 @@ fn check(rows: &[Row<'_>]) {
 }
 
 #[test]
-fn the_examples_of_the_v0_pages_come_out_as_they_stand_there() {
+fn the_v0_documentation_examples_hold() {
     let after = "2017-02-21T12:00:00Z";
     check(&[
         ("57 54 3 * * *", after, &["2017-02-22T03:54:57Z", "2017-02-23T03:54:57Z"]),
@@ -27,7 +27,7 @@ fn the_examples_of_the_v0_pages_come_out_as_they_stand_there() {
 }
 
 #[test]
-fn five_fields_are_a_crontab_line_at_second_zero() {
+fn five_fields_fire_at_second_zero() {
     check(&[
         ("0 3 * * *", "2026-01-01T03:00:00Z", &["2026-01-02T03:00:00Z"]),
         ("*/20 * * * *", "2026-01-01T00:00:00Z", &["2026-01-01T00:20:00Z", "2026-01-01T00:40:00Z"]),
@@ -37,7 +37,7 @@ fn five_fields_are_a_crontab_line_at_second_zero() {
 }
 
 #[test]
-fn names_stand_for_lines() {
+fn shorthands_expand_to_expressions() {
     let after = "2026-11-24T10:30:00Z";
     check(&[
         ("@yearly", after, &["2027-01-01T00:00:00Z", "2028-01-01T00:00:00Z"]),
@@ -52,7 +52,7 @@ fn names_stand_for_lines() {
 }
 
 #[test]
-fn both_0_and_7_are_sunday_and_names_are_read_in_any_case() {
+fn sunday_is_0_or_7_and_names_ignore_case() {
     let after = "2026-11-24T00:00:00Z"; // A Tuesday.
     let sundays: &[&str] = &["2026-11-29T00:00:00Z", "2026-12-06T00:00:00Z"];
     for weekday in ["0", "7", "SUN", "sun", "Sun", "0,7", "7-7", "*/7", "00"] {
@@ -185,7 +185,7 @@ fn l_is_the_last_day_of_a_month() {
 }
 
 #[test]
-fn days_may_follow_from_their_month() {
+fn supports_days_relative_to_the_month() {
     let after = "2026-07-01T12:00:00Z";
     check(&[
         ("0 9 * * MON#1", after, &["2026-07-06T09:00:00Z", "2026-08-03T09:00:00Z"]),
@@ -220,7 +220,7 @@ fn days_may_follow_from_their_month() {
 }
 
 #[test]
-fn ranges_go_round() {
+fn ranges_wrap_around() {
     let after = "2026-12-23T21:30:00Z"; // A Wednesday.
     check(&[
         (
@@ -259,7 +259,7 @@ fn ranges_go_round() {
 }
 
 #[test]
-fn the_line_of_quartz_is_read_with_its_year() {
+fn parses_quartz_expressions_with_a_year() {
     let after = "2026-12-23T12:00:00Z"; // A Wednesday.
     check(&[
         ("0 0 12 * * ? *", after, &["2026-12-24T12:00:00Z", "2026-12-25T12:00:00Z"]),
@@ -269,7 +269,7 @@ fn the_line_of_quartz_is_read_with_its_year() {
 }
 
 #[test]
-fn a_time_zone_in_front_is_the_one_beside() {
+fn a_zone_prefix_equals_the_zone_argument() {
     for text in [
         "CRON_TZ=America/New_York 0 9 * * 1-5",
         " TZ=america/new_york\t0 9 * * 1-5 ",
@@ -286,14 +286,14 @@ fn a_time_zone_in_front_is_the_one_beside() {
 }
 
 #[test]
-fn blanks_of_every_kind_stand_between_fields() {
+fn any_whitespace_separates_fields() {
     for text in ["*/5\t9  *\t* * ", "*/5\u{a0}9 * *\u{2003}*", "*/5 9 * * MON-sun"] {
         check(&[(text, "2026-12-23T12:00:00Z", &["2026-12-24T09:00:00Z", "2026-12-24T09:05:00Z"])]);
     }
 }
 
 #[test]
-fn what_the_first_release_cannot_read_needs_a_higher_level() {
+fn newer_syntax_needs_a_higher_feature_level() {
     for (text, level) in [
         ("0 0 3 * * *", Level::FIRST),
         ("0 3 L * FRI-SUN", Level::FIRST),
@@ -313,14 +313,14 @@ fn what_the_first_release_cannot_read_needs_a_higher_level() {
 }
 
 #[test]
-fn a_cron_of_the_first_release_means_what_it_has_meant() {
+fn first_release_schedules_keep_their_meaning() {
     let hourly = Schedule::kept("0 12 * * ? *", None).expect("stored crons are parsed leniently");
     let after = at("2026-12-23T12:30:00Z");
     assert_eq!(hourly.next_after(after, after), Some(at("2026-12-23T13:12:00Z")));
 }
 
 #[test]
-fn the_rules_of_time_zones_are_those_of_today() {
+fn time_zone_rules_are_up_to_date() {
     // British Columbia has been on permanent daylight saving time since 2026.
     for (line, tick) in
         [("0 9 1 7 *", "2026-07-01T16:00:00Z"), ("0 9 24 12 *", "2026-12-24T16:00:00Z")]
@@ -372,7 +372,7 @@ fn every_counts_from_its_anchor() {
 }
 
 #[test]
-fn every_counts_real_time_in_every_zone_and_never_overflows() {
+fn every_uses_elapsed_time_and_never_overflows() {
     let berlin = schedule("  @EVERY  24h ", Some("Europe/Berlin"));
     let anchor = at("2026-03-28T12:00:00Z");
     assert_eq!(berlin.next_after(anchor, anchor), Some(at("2026-03-29T12:00:00Z")));
@@ -387,7 +387,7 @@ fn every_counts_real_time_in_every_zone_and_never_overflows() {
 }
 
 #[test]
-fn a_tick_is_strictly_after_the_instant_asked_for() {
+fn the_next_tick_is_strictly_later() {
     let schedule = schedule("* * * * * *", None);
     for (after, expected) in [
         ("2026-01-01T00:00:00Z", "2026-01-01T00:00:01Z"),
@@ -399,7 +399,7 @@ fn a_tick_is_strictly_after_the_instant_asked_for() {
 }
 
 #[test]
-fn the_calendar_runs_from_1970_to_its_end() {
+fn ticks_range_from_1970_to_the_last_year() {
     for zone in [None, Some("America/New_York"), Some("Asia/Tokyo")] {
         let schedule = schedule("* * * * * *", zone);
         let next = |after_ms| schedule.next_after(Timestamp::from_ms(after_ms), Timestamp::ZERO);
@@ -417,7 +417,7 @@ fn the_calendar_runs_from_1970_to_its_end() {
 }
 
 #[test]
-fn a_schedule_gives_back_what_it_was_made_of() {
+fn a_schedule_keeps_its_source_text() {
     let schedule = schedule(" 0 3 * * Mon ", Some("Europe/Berlin"));
     assert_eq!(schedule.text(), " 0 3 * * Mon ");
     assert_eq!(schedule.time_zone(), Some("Europe/Berlin"));

@@ -51,7 +51,7 @@ struct Tally {
 }
 
 #[test]
-fn croner_agrees_on_every_tick_but_for_the_named_differences() {
+fn matches_croner_except_for_known_differences() {
     let (seed, count) = (seed(), cases(CASES));
     let halves = [0..count / 2, count / 2..count];
     let tallies = thread::scope(|scope| {
@@ -73,7 +73,7 @@ fn croner_agrees_on_every_tick_but_for_the_named_differences() {
 }
 
 #[test]
-fn each_named_difference_is_met() {
+fn each_known_difference_occurs() {
     for (line, zone, after, expected) in [
         ("0,30 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", Difference::SkippedIsNotLost),
         ("*/5 2 * * *", "Europe/Berlin", "2026-03-28T12:00:00Z", Difference::SkippedIsNotLost),

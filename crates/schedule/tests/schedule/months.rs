@@ -68,7 +68,7 @@ fn field(dice: &mut Dice, item: fn(&mut Dice) -> (String, Meaning)) -> (String, 
 }
 
 #[test]
-fn days_that_follow_from_their_month_are_those_that_whoever_looks_at_the_month_finds() {
+fn relative_days_match_a_brute_force_search() {
     let seed = seed();
     let mut ticks = 0;
     for number in 0..cases(300) {

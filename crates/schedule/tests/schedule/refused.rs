@@ -18,7 +18,7 @@ fn refused(text: &str) -> ScheduleError {
 
 #[test]
 #[expect(clippy::too_many_lines, reason = "a table of test cases")]
-fn an_error_says_what_is_wrong_where_and_what_to_write() {
+fn errors_name_the_field_and_suggest_a_fix() {
     for (text, message) in [
         (
             "",
@@ -142,7 +142,7 @@ fn a_schedule_that_never_fires_is_an_error() {
 }
 
 #[test]
-fn a_zone_must_be_one_of_the_iana_database() {
+fn a_zone_must_be_in_the_iana_database() {
     for zone in
         ["Mars/Olympus", "CEST", "+01:00", "Europe/Berlin\0", "right/Europe/Berlin", "Etc/Unknown"]
     {
@@ -162,7 +162,7 @@ fn a_zone_must_be_one_of_the_iana_database() {
 }
 
 #[test]
-fn hostile_texts_are_refused_in_little_time_and_space() {
+fn pathological_input_is_rejected_cheaply() {
     let started = Instant::now();
     let long = |unit: &str| unit.repeat(SCHEDULE_BYTES_MAX / unit.len());
     let fits = |text: &str| assert!(text.len() <= SCHEDULE_BYTES_MAX, "{}", text.len());
@@ -211,7 +211,7 @@ fn hostile_texts_are_refused_in_little_time_and_space() {
 }
 
 #[test]
-fn the_most_work_that_a_text_can_ask_for_is_little() {
+fn the_worst_case_search_is_fast() {
     let started = Instant::now();
     let seconds: Vec<_> = (0..60).map(|second: u8| second.to_string()).collect();
     let text = format!("{} * * L,29 2 */7", seconds.join(","));
@@ -229,7 +229,7 @@ fn the_most_work_that_a_text_can_ask_for_is_little() {
 }
 
 #[test]
-fn a_field_is_named_by_its_value_too() {
+fn errors_name_the_field_and_its_value() {
     let error = refused("0 0 3 * FOO *");
     let ScheduleError::Field { field, text, problem } = error else {
         panic!("{error:?}");
@@ -241,7 +241,7 @@ fn a_field_is_named_by_its_value_too() {
 proptest! {
     /// Any input produces either a schedule with a tick, or a short and printable error.
     #[test]
-    fn any_text_is_a_schedule_that_fires_or_an_error_that_prints(
+    fn any_text_gives_a_working_schedule_or_an_error(
         text in prop_oneof![
             any::<String>(),
             "[-0-9*/?,LWa-zA-Z#@ \t]{0,64}",

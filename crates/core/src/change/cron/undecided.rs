@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_is_counted_and_what_comes_while_it_is_proposed_is_named() {
+    fn counts_due_ticks_and_lists_upcoming_ones() {
         let cron = cron("");
         assert_eq!(told(&cron, 5, 9), Ok(None));
         assert_eq!(told(&cron, 5, 10), Ok(Some((10, 10, 1))));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_decided_since_is_not_counted_twice() {
+    fn decided_ticks_are_not_counted_twice() {
         let before = cron("");
         let names = named(&before, 5);
         let after = Cron { next_run: Some(at(40)), last_tick: Some(at(30)), ..before.clone() };
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_puts_off_what_is_due() {
+    fn jitter_delays_due_ticks() {
         let cron = cron("1h");
         let share = cron.put_off(at(0)).as_ms() - ANCHOR_MS;
         let gone = share / 1_000 + 25;

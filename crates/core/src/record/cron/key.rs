@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_short_and_says_nothing_to_a_shell() {
+    fn cron_names_are_short_and_shell_safe() {
         let longest = "a".repeat(limits::CRON_NAME_BYTES_MAX);
         for name in ["weekly", "a", "Before-weekend_2.1", longest.as_str()] {
             assert!(CronKey::is_name(name), "{name}");
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cron_without_a_name_comes_before_the_others_of_its_action() {
+    fn the_unnamed_cron_sorts_first() {
         let named = |action: &str, name: &str| CronKey {
             action: action.to_owned(),
             name: Some(name.to_owned()),

@@ -141,7 +141,7 @@ fn the_last_job_of_a_removed_action_frees_a_shared_limit() {
 }
 
 #[test]
-fn an_action_that_is_declared_follows_its_declared_limits() {
+fn a_redeclared_action_uses_its_new_limits() {
     for is_removed_first in [false, true] {
         let mut cluster = cluster(Level::SIXTH);
         let own = ActionLimits { own: running(1), ..ActionLimits::default() };

@@ -31,7 +31,7 @@ fn assert_days(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn an_event_ends_before_its_end() {
+fn the_end_of_an_event_is_exclusive() {
     assert_days(&[
         ("DTSTART;VALUE=DATE:20271225", "12-25"),
         ("DTSTART;VALUE=DATE:20271225|DTEND;VALUE=DATE:20271227", "12-25 12-26"),
@@ -65,7 +65,7 @@ fn rules_repeat_events() {
 }
 
 #[test]
-fn common_departures_from_the_standard_are_read() {
+fn common_nonstandard_input_is_accepted() {
     assert_days(&[
         ("DTSTART;VALUE=DATE:20270209|RRULE:", "02-09"),
         ("DTSTART;VALUE=DATE:20270209 |DTEND;VALUE=DATE:20270211\t", "02-09 02-10"),
@@ -78,7 +78,7 @@ fn common_departures_from_the_standard_are_read() {
 }
 
 #[test]
-fn cancelled_and_moved_occurrences_leave_their_days() {
+fn canceled_and_moved_occurrences_are_excluded() {
     let series = "UID:pay|DTSTART:20270325|RRULE:FREQ=MONTHLY;COUNT=3";
     let moved = "UID:pay|RECURRENCE-ID:20270425|DTSTART:20270423";
     for (events, expected) in [
@@ -117,7 +117,7 @@ fn times_are_compared_across_zones() {
 }
 
 #[test]
-fn times_in_utc_count_in_the_zone_of_the_calendar() {
+fn utc_times_use_the_calendar_zone() {
     let text = file(&["DTSTART:20270105T230000Z|DTEND:20270106T230000Z"]);
     assert_eq!(days(&text, ""), "01-05 01-06");
     assert_eq!(days(&text, "time_zone = 'Europe/Paris'"), "01-06");
@@ -140,7 +140,7 @@ fn events_are_selected_by_their_texts() {
 }
 
 #[test]
-fn an_endless_rule_is_cut_at_a_stated_day() {
+fn an_endless_rule_is_expanded_to_a_fixed_day() {
     let weekends = file(&["DTSTART:19700103|DURATION:P2D|RRULE:FREQ=WEEKLY"]);
     let Calendar { dates, warnings, .. } = read(&weekends, "").unwrap();
     assert_eq!(dates.len(), CALENDAR_DAYS_MAX);

@@ -45,7 +45,7 @@ parameters = { keep = "7d" }
 "#;
 
 #[test]
-fn a_file_says_what_runs_and_when() {
+fn reads_actions_and_schedules() {
     let file = read_one(JOBS).unwrap();
     assert_eq!(file.set, "shop");
     assert!(read_one("set = \"shop\"").unwrap().actions.is_empty());
@@ -71,7 +71,7 @@ fn a_file_says_what_runs_and_when() {
 }
 
 #[test]
-fn a_zone_in_front_of_a_schedule_wins_over_that_of_the_file_and_contradicts_one_beside_it() {
+fn a_zone_prefix_overrides_the_default_but_not_time_zone() {
     let schedule = "[[actions.noop.schedules]]\nschedule = 'TZ=Asia/Tokyo @daily'\n";
     let text = format!("[defaults]\ntime_zone = 'Europe/Berlin'\n{schedule}");
     assert_eq!(read_one(&text).unwrap().schedules[0].time_zone.as_deref(), Some("Asia/Tokyo"));
@@ -81,7 +81,7 @@ fn a_zone_in_front_of_a_schedule_wins_over_that_of_the_file_and_contradicts_one_
 }
 
 #[test]
-fn all_that_is_wrong_is_told_at_once_with_file_line_and_key() {
+fn reports_all_errors_with_file_line_and_key() {
     let text = r#"
 notify = 1
 [actions.a]
@@ -125,7 +125,7 @@ dates = ["25.12.2026"]
 }
 
 #[test]
-fn what_is_wrong_between_parts_is_told_with_its_place() {
+fn cross_reference_errors_have_a_location() {
     for (text, words) in [
         (
             "[actions.a]\ncommand = [\"a\", \"{param:b}\"]\n[[actions.a.schedules]]\nschedule = '@daily'",
@@ -158,7 +158,7 @@ fn what_is_wrong_between_parts_is_told_with_its_place() {
 }
 
 #[test]
-fn a_text_that_is_no_toml_is_told_with_its_line_and_one_of_another_tool_with_its_import() {
+fn non_toml_input_gets_a_line_or_an_import_hint() {
     let found = read_one("[actions.a]\nshell = \"a\nretries = 2 3\n").unwrap_err();
     assert!(found[0].starts_with("jobs.toml:2:"), "{found:?}");
     assert!(found.iter().any(|problem| problem.starts_with("jobs.toml:3:")), "{found:?}");
@@ -177,7 +177,7 @@ fn a_text_that_is_no_toml_is_told_with_its_line_and_one_of_another_tool_with_its
 }
 
 #[test]
-fn where_and_how_it_runs_is_exported_and_is_a_difference() {
+fn placement_is_exported_and_diffed() {
     let text = "defaults = { where = 'zone == eu', prefer = 'pack' }\n[actions]\n\
         a = { shell = 'a', reuse = 100, schedules = [{ schedule = '@daily', everywhere = true }] }\n\
         b = { container.image = 'alpine', where = 'gpu' }\n\
@@ -199,7 +199,7 @@ fn where_and_how_it_runs_is_exported_and_is_a_difference() {
 }
 
 #[test]
-fn several_files_are_one() {
+fn several_files_are_merged() {
     let action = Source::of_text("a.toml", "[actions.a]\nshell = 'a'\n");
     let schedule = Source::of_text("b.toml", "[[actions.a.schedules]]\nschedule = '@daily'\n");
     let file = read(&[action.clone(), schedule]).unwrap();
@@ -213,7 +213,7 @@ fn several_files_are_one() {
 }
 
 #[test]
-fn a_line_for_a_shell_is_told_where_it_belongs() {
+fn a_shell_line_in_command_suggests_shell() {
     let found = read_one("[actions.a]\ncommand = \"df -h /\"\n").unwrap_err();
     let [only] = found.as_slice() else { panic!("{found:?}") };
     assert!(
@@ -224,7 +224,7 @@ fn a_line_for_a_shell_is_told_where_it_belongs() {
 }
 
 #[test]
-fn of_very_many_problems_the_first_are_told() {
+fn the_number_of_reported_problems_is_limited() {
     let text = |i| format!("[actions.a{i}]\nb{i} = 1");
     let text = (0..1_000).map(text).collect::<Vec<_>>().join("\n");
     let found = read_one(&text).unwrap_err();

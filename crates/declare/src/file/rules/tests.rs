@@ -53,7 +53,7 @@ notify = { failure = ["chat"] }
 "#;
 
 #[test]
-fn rules_are_read_and_written_back() {
+fn rules_round_trip() {
     let file = read_one(RULES).unwrap();
     assert_eq!(write(&file), RULES);
     assert_eq!(file.actions.keys().collect::<Vec<_>>(), ["sync"]);
@@ -73,7 +73,7 @@ fn rules_are_read_and_written_back() {
 }
 
 #[test]
-fn all_wrong_rules_are_told_at_once_each_on_its_line() {
+fn reports_all_invalid_rules_with_their_lines() {
     let lines = [
         ("[defaults]", ""),
         ("notify = 'ops'", "a table like { failure"),
@@ -118,7 +118,7 @@ fn all_wrong_rules_are_told_at_once_each_on_its_line() {
 }
 
 #[test]
-fn a_rule_that_changes_is_a_line_of_its_table_and_leaves_the_rest_alone() {
+fn a_changed_rule_diffs_as_one_line() {
     let wanted = RULES.replace("slow = \"1h30m\"\n", "").replace("[actions.noop]", "[actions.own]");
     let mut text = String::new();
     for one in differences(&read_one(RULES).unwrap(), &read_one(&wanted).unwrap(), true) {
@@ -140,7 +140,7 @@ fn files_of_one_set_cannot_contradict_each_other() {
 }
 
 #[test]
-fn rules_in_the_file_of_a_replica_are_sent_to_apply() {
+fn rules_in_a_replica_file_point_to_stint_apply() {
     let said = |text| misplaced(DeTable::parse(text).unwrap().get_ref()).map(|wrong| wrong.message);
     for (text, key) in [
         ("[actions.a]\nshell = 'a'\nlate = '1m'", "actions.a.late: "),
@@ -158,7 +158,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_time_is_written_back_as_the_same(time in "(1|[1-9][0-9]{0,2})(d|h|m|s|ms)([1-9]ms)?") {
+    fn any_duration_round_trips(time in "(1|[1-9][0-9]{0,2})(d|h|m|s|ms)([1-9]ms)?") {
         let file = read_one(&format!("[actions.a]\nrate = '7/{time}'\nlate = '{time}'")).unwrap();
         prop_assert_eq!(read_one(&write(&file)), Ok(file));
     }
