@@ -404,3 +404,15 @@ pub(crate) const THREADS_SHOWN: usize = 256;
 
 /// A worker that has been saturated for this long is listed as needing attention. Shorter bursts are normal.
 pub(crate) const SATURATED_LISTED_AFTER: Span = Span::from_ms(15_000);
+
+/// How long `apply` waits for workers to accept or refuse the new definitions. They normally take milliseconds.
+pub(crate) const REFUSALS_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The pause between two checks during that wait.
+pub(crate) const REFUSALS_POLL_PAUSE: Duration = Duration::from_millis(10);
+
+/// Refused actions that one `apply` names. The others are counted.
+pub(crate) const REFUSALS_WARNED_MAX: usize = 20;
+
+/// Declared actions that a list of workers names for each worker. A cluster can have 10,000.
+pub(crate) const WORKER_ACTIONS_LISTED_MAX: usize = 32;

@@ -4,10 +4,11 @@
 //! action for each of a thousand hosts a search would compare a million pairs, so the worker that was found
 //! last time is tried first.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_core::{State, Worker, WorkerId, WorkerStatus};
+use stint_core::{DeclaredAction, SENDER_PREFIX, Selector, State, Worker, WorkerId, WorkerStatus};
 
 use crate::limits::OFFERS_COMPARED_MAX;
 
@@ -47,4 +48,28 @@ pub(crate) fn is_offered(state: &State, action: &str) -> bool {
 /// Whether this one lives, offers the action and has the labels for it.
 pub(crate) fn runs(state: &State, worker: &Worker, action: &str) -> bool {
     worker.status == WorkerStatus::Running && !worker.is_revoked() && state.may_run(worker, action)
+}
+
+/// The declared actions grouped by their `where`, so that each condition is evaluated once for a worker.
+pub(crate) struct DeclaredActions(BTreeMap<Option<Selector>, Vec<Arc<DeclaredAction>>>);
+
+impl DeclaredActions {
+    pub(crate) fn new(actions: Vec<Arc<DeclaredAction>>) -> Self {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for action in actions.into_iter().filter(|one| !one.name.starts_with(SENDER_PREFIX)) {
+            groups.entry(action.offer.selector().cloned()).or_default().push(action);
+        }
+        Self(groups)
+    }
+
+    /// Returns the names of the declared actions that the worker runs.
+    pub(crate) fn run_by<'a>(&'a self, worker: &'a Worker) -> impl Iterator<Item = &'a String> {
+        worker.declared.iter().flat_map(move |offer| {
+            let groups = self.0.iter().filter(move |(selector, _)| {
+                selector.as_ref().is_none_or(|selector| selector.selects(worker))
+            });
+            let accepted = groups.flat_map(|(_, all)| all).filter(move |one| offer.accepts(one));
+            accepted.map(|one| &one.name).filter(move |name| !worker.actions.contains_key(*name))
+        })
+    }
 }

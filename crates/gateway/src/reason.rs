@@ -79,7 +79,7 @@ pub(crate) fn of_end(job: &Job) -> Option<&'static str> {
 pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
     match reason {
         WaitReason::NotDue(_) => "not_due",
-        WaitReason::NoWorkerOffers(_) => "no_worker_offers",
+        WaitReason::NoWorkerOffers(_) | WaitReason::Refused { .. } => "no_worker_offers",
         WaitReason::NoWorkerHas(_) => "no_worker_has",
         WaitReason::CapacityInUse { .. } => "capacity_in_use",
         WaitReason::Draining(_) => "draining",

@@ -26,7 +26,7 @@ pub(crate) use configuration::{
     action_config, cron, declarations, declared, history, preview, settings, tick,
 };
 pub(crate) use queue::{bulk, queue};
-pub(crate) use worker::{beside_workers, worker, worker_invited};
+pub(crate) use worker::{beside_workers, listed_worker, worker, worker_invited};
 
 use crate::api::{
     self, CronView, Invited, JobView, Page, Subject, WhoCalls, latest, result, source,
@@ -196,6 +196,11 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
         WaitReason::NoWorkerOffers(action) | WaitReason::Paused(action) => {
             v0::WaitDetail { action: action.clone(), ..detail }
         }
+        WaitReason::Refused { action, worker, .. } => v0::WaitDetail {
+            action: action.clone(),
+            worker_ids: vec![worker.to_string()],
+            ..detail
+        },
         WaitReason::NoWorkerHas(need) => {
             v0::WaitDetail { capacity_map: Some(amounts(need)), ..detail }
         }

@@ -20,6 +20,8 @@ const LEFT_OUT: &[&str] = &[
     "Action.disconnect_timeout",
     "Attempt.disconnect_timeout",
     "Worker.revoked",
+    "Worker.declared_actions",
+    "Worker.has_more_declared_actions",
     "WaitDetail.label",
     "WaitDetail.where",
     "WaitDetail.action",

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use crate::record::{
-    Bottleneck, CapacityMap, Job, JobId, RuleKey, Selector, Timestamp, Worker, WorkerId, limits,
+    Bottleneck, CapacityMap, DeclaredAction, Job, JobId, RuleKey, Selector, Timestamp, Worker,
+    WorkerId, limits,
 };
 use crate::state::gates::Passed;
 use crate::state::{ListKey, Shape, State};
@@ -18,6 +19,15 @@ pub enum WaitReason {
     Paused(String),
     /// No worker that lives offers its action.
     NoWorkerOffers(String),
+    /// A worker has the labels for the job but refuses its declared action, and no other can run it.
+    Refused {
+        /// The action.
+        action: String,
+        /// The first such worker.
+        worker: WorkerId,
+        /// The worker's reason, cut to [`limits::WARNING_BYTES_MAX`].
+        reason: String,
+    },
     /// No worker that lives and offers its action has the labels for it.
     Label {
         /// The `where` that none of them meets: its action's, or its own.
@@ -77,6 +87,9 @@ impl fmt::Display for WaitReason {
             Self::Paused(action) => write!(f, "the queue of the action \"{action}\" is paused"),
             Self::NoWorkerOffers(action) => {
                 write!(f, "no live worker offers the action \"{action}\"")
+            }
+            Self::Refused { action, worker, reason } => {
+                write!(f, "worker {worker} refuses the action \"{action}\": {reason}")
             }
             Self::Label { selector, missing: Some(label) } => {
                 write!(f, "no live worker for its action has the label {label} (where: {selector})")
@@ -188,6 +201,7 @@ impl State {
             if !matches!(
                 reason,
                 WaitReason::NoWorkerOffers(_)
+                    | WaitReason::Refused { .. }
                     | WaitReason::NoWorkerHas(_)
                     | WaitReason::Label { .. }
                     | WaitReason::Worker(_)
@@ -228,6 +242,28 @@ impl State {
         narrowed(&allowed, shape.selector(), |worker| shape.selects(worker))
     }
 
+    /// Returns the refusal of a worker that has the labels for these jobs, or else `fallback`.
+    fn refusal_or(&self, action: &str, shape: &Shape, fallback: WaitReason) -> WaitReason {
+        let Some(declared) = self.declared.of_jobs(action) else { return fallback };
+        let mut candidates = self.workers.values().filter(|worker| {
+            worker.is_ready()
+                && shape.worker.is_none_or(|id| id == worker.id)
+                && shape.selects(worker)
+                && declared.offer.allows(worker)
+        });
+        let refusal = candidates.clone().find_map(|worker| declared.refusal_by(worker));
+        // A worker that accepts no declared actions reports nothing about them. Its labels are not to blame.
+        let accepts_none = || {
+            let worker = candidates.find(|worker| worker.declared.is_none())?;
+            matches!(fallback, WaitReason::Label { .. }).then(|| WaitReason::Refused {
+                action: action.to_owned(),
+                worker: worker.id,
+                reason: "it accepts no declared actions; see worker.declared_actions".to_owned(),
+            })
+        };
+        refusal.or_else(accepts_none).unwrap_or(fallback)
+    }
+
     /// Returns the reason to wait if every one of these workers is saturated.
     fn all_saturated(&self, workers: &[&Worker]) -> Option<WaitReason> {
         let bottleneck = workers.first()?.saturated_at(self.now)?.report.bottleneck;
@@ -254,7 +290,7 @@ impl State {
         }
         let (offering, need) = match self.workers_for(action, shape) {
             Ok(workers) => (workers, &shape.need),
-            Err(reason) => return reason,
+            Err(reason) => return self.refusal_or(action, shape, reason),
         };
         let nothing = CapacityMap::default();
         let has = |worker: &&Worker| worker.capacity().fits(&nothing, need);
@@ -280,6 +316,26 @@ impl State {
         let holders = open.iter().flat_map(|worker| worker.runs.keys().copied()).filter(takes);
         let by = holders.take(limits::WAIT_NAMES_MAX).collect();
         WaitReason::CapacityInUse { need: need.clone(), by }
+    }
+}
+
+impl DeclaredAction {
+    /// Returns whether the worker meets the action's `where`.
+    pub fn is_for(&self, worker: &Worker) -> bool {
+        self.offer.allows(worker)
+    }
+
+    /// Returns [`WaitReason::Refused`] if the worker meets the `where` and has refused this definition.
+    pub fn refusal_by(&self, worker: &Worker) -> Option<WaitReason> {
+        let offer = worker.declared.as_ref().filter(|offer| offer.number >= self.number)?;
+        let reason = offer.refused.get(&self.name)?;
+        let reason = reason.get(..reason.floor_char_boundary(limits::WARNING_BYTES_MAX))?;
+        let applies = !worker.actions.contains_key(&self.name) && self.is_for(worker);
+        applies.then(|| WaitReason::Refused {
+            action: self.name.clone(),
+            worker: worker.id,
+            reason: reason.to_owned(),
+        })
     }
 }
 

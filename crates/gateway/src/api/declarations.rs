@@ -14,6 +14,7 @@ mod affected;
 mod collisions;
 mod fit;
 mod plan;
+mod refusals;
 mod there;
 mod told;
 
@@ -127,10 +128,10 @@ impl Api {
                 return Err(Error::LevelTooLow { needs, has }.into());
             }
             let there = self.replica.with_state(There::of);
-            let (now, wanted, source, prune) =
+            let (now, file, source, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
             let plan = move || {
-                let checked = collisions::check(&there, &wanted, (&prune, take_over), &source)?;
+                let checked = collisions::check(&there, &file, (&prune, take_over), &source)?;
                 Ok((Plan::new(&there, &checked.wanted, &prune, now, &source)?, checked.warnings))
             };
             let (Plan { set, revision, differences, left_out, fingerprint, changes }, warnings) =
@@ -149,13 +150,21 @@ impl Api {
                 plan: fingerprint,
                 warnings,
             };
-            if is_dry_run || changes.is_empty() {
+            if changes.is_empty() {
+                return Ok(self.add_refusals(wanted, declared).await);
+            }
+            if is_dry_run {
                 return Ok(declared);
             }
+            let is_first = self.replica.with_state(|state| state.declared_number() == 0);
             let command = Command::Declare(Box::new(Declare { set, revision, changes }));
             match self.propose(caller, command).await? {
                 Err(other) if is_of_others(&other) => refusal = Some(other),
-                answer => return done(&answer?).map(|()| declared),
+                answer => {
+                    done(&answer?)?;
+                    self.wait_for_workers(is_first).await;
+                    return Ok(self.add_refusals(wanted, declared).await);
+                }
             }
         }
         let revision = self.replica.with_state(stint_core::State::revision);

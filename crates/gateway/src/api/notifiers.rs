@@ -139,6 +139,8 @@ pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
         return None;
     }
     let live = state.workers().filter(|worker| worker.status == WorkerStatus::Running);
+    let declared = state.declared_action(action);
+    let live = live.filter(|worker| declared.is_none_or(|declared| declared.is_for(worker)));
     let reasons = live.filter_map(|worker| worker.declared.as_ref()?.refused.get(action));
     let reasons =
         reasons.filter_map(|why| why.get(..why.floor_char_boundary(REFUSAL_SHOWN_BYTES_MAX)));

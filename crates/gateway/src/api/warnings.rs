@@ -198,7 +198,12 @@ pub(super) fn unmet<'a>(state: &'a State, action: &str) -> Option<&'a Selector> 
 }
 
 fn unoffered(state: &State, action: &str) -> String {
-    let advice = if let Some(selector) = unmet(state, action) {
+    let refusal = state.declared_action(action).and_then(|declared| {
+        state.workers().filter(|one| one.is_ready()).find_map(|one| declared.refusal_by(one))
+    });
+    let advice = if let Some(refusal) = refusal {
+        &format!("The {refusal}. Fix that")
+    } else if let Some(selector) = unmet(state, action) {
         &format!("Start a worker whose labels match `{selector}`")
     } else if !state.workers().any(|worker| worker.is_ready()) {
         "Start a worker"

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use stint_core::{
-    CapacityMap, Command, Disconnect, Labels, MachinesChange, Timeout, WORKER_REFUSED, Worker,
-    WorkerId, WorkerStatus, check_labels,
+    CapacityMap, Command, Disconnect, Labels, MachinesChange, State, Timeout, WORKER_REFUSED,
+    Worker, WorkerId, WorkerStatus, check_labels,
 };
 
 use super::jobs::{at_most, bytes_of};
 use super::{Api, ApiError, Caller, Invited, issues};
+use crate::offers::DeclaredActions;
 use crate::{limits, parse};
 
 /// Which workers are to be listed. What is empty is no filter.
@@ -26,6 +27,7 @@ pub(crate) struct WorkersQuery<'a> {
 /// Workers in the order of their ids.
 pub(crate) struct WorkersPage {
     pub(crate) workers: Vec<Arc<Worker>>,
+    pub(crate) declared: DeclaredActions,
     /// The last of them, if more follow.
     pub(crate) next: Option<WorkerId>,
     /// How many match on all pages, and how many of those live; only where there is a limit.
@@ -53,8 +55,11 @@ impl Api {
         let WorkersQuery { selector, status, id, after, limit } = query;
         let (selector, status) = (parse::selector(selector)?, parse::worker_status(status)?);
         let only = parse::replica(id);
-        let mut workers: Vec<_> =
-            self.list(caller, |state| state.workers().cloned().collect()).await?;
+        let read = |state: &State| -> (Vec<_>, Vec<_>) {
+            (state.workers().cloned().collect(), state.declared_actions().cloned().collect())
+        };
+        let (mut workers, declared) = self.list(caller, read).await?;
+        let declared = DeclaredActions::new(declared);
         workers.retain(|worker: &Arc<Worker>| {
             (id.is_empty() || only == Some(worker.id))
                 && status.is_none_or(|status| worker.status == status)
@@ -67,7 +72,7 @@ impl Api {
         let is_cut = workers.len() > limits::listed(limit);
         workers.truncate(limits::listed(limit));
         let next = workers.last().filter(|_| is_cut).map(|worker| worker.id);
-        Ok(WorkersPage { workers, next, counts, refused: self.refused_workers() })
+        Ok(WorkersPage { workers, declared, next, counts, refused: self.refused_workers() })
     }
 
     /// A machine that tries one replica after the other is told of once.

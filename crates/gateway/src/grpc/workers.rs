@@ -34,7 +34,8 @@ impl Service {
         let query = WorkersQuery { selector: r#where, status, id, after, limit: *limit };
         let found = self.0.list_workers(&caller(&request)?, query).await?;
         let list = shape::beside_workers(&found);
-        let workers = found.workers.iter().map(|worker| shape::worker(worker));
+        let workers =
+            found.workers.iter().map(|worker| shape::listed_worker(worker, &found.declared));
         let (workers, cut) = page::part_beside(list.encoded_len(), workers, |worker| &worker.id);
         let next = if cut.is_empty() { list.next } else { cut };
         Ok(Response::new(v0::ListWorkersResponse { workers, next, ..list }))

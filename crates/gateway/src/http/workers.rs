@@ -22,8 +22,9 @@ pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Resp
     };
     let page = api.list_workers(caller, query).await?;
     let empty = answer::text(&shape::beside_workers(&page));
-    let workers = list::within(empty, page.workers, |piece, worker| {
-        serde_json::to_writer(piece, &shape::worker(worker))
+    let declared = page.declared;
+    let workers = list::within(empty, page.workers, move |piece, worker| {
+        serde_json::to_writer(piece, &shape::listed_worker(worker, &declared))
     });
     Ok(answer::json_bytes(StatusCode::OK, workers))
 }

@@ -5,6 +5,8 @@ use stint_proto::v0;
 
 use super::{amounts, timestamp};
 use crate::api::{Invited, WorkersPage};
+use crate::limits::WORKER_ACTIONS_LISTED_MAX;
+use crate::offers::DeclaredActions;
 
 pub(crate) fn worker(worker: &Worker) -> v0::Worker {
     let profile = worker.profile.as_deref();
@@ -25,7 +27,19 @@ pub(crate) fn worker(worker: &Worker) -> v0::Worker {
         warnings: profile.map(|profile| profile.warnings.clone()).unwrap_or_default(),
         revoked: worker.is_revoked(),
         joined_at: worker.machine.as_ref().map(|machine| timestamp(machine.joined_at)),
+        declared_actions: Vec::new(),
+        has_more_declared_actions: false,
     }
+}
+
+/// Returns a worker as a list shows it, with the declared actions that it runs.
+pub(crate) fn listed_worker(listed: &Worker, declared: &DeclaredActions) -> v0::Worker {
+    let mut names = declared.run_by(listed);
+    let mut declared_actions: Vec<_> =
+        names.by_ref().take(WORKER_ACTIONS_LISTED_MAX).cloned().collect();
+    declared_actions.sort();
+    let has_more_declared_actions = names.next().is_some();
+    v0::Worker { declared_actions, has_more_declared_actions, ..worker(listed) }
 }
 
 /// A list without its workers, which each protocol adds as far as it has room.

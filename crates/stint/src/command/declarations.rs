@@ -93,7 +93,13 @@ async fn agreed(
                 );
             }
             Ok(declared) if !declared.changed => return show(caller, &declared).map(|()| declared),
-            answer => return answer.map_err(|error| texts.explain(error)),
+            Ok(declared) => {
+                let mut unseen = declared.clone();
+                unseen.warnings.retain(|warning| !planned.warnings.contains(warning));
+                warn(&unseen);
+                return Ok(declared);
+            }
+            Err(error) => return Err(texts.explain(error)),
         }
     }
 }

@@ -205,13 +205,20 @@ pub(super) fn workers(workers: &[v0::Worker]) -> String {
             capacity(&worker.capacity_map),
             capacity(&worker.capacity_in_use),
             at(worker.heartbeat_expiration.as_ref()),
-            or_dash(&worker.actions.join(",")),
+            worker_actions(worker),
             or_dash(&worker.kind),
             or_dash(&worker.version),
             labels(worker),
         ]);
     }
     text(&table)
+}
+
+/// Lists the worker's own actions, then the declared ones that it runs.
+fn worker_actions(worker: &v0::Worker) -> String {
+    let names = worker.actions.iter().chain(&worker.declared_actions).map(String::as_str);
+    let more = worker.has_more_declared_actions.then_some("...");
+    or_dash(&names.chain(more).collect::<Vec<_>>().join(","))
 }
 
 fn labels(worker: &v0::Worker) -> String {

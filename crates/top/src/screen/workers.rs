@@ -67,7 +67,8 @@ fn about(worker: &Worker) -> Cell {
         if value.is_empty() { name.clone() } else { format!("{name}={value}") }
     });
     let labels = labels.collect::<Vec<_>>().join(" ");
-    let all = [worker.warnings.join("; "), labels, worker.actions.join(" ")].join("  ");
+    let actions = [worker.actions.as_slice(), &worker.declared_actions].concat().join(" ");
+    let all = [worker.warnings.join("; "), labels, actions].join("  ");
     let tone = if worker.warnings.is_empty() { Tone::Faint } else { Tone::Warn };
     Cell::new(text::plain(all.trim())).toned(tone)
 }

@@ -157,6 +157,20 @@ impl Model {
         runs.then(|| declared.offer.clone())
     }
 
+    /// Returns the refusal of the ready worker with the lowest id that has refused the current definition.
+    pub(super) fn refusal_of(&self, action: &str) -> Option<stint_core::WaitReason> {
+        let mut all = self.declared.actions.iter().chain(&self.declared.leaving);
+        let declared = all.find(|declared| declared.name == action)?;
+        let refusals = self.workers.iter().filter_map(|worker| {
+            let is_ready =
+                worker.status == stint_core::WorkerStatus::Running && worker.is_confirmed;
+            let seen = worker.declared.as_ref().filter(|seen| seen.number >= declared.number)?;
+            Some((worker.id, seen.refused.get(action).filter(|_| is_ready)?.clone()))
+        });
+        let (worker, reason) = refusals.min()?;
+        Some(stint_core::WaitReason::Refused { action: action.to_owned(), worker, reason })
+    }
+
     /// All declared actions by name, as the state tells them.
     pub(crate) fn declared_actions(&self) -> [Vec<Arc<DeclaredAction>>; 2] {
         [&self.declared.actions, &self.declared.leaving].map(|actions| {

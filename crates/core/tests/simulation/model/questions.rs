@@ -91,7 +91,7 @@ impl Model {
             .collect();
         let need = job.spec.capacity_map.clone().unwrap_or_default();
         Some(if able.is_empty() {
-            WaitReason::NoWorkerOffers(action.clone())
+            self.refusal_of(action).unwrap_or_else(|| WaitReason::NoWorkerOffers(action.clone()))
         } else if able.iter().all(|w| !Self::fits(w, &BTreeMap::new(), job)) {
             WaitReason::NoWorkerHas(need)
         } else {

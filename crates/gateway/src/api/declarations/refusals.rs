@@ -1,0 +1,67 @@
+//! Warns `apply` of actions that workers refuse and that no other worker runs.
+
+use std::sync::Arc;
+
+use stint_consensus::blocking;
+use stint_core::{DeclaredAction, State, Worker};
+use stint_declare::File;
+
+use super::{Api, Declared};
+use crate::limits::{REFUSALS_POLL_PAUSE, REFUSALS_WAIT_MAX, REFUSALS_WARNED_MAX};
+
+impl Api {
+    /// Waits briefly until the live workers have judged the latest definitions.
+    ///
+    /// A worker that accepts no declared actions never reports. Before the first declaration no worker has
+    /// reported, so `is_first` waits for all of them.
+    pub(super) async fn wait_for_workers(&self, is_first: bool) {
+        let have_judged = |state: &State| {
+            let number = state.declared_number();
+            let has_judged = |worker: &Worker| {
+                let offer = worker.declared.as_ref();
+                offer.map_or(!is_first || number == 0, |offer| offer.number >= number)
+            };
+            state.workers().all(|worker| !worker.is_ready() || has_judged(worker))
+        };
+        let poll = async {
+            while !self.replica.with_state(have_judged) {
+                tokio::time::sleep(REFUSALS_POLL_PAUSE).await;
+            }
+        };
+        tokio::time::timeout(REFUSALS_WAIT_MAX, poll).await.ok();
+    }
+
+    /// Adds a warning for each action of the file whose jobs would wait because workers refuse it.
+    pub(super) async fn add_refusals(&self, file: Arc<File>, mut declared: Declared) -> Declared {
+        let (actions, workers): (Vec<_>, Vec<_>) = self.replica.with_state(|state| {
+            let actions = file.actions.keys().filter_map(|name| state.declared_action(name));
+            let workers = state.workers().filter(|worker| worker.is_ready());
+            (actions.cloned().collect(), workers.cloned().collect())
+        });
+        let refuses = |worker: &Arc<Worker>| {
+            worker.declared.as_ref().is_some_and(|offer| !offer.refused.is_empty())
+        };
+        if workers.iter().any(refuses) {
+            let found = blocking(move || warnings(&actions, &workers)).await;
+            declared.warnings.extend(found.unwrap_or_default());
+        }
+        declared
+    }
+}
+
+fn warnings(actions: &[Arc<DeclaredAction>], workers: &[Arc<Worker>]) -> Vec<String> {
+    let mut refusals = actions.iter().filter_map(|action| {
+        let runs = |worker: &Arc<Worker>| {
+            let accepts = worker.declared.as_ref().is_some_and(|offer| offer.accepts(action));
+            worker.actions.contains_key(&action.name) || accepts && action.is_for(worker)
+        };
+        let refusal = workers.iter().find_map(|worker| action.refusal_by(worker))?;
+        (!workers.iter().any(runs)).then_some(refusal)
+    });
+    let named = refusals.by_ref().take(REFUSALS_WARNED_MAX);
+    let mut warnings: Vec<_> =
+        named.map(|refusal| format!("{refusal}; its jobs will wait")).collect();
+    let more = refusals.count();
+    warnings.extend((more > 0).then(|| format!("workers refuse {more} more actions")));
+    warnings
+}
