@@ -1,5 +1,6 @@
 //! Workers without a vote, from their invitation to their end. The replicas here run no jobs.
 
+pub(crate) mod abilities;
 mod configuration;
 mod failover;
 mod fleet;

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use stint_core::LeaseId;
 use stint_declare::Confinement;
 
+mod delegation;
 mod group;
 mod memory;
 mod mounts;
@@ -192,6 +193,7 @@ impl Tree {
             tracing::debug!(dir = %tree.dir.display(), %error, "the worker stays in its cgroup");
         }
         if is_unified {
+            delegation::warn_if_missing(own);
             tree.take_controllers(own);
             priority::protect(own, &tree.dir.join(mounts::REPLICA), &tree.guardians());
         }

@@ -44,6 +44,8 @@ pub struct Config {
     pub actions: BTreeMap<String, Action>,
     /// Which of the actions it runs that are declared for the whole cluster.
     pub accepts: Accepts,
+    /// The user of declared actions that name none. `None` is the worker's own user.
+    pub default_user: Option<String>,
     /// Whether it sends mail and calls webhooks for notifiers; `None` is whether it accepts declared actions.
     pub notifiers: Option<bool>,
     /// Where people open the web page, without a slash at the end: links in notifications lead there.
@@ -76,6 +78,7 @@ impl Config {
             containers: Containers::default(),
             actions: BTreeMap::new(),
             accepts: Accepts::default(),
+            default_user: None,
             notifiers: None,
             page_url: None,
             webhooks: Arc::default(),
@@ -114,6 +117,14 @@ impl Config {
             .map_err(|refusal| Error::Config(refusal.to_string()))
     }
 
+    /// Sets the default user, also for the actions that this configuration already has.
+    pub fn set_default_user(&mut self, user: String) {
+        for action in self.actions.values_mut() {
+            apply_default_user(action, Some(&user));
+        }
+        self.default_user = Some(user);
+    }
+
     /// Where actions find their secrets.
     pub(crate) fn secrets(&self) -> Secrets {
         Secrets { files: Arc::clone(&self.webhooks), directory: self.secrets_dir.clone() }
@@ -123,6 +134,13 @@ impl Config {
     pub(crate) fn offers(&self) -> BTreeMap<String, ActionOffer> {
         let own = self.actions.iter().map(|(name, action)| (name.clone(), action.offer()));
         builtin::offers().into_iter().chain(own).collect()
+    }
+}
+
+/// Gives an action without `user` the default one. A container keeps the user of its image.
+pub(crate) fn apply_default_user(action: &mut Action, user: Option<&str>) {
+    if action.container.is_none() && action.confinement.user.is_none() {
+        action.confinement.user = user.map(str::to_owned);
     }
 }
 

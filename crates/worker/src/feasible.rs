@@ -12,6 +12,11 @@ use crate::account;
 use crate::invocation::find;
 use crate::limits::PATH_DEFAULT;
 
+mod abilities;
+pub(crate) mod service;
+
+pub(crate) use abilities::{Abilities, Verdict};
+
 /// Bytes of a program in which the kernel looks for its interpreter.
 const FIRST_LINE_BYTES: u64 = 256;
 

@@ -237,6 +237,32 @@ impl Notes {
     }
 }
 
+/// Removes the containers that the notes in `data_dir` name. The notes stay for the worker's next start.
+pub(crate) fn remove_containers(data_dir: &Path) -> io::Result<()> {
+    let notes = Notes {
+        dir: data_dir.join("runs"),
+        key: String::new(),
+        kept: Mutex::default(),
+        boot_id: proc::boot_id()?,
+        cgroups: Cgroups::default(),
+    };
+    if !notes.dir.try_exists()? {
+        return Ok(());
+    }
+    let (all, processes) = (notes.read()?.0, proc::all()?);
+    let current = all.values().filter(|note| note.boot_id == notes.boot_id);
+    let contained: Vec<_> = current.filter(|note| note.container.is_some()).collect();
+    // The engine may be slow or down. Where it is permitted, killing the container's init is enough.
+    let is_init =
+        |process: &&Stat| contained.iter().any(|it| it.leader == Some(process.identity()));
+    for init in processes.iter().filter(is_init) {
+        proc::signal(init, Signal::KILL);
+    }
+    let removals: Vec<_> =
+        contained.iter().filter_map(|note| note.container.as_ref()).map(Named::remove).collect();
+    removals.into_iter().collect()
+}
+
 impl Drop for Notes {
     /// The worker works no more.
     fn drop(&mut self) {

@@ -66,6 +66,22 @@ pub(crate) fn all() -> io::Result<Vec<Stat>> {
     Ok(found)
 }
 
+/// Counts the threads of a user, as the kernel does for `RLIMIT_NPROC`.
+pub(crate) fn threads_of(uid: u32) -> u64 {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let counts = entries.filter_map(|entry| {
+        entry.file_name().to_str()?.parse::<u32>().ok()?;
+        let status = fs::read(entry.path().join("status")).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        let number = |key: &str| {
+            let values = status.lines().find_map(|line| line.strip_prefix(key))?;
+            values.split_whitespace().next()?.parse::<u64>().ok()
+        };
+        number("Threads:").filter(|_| number("Uid:") == Some(uid.into()))
+    });
+    counts.sum()
+}
+
 /// One process, if there is such a one.
 pub(crate) fn stat(pid: Pid) -> Option<Stat> {
     let text = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;

@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::process::Stdio;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::io::retry_on_intr;
@@ -81,6 +82,8 @@ pub(crate) struct Process {
     guardian: Pid,
     /// False once the guardian is reaped or handed over.
     is_owned: bool,
+    /// The guardian has reported a kill for lack of memory, and no job has been failed for it yet.
+    is_out_of_memory: AtomicBool,
 }
 
 impl Process {
@@ -91,12 +94,22 @@ impl Process {
         let link = Arc::new(Link::new(ours)?);
         let mut command = program.command();
         let guardian = command.stdin(theirs).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self { link, guardian: Pid::from_child(&guardian), is_owned: true })
+        Ok(Self {
+            link,
+            guardian: Pid::from_child(&guardian),
+            is_owned: true,
+            is_out_of_memory: AtomicBool::new(false),
+        })
     }
 
     /// Takes over a guardian that the previous program has started. Needs a runtime around it.
     pub(crate) fn adopt(guardian: Pid, socket: OwnedFd) -> io::Result<Self> {
-        Ok(Self { link: Arc::new(Link::new(socket)?), guardian, is_owned: true })
+        Ok(Self {
+            link: Arc::new(Link::new(socket)?),
+            guardian,
+            is_owned: true,
+            is_out_of_memory: AtomicBool::new(false),
+        })
     }
 
     /// Leaves the guardian running for the next program, which has a duplicate of its socket.
@@ -152,12 +165,19 @@ impl Process {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => ready.clear_ready(),
                 Ok(Some(packet)) => {
                     if let Some(report) = Report::decode(&packet) {
+                        self.is_out_of_memory
+                            .fetch_or(report == Report::OutOfMemory, Ordering::Relaxed);
                         return Some(report);
                     }
                 }
                 Ok(None) | Err(_) => return None,
             }
         }
+    }
+
+    /// Returns whether the kernel has killed a process of the run for lack of memory, and resets that.
+    pub(crate) fn take_out_of_memory(&self) -> bool {
+        self.is_out_of_memory.swap(false, Ordering::Relaxed)
     }
 
     /// Lets go of the guardian of a run that is gone.
@@ -245,7 +265,12 @@ pub(crate) async fn gone(process: &Process, limit: Duration, left: &mut Option<S
         loop {
             match process.heard().await {
                 Some(
-                    Report::Started(_) | Report::Failed(_) | Report::Ended(_) | Report::Paused(_),
+                    Report::Started(_)
+                    | Report::Failed(_)
+                    | Report::Ended(_)
+                    | Report::Paused(_)
+                    | Report::OutOfMemory
+                    | Report::Unfenced(_),
                 ) => {}
                 Some(Report::Left(names)) => *left = Some(names),
                 Some(Report::Gone | Report::Spare) => return true,

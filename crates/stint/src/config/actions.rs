@@ -63,15 +63,34 @@ pub(super) fn worker(
     let apart = Apart::of(source, worker.actions_file.as_ref())?;
     let (actions, webhooks) = all(source, apart.as_ref(), webhook, actions)?;
     (config.actions, config.webhooks) = (actions, Arc::new(webhooks));
+    if let Some(user) = default_user(source, worker.default_user)? {
+        config.set_default_user(user);
+    }
     whole_config(source, "actions", &(0..0), &config)?;
     Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
 }
 
+/// Returns `worker.default_user`, or else the default that the service's unit has set.
+fn default_user(
+    source: Source<'_>,
+    written: Option<Spanned<String>>,
+) -> Result<Option<String>, Error> {
+    match written {
+        Some(user) if user.get_ref().trim().is_empty() => {
+            Err(source
+                .wrong(&user.span(), "worker.default_user: write a user's name, or leave it out"))
+        }
+        Some(user) => Ok(Some(user.into_inner())),
+        None => Ok(std::env::var("STINT_DEFAULT_USER").ok().filter(|user| !user.is_empty())),
+    }
+}
+
 fn containers(source: Source<'_>, written: Spanned<file::Containers>) -> Result<Containers, Error> {
     let place = written.span();
-    let file::Containers { socket, volumes, networks, keep_images } = written.into_inner();
+    let file::Containers { socket, volumes, networks, keep_images, require_fencing } =
+        written.into_inner();
     let keep_images = keep_images.map_or(Containers::default().keep_images, |length| length.0);
-    let containers = Containers { socket, volumes, networks, keep_images };
+    let containers = Containers { socket, volumes, networks, keep_images, require_fencing };
     containers.check().map_err(|why| source.wrong(&place, &why))?;
     Ok(containers)
 }

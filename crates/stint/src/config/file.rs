@@ -161,6 +161,7 @@ pub(super) struct Worker {
     pub(super) drain_limit: Option<Spanned<Length>>,
     pub(super) actions_file: Option<Spanned<PathBuf>>,
     pub(super) declared_actions: Option<DeclaredActions>,
+    pub(super) default_user: Option<Spanned<String>>,
     pub(super) notifiers: Option<bool>,
     pub(super) page_url: Option<Spanned<String>>,
     pub(super) secrets_dir: Option<Spanned<PathBuf>>,
@@ -176,6 +177,7 @@ pub(super) struct Containers {
     pub(super) volumes: Vec<String>,
     pub(super) networks: Vec<String>,
     pub(super) keep_images: Option<Length>,
+    pub(super) require_fencing: Option<bool>,
 }
 
 /// Which declared actions may run here: all, none, or those of a rule.

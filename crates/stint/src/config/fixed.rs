@@ -19,6 +19,7 @@ const TAKEN_UP: &[&str] = &[
     "worker.drain_limit",
     "worker.actions_file",
     "worker.declared_actions",
+    "worker.default_user",
     "worker.notifiers",
     "worker.page_url",
     "worker.secrets_dir",

@@ -78,6 +78,7 @@ pub(super) const KEYS: &[Key] = &[
     text("worker.drain_limit"),
     text("worker.actions_file"),
     toml("worker.declared_actions"),
+    text("worker.default_user"),
     toml("worker.notifiers"),
     text("worker.page_url"),
     text("worker.secrets_dir"),

@@ -5,7 +5,8 @@
 //! then the definition is here, so that no job runs an older one.
 //!
 //! The senders of notifiers are among them. They are judged again and again, since secrets come and go without a
-//! word: a worker that lacks one leaves the messages to those that have it.
+//! word: a worker that lacks one leaves the messages to those that have it. The same goes for actions that need
+//! a secret or a user.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +19,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::accepts::Accepts;
+use crate::config::apply_default_user;
 use crate::container::Containers;
+use crate::feasible::{Abilities, Verdict};
 use crate::limits::{APPEND_RETRY_PAUSE, SENDERS_LOOK_PAUSE};
 use crate::notify::Outbox;
 
@@ -39,6 +42,11 @@ pub(super) struct Declared {
     warning: Option<String>,
     /// Those that it does not, with the reason.
     refused: BTreeMap<String, String>,
+    /// Accepted actions that this worker cannot run, with the reason. They stay accepted, because a job may
+    /// have been claimed just before a secret was removed.
+    unable: BTreeMap<String, String>,
+    /// Accepted actions for which that can change at any time.
+    rechecked: BTreeSet<String>,
     /// The senders that it can read, refused or not: each message asks for itself whether it may be sent.
     senders: BTreeMap<String, Arc<Sender>>,
     /// When these are to be judged again.
@@ -56,8 +64,18 @@ pub(super) struct Looked {
     /// All that there are, if the cluster was asked.
     all: Option<Vec<Listed>>,
     judged: Vec<(String, Result<Action, String>)>,
+    /// Whether this worker can run the actions that were accepted or checked again.
+    verdicts: Vec<(String, Verdict)>,
     /// All senders that can be read, and whether this worker sends for each.
     senders: Vec<(String, Arc<Sender>, Result<(), String>)>,
+}
+
+/// The parts of the configuration by which definitions are judged.
+struct Rules {
+    accepts: Accepts,
+    containers: Containers,
+    default_user: Option<String>,
+    outbox: Outbox,
 }
 
 impl Declared {
@@ -88,7 +106,9 @@ impl Declared {
 
     /// Those that it runs, unless their `where` leaves it out.
     pub(super) fn for_this_worker(&self) -> impl Iterator<Item = (&String, &Arc<Action>)> {
-        self.accepted.iter().filter(|(name, _)| !self.for_others.contains(*name))
+        let runs =
+            |name: &String| !self.for_others.contains(name) && !self.unable.contains_key(name);
+        self.accepted.iter().filter(move |(name, _)| runs(name))
     }
 
     /// That some of them are hidden by the worker's own.
@@ -126,13 +146,45 @@ impl Declared {
                 "see its log".clone_into(reason);
             }
         }
-        if bytes(&refused) > REFUSED_ACTIONS_BYTES_MAX {
+        let Some(free_bytes) = REFUSED_ACTIONS_BYTES_MAX.checked_sub(bytes(&refused)) else {
             tracing::error!(
                 "the declared actions that this worker refuses are too many to tell: it runs none"
             );
             return None;
-        }
+        };
+        refused.extend(self.unable_within(free_bytes));
         Some(DeclaredOffer { number: self.looked, refused: Arc::new(refused) })
+    }
+
+    /// Returns as many of the actions that it cannot run as fit. Jobs of the rest are claimed and fail, so
+    /// those whose `where` excludes this worker come last.
+    fn unable_within(&self, mut free_bytes: usize) -> impl Iterator<Item = (String, String)> {
+        let (for_others, own): (Vec<_>, Vec<_>) =
+            self.unable.iter().partition(|(name, _)| self.for_others.contains(*name));
+        let own_bytes: usize = own.iter().map(|(name, reason)| name.len() + reason.len()).sum();
+        let is_brief = own_bytes > free_bytes;
+        own.into_iter().chain(for_others).map_while(move |(name, reason)| {
+            let reason = if is_brief { "see its log" } else { reason.as_str() };
+            free_bytes = free_bytes.checked_sub(name.len() + reason.len())?;
+            Some((name.clone(), reason.to_owned()))
+        })
+    }
+
+    /// Records whether this worker can run an action. Returns whether that has changed.
+    fn take_verdict(&mut self, name: String, Verdict { obstacle, may_change }: Verdict) -> bool {
+        if may_change {
+            self.rechecked.insert(name.clone());
+        } else {
+            self.rechecked.remove(&name);
+        }
+        let has_changed = self.unable.remove(&name) != obstacle;
+        if let Some(reason) = obstacle {
+            if has_changed {
+                tracing::info!(action = name, reason, "this worker cannot run a declared action");
+            }
+            self.unable.insert(name, reason);
+        }
+        has_changed
     }
 
     /// Returns whether there is something new to tell the cluster.
@@ -152,9 +204,14 @@ impl Declared {
                         "this worker does not run a declared action"
                     );
                     self.accepted.remove(&name);
+                    self.unable.remove(&name);
+                    self.rechecked.remove(&name);
                     self.refused.insert(name, reason);
                 }
             }
+        }
+        for (name, verdict) in looked.verdicts {
+            is_news |= self.take_verdict(name, verdict);
         }
         self.senders.clear();
         for (name, sender, judged) in looked.senders {
@@ -183,6 +240,8 @@ impl Declared {
         self.accepted.retain(|name, _| is_there(name));
         self.senders.retain(|name, _| is_there(name));
         self.refused.retain(|name, _| is_there(name));
+        self.unable.retain(|name, _| is_there(name));
+        self.rechecked.retain(is_there);
     }
 }
 
@@ -195,8 +254,14 @@ impl Agent {
         }
         let may_be_news = std::mem::take(&mut self.declared.may_be_news);
         let (accepts, outbox) = (self.config.accepts.clone(), Outbox::of(&self.config));
-        let containers = self.config.containers.clone();
         let is_wanted = accepts != Accepts::Nothing || outbox.is_open();
+        let (containers, default_user) =
+            (self.config.containers.clone(), self.config.default_user.clone());
+        let rules = Rules { accepts, containers, default_user, outbox };
+        let abilities = Abilities::new(&self.config, &self.context.program);
+        let rechecked: BTreeMap<_, _> = (self.declared.rechecked.iter())
+            .filter_map(|name| Some((name.clone(), Arc::clone(self.declared.get(name)?))))
+            .collect();
         let (cluster, looked) = (Arc::clone(self.cluster()), self.declared.looked);
         let senders = self.declared.senders.clone();
         self.declared.look_at = None;
@@ -205,8 +270,9 @@ impl Agent {
             let catalog = if may_be_news { Some(fetch(&cluster, known).await?) } else { None };
             let number = catalog.as_ref().filter(|_| is_wanted).map_or(looked, |all| all.number);
             let all = catalog.map(|catalog| catalog.actions);
-            let is_quick = number == looked && senders.is_empty();
-            let look = move || Looked::at(number, all, senders, (&accepts, &containers, &outbox));
+            let is_quick = number == looked && senders.is_empty() && rechecked.is_empty();
+            let look =
+                move || Looked::at(number, all, senders, &rules).checked(abilities, rechecked);
             if is_quick { Some(look()) } else { tokio::task::spawn_blocking(look).await.ok() }
         });
     }
@@ -236,7 +302,9 @@ impl Agent {
             self.untold.add();
         }
         let has_files = |sender: &Arc<Sender>| sender.ca.is_some() || !sender.secrets().is_empty();
-        if Outbox::of(&self.config).is_open() && self.declared.senders.values().any(has_files) {
+        let watches_senders =
+            Outbox::of(&self.config).is_open() && self.declared.senders.values().any(has_files);
+        if watches_senders || !self.declared.rechecked.is_empty() {
             self.declared.look_at = Some(Instant::now() + SENDERS_LOOK_PAUSE);
         }
     }
@@ -264,7 +332,7 @@ impl Looked {
         number: u64,
         all: Option<Vec<Listed>>,
         mut senders: BTreeMap<String, Arc<Sender>>,
-        (accepts, containers, outbox): (&Accepts, &Containers, &Outbox),
+        rules: &Rules,
     ) -> Self {
         let mut judged = Vec::new();
         for one in all.iter().flatten() {
@@ -272,16 +340,33 @@ impl Looked {
             let name = one.name.clone();
             senders.remove(&name);
             match name.strip_prefix(SENDER_PREFIX).map(|of| Sender::parse(of, definition)) {
-                None => judged.push((name, judge(accepts, containers, &one.name, definition))),
+                None => judged.push((name, judge(rules, &one.name, definition))),
                 Some(Err(problems)) => judged.push((name, Err(unreadable(&problems)))),
                 Some(Ok(sender)) => drop(senders.insert(name, Arc::new(sender))),
             }
         }
         let senders = senders.into_iter().map(|(name, sender)| {
-            let judged = outbox.judge(&sender);
+            let judged = rules.outbox.judge(&sender);
             (name, sender, judged)
         });
-        Self { number, all, judged, senders: senders.collect() }
+        Self { number, all, judged, verdicts: Vec::new(), senders: senders.collect() }
+    }
+
+    /// Adds whether this worker can run the newly accepted actions, and the unchanged ones of `rechecked`.
+    fn checked(
+        mut self,
+        mut abilities: Abilities,
+        mut rechecked: BTreeMap<String, Arc<Action>>,
+    ) -> Self {
+        for (name, judged) in &self.judged {
+            rechecked.remove(name);
+            if let Ok(action) = judged {
+                self.verdicts.push((name.clone(), abilities.check(action)));
+            }
+        }
+        let again = rechecked.into_iter().map(|(name, action)| (name, abilities.check(&action)));
+        self.verdicts.extend(again);
+        self
     }
 }
 
@@ -291,16 +376,12 @@ fn unreadable(problems: &[Problem]) -> String {
     format!("this version cannot read it: {}", problems.join("; "))
 }
 
-fn judge(
-    accepts: &Accepts,
-    containers: &Containers,
-    name: &str,
-    definition: &str,
-) -> Result<Action, String> {
-    let action = Action::parse(name, definition).map_err(|all| unreadable(&all))?;
+fn judge(rules: &Rules, name: &str, definition: &str) -> Result<Action, String> {
+    let mut action = Action::parse(name, definition).map_err(|all| unreadable(&all))?;
     action.check(name)?;
-    accepts.judge(&action)?;
-    containers.offers(&action)?;
+    apply_default_user(&mut action, rules.default_user.as_deref());
+    rules.accepts.judge(&action)?;
+    rules.containers.offers(&action)?;
     Ok(action)
 }
 
@@ -338,7 +419,13 @@ mod tests {
             let action = result.map(|()| Action::new(command.clone())).map_err(str::to_owned);
             ((*name).to_owned(), action)
         });
-        Looked { number, all: None, judged: judged.collect(), senders: Vec::new() }
+        Looked {
+            number,
+            all: None,
+            judged: judged.collect(),
+            verdicts: Vec::new(),
+            senders: Vec::new(),
+        }
     }
 
     #[test]
@@ -353,5 +440,17 @@ mod tests {
         let long = "x".repeat(REFUSED_ACTIONS_BYTES_MAX);
         declared.take(looked(5, &[("a", Err(&long))]));
         assert_eq!(declared.offer().unwrap().refused["a"], "see its log");
+    }
+
+    #[test]
+    fn many_actions_that_it_cannot_run_do_not_stop_the_rest() {
+        let mut declared = Declared::default();
+        declared.take(looked(1, &[("a", Ok(()))]));
+        for number in 0..10_000 {
+            let verdict = Verdict { obstacle: Some("x".repeat(100)), may_change: false };
+            declared.take_verdict(format!("action-{number}"), verdict);
+        }
+        let refused = declared.offer().unwrap().refused;
+        assert_eq!((refused.len(), refused["action-0"].as_str()), (10_000, "see its log"));
     }
 }

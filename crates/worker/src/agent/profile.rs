@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::feasible::obstacles;
+use crate::feasible::{Abilities, obstacles, service};
 use crate::limits::INSPECTION_PAUSE;
 
 use super::Agent;
@@ -107,8 +107,12 @@ impl Agent {
         let all = self.declared.for_this_worker().chain(&self.actions);
         let actions = all.map(|(name, action)| (name.clone(), Arc::clone(action))).collect();
         let containers = self.config.containers.clone();
-        let inspect =
-            move || Inspected { engine: containers.engine(), obstacles: cannot_start(&actions) };
+        let mut abilities = Abilities::new(&self.config, &self.context.program);
+        let inspect = move || {
+            let obstacles = cannot_start(&actions, &mut abilities);
+            let obstacles = runs_as_root(&actions).into_iter().chain(obstacles).collect();
+            Inspected { engine: containers.engine(), obstacles }
+        };
         self.findings.inspections.spawn_blocking(inspect);
     }
 
@@ -116,7 +120,7 @@ impl Agent {
         let former = std::mem::replace(&mut self.findings.inspected, inspected);
         let found = self.findings.inspected.obstacles.iter();
         for warning in found.filter(|warning| !former.obstacles.contains(warning)) {
-            tracing::warn!(warning, "jobs will fail on this worker");
+            tracing::warn!(warning, "an action has a problem on this worker");
         }
         if former != self.findings.inspected {
             self.untold.add();
@@ -125,7 +129,7 @@ impl Agent {
 }
 
 /// Thousands of actions have a few programs: the disk is asked once for each.
-fn cannot_start(actions: &BTreeMap<String, Arc<Action>>) -> Vec<String> {
+fn cannot_start(actions: &BTreeMap<String, Arc<Action>>, abilities: &mut Abilities) -> Vec<String> {
     let mut known = BTreeMap::new();
     let warnings = actions.iter().filter_map(|(name, action)| {
         let account = (&action.confinement.user, &action.confinement.group);
@@ -136,10 +140,24 @@ fn cannot_start(actions: &BTreeMap<String, Arc<Action>>) -> Vec<String> {
             account,
             action.container.is_some(),
         );
-        let (_, why) = known.entry(needs).or_insert_with(|| obstacles(action)).first()?;
+        let missing = known.entry(needs).or_insert_with(|| obstacles(action)).first();
+        let why = missing.map(|(_, why)| service::with_sandbox(why.clone()));
+        let why = why.or_else(|| abilities.check(action).obstacle)?;
         Some(format!("action \"{name}\" cannot start here: {why}"))
     });
     warnings.take(WARNINGS_MAX).collect()
+}
+
+/// Warns if a service runs an action as root only because the action names no user.
+fn runs_as_root(actions: &BTreeMap<String, Arc<Action>>) -> Option<String> {
+    let unit = service::name().filter(|_| rustix::process::geteuid().is_root())?;
+    let (name, _) = actions
+        .iter()
+        .find(|(_, action)| action.container.is_none() && action.confinement.user.is_none())?;
+    Some(format!(
+        "actions without `user`, such as \"{name}\", run as root under {unit}: set \
+         worker.default_user to an unprivileged user, or to \"root\" to keep this"
+    ))
 }
 
 /// The same for all processes that use one directory under one kernel: only those can end what another has left

@@ -105,6 +105,15 @@ impl Group {
         }
     }
 
+    /// Returns whether the kernel has killed one of its processes for lack of memory.
+    pub(crate) fn has_memory_kills(&self) -> bool {
+        self.members.iter().any(|member| {
+            let file = if member.is_unified { "memory.events" } else { "memory.oom_control" };
+            let text = fs::read_to_string(member.dir.join(file)).unwrap_or_default();
+            text.lines().filter_map(|line| line.strip_prefix("oom_kill ")).any(|count| count != "0")
+        })
+    }
+
     /// How many processes are in it.
     pub(crate) fn processes(&self) -> usize {
         self.members.iter().map(|member| member.pids().len()).max().unwrap_or_default()

@@ -4,8 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::thread::CapabilitySet;
 use stint_declare::{Action, Container, Volume};
 
+use crate::feasible::service;
 use crate::guardian::engine;
 use crate::limits::{KEEP_IMAGES_DEFAULT, TIDY_PAUSE};
 
@@ -21,6 +23,9 @@ pub struct Containers {
     pub networks: Vec<String>,
     /// An image that the worker has pulled is removed when no job has used it for so long.
     pub keep_images: Duration,
+    /// Whether a container may run only if the kernel kills it with its guardian. `None` requires that of a
+    /// worker that has the privilege for it.
+    pub require_fencing: Option<bool>,
 }
 
 impl Default for Containers {
@@ -30,6 +35,7 @@ impl Default for Containers {
             volumes: Vec::new(),
             networks: Vec::new(),
             keep_images: KEEP_IMAGES_DEFAULT,
+            require_fencing: None,
         }
     }
 }
@@ -83,7 +89,27 @@ impl Containers {
         action.container.as_ref().map_or(Ok(()), |_| self.socket().map(drop))
     }
 
+    /// Removes the containers that the stopped worker with this data directory has left running.
+    ///
+    /// # Errors
+    /// The first failure to read the notes or to remove a container. All containers are tried.
+    pub fn remove_leftovers(data_dir: &Path) -> std::io::Result<()> {
+        crate::orphans::remove_containers(data_dir)
+    }
+
+    /// Returns whether a job fails if its guardian cannot trace the container.
+    pub(crate) fn requires_fencing(&self) -> bool {
+        self.require_fencing.unwrap_or_else(can_fence)
+    }
+
     fn socket(&self) -> Result<PathBuf, String> {
+        if self.socket.is_some() && self.require_fencing == Some(true) && !can_fence() {
+            return Err(service::with_sandbox(
+                "worker.containers.require_fencing is set, and this worker cannot fence containers \
+                 without CAP_SYS_PTRACE; use a worker that runs as root, such as stint-host-worker"
+                    .to_owned(),
+            ));
+        }
         let off =
             "this worker runs no containers: set worker.containers.socket in its configuration";
         self.socket.clone().ok_or_else(|| off.to_owned())
@@ -129,6 +155,11 @@ impl Containers {
         }
         Ok(Volume { source: shown, ..volume.clone() })
     }
+}
+
+/// Returns whether guardians may trace a container's init, which has other privileges than they have.
+fn can_fence() -> bool {
+    service::is_capable(CapabilitySet::SYS_PTRACE)
 }
 
 /// What is allowed, and whether only for reading.

@@ -3,7 +3,7 @@
 use std::os::fd::OwnedFd;
 
 use http::{Request, StatusCode};
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 
 use super::api::{Answer, Api, Error, in_time, number, text};
@@ -68,8 +68,24 @@ impl Created {
     }
 
     pub(super) async fn terminate(self) {
+        if self.terminate_podman_group().await.is_some() {
+            return;
+        }
         // It may have ended, and is killed in any case.
         in_time(self.post("kill?signal=SIGTERM")).await.ok();
+    }
+
+    /// Sends SIGTERM to the process group of the container's program, because Podman's init passes it to that
+    /// program alone. Returns `None` with Docker, or if this worker may not signal those processes.
+    async fn terminate_podman_group(&self) -> Option<()> {
+        self.api.get("/libpod/_ping".to_owned()).await.ok()?;
+        let init = first_process(&self.inspect().await.ok()?)?;
+        let processes = crate::run::blocking(proc::all).await.ok()?;
+        // Later children of init are orphans that it has adopted.
+        let children = processes.iter().filter(|process| process.parent == init.number());
+        let program = children.min_by_key(|child| (child.started, child.number()))?;
+        let leads_group = program.group == program.number();
+        leads_group.then(|| kill_process_group(program.pid, Signal::TERM).ok())?
     }
 
     pub(super) async fn wait(&self) -> Result<Exited, String> {

@@ -37,7 +37,12 @@ pub(super) fn guard(
                 until = until.max(later);
                 prepared.renew(until);
             }
-            Ok(Some(Order::Hold(pid, started))) => held = hold(pid, started),
+            Ok(Some(Order::Hold(pid, started))) => {
+                held = hold(pid, started);
+                if let Some(reason) = held.as_ref().and_then(|_| trace(pid, started).err()) {
+                    report(Report::Unfenced(reason));
+                }
+            }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
                 if until <= Boottime::now() {
                     break true;
@@ -72,10 +77,17 @@ pub(super) fn guard(
 fn hold(pid: Pid, started: u64) -> Option<OwnedFd> {
     let held = pidfd_open(pid, PidfdFlags::empty()).ok()?;
     proc::stat(pid).filter(|found| found.started == started)?;
-    // Without the permission the worker removes the container of a guardian that was killed.
-    let traced = nix::unistd::Pid::from_raw(pid.as_raw_nonzero().get());
-    ptrace::seize(traced, Options::PTRACE_O_EXITKILL).ok();
     Some(held)
+}
+
+/// Makes the kernel kill the process when this one dies. A process that has ended needs no tracer.
+fn trace(pid: Pid, started: u64) -> Result<(), String> {
+    let traced = nix::unistd::Pid::from_raw(pid.as_raw_nonzero().get());
+    let is_alive = || proc::stat(pid).is_some_and(|it| it.started == started && !it.is_zombie);
+    match ptrace::seize(traced, Options::PTRACE_O_EXITKILL) {
+        Err(error) if is_alive() => Err(std::io::Error::from(error).to_string()),
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Lets the traced process have its signals, and its parent hear of its end.

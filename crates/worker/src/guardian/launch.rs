@@ -16,6 +16,9 @@ use crate::guardian::program::Program;
 use crate::invocation::Invocation;
 use crate::proc;
 
+/// Threads that the worker may start while a run shares its user's `RLIMIT_NPROC`, without using up the run's.
+const WORKER_THREADS_RESERVE: u64 = 64;
+
 /// One process to be started, with nothing left to look up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Launch {
@@ -69,6 +72,14 @@ impl Limits {
     }
 }
 
+/// Returns the threads of the run's user that are not the run's. `RLIMIT_NPROC` counts them too.
+fn threads_beside_run(account: Option<&Account>) -> u64 {
+    match account {
+        Some(account) => proc::threads_of(account.uid),
+        None => proc::threads_of(rustix::process::getuid().as_raw()) + WORKER_THREADS_RESERVE,
+    }
+}
+
 impl Launch {
     /// What is to be started for a run by such a guardian, or why it cannot be.
     pub(crate) fn new(
@@ -78,7 +89,10 @@ impl Launch {
     ) -> Result<Self, String> {
         let Invocation { name, program, arguments, environment, working_dir, account, confinement } =
             invocation;
-        let limits = Limits::new(&confinement, cgroups.lacking(&confinement));
+        let mut limits = Limits::new(&confinement, cgroups.lacking(&confinement));
+        limits.processes = limits
+            .processes
+            .map(|count| count.saturating_add(threads_beside_run(account.as_ref())));
         let cgroup = cgroups.group(lease, &confinement);
         let has_own_pids = match (confinement.private_pids, guardian.lacks_pids()) {
             (Some(true), Some(why)) => {

@@ -55,6 +55,10 @@ pub(crate) enum Report {
     Spare,
     /// Whether a warm process was stopped to wait for its next job.
     Paused(bool),
+    /// The kernel has killed a process of the run for lack of memory. Precedes [`Report::Ended`].
+    OutOfMemory,
+    /// The guardian cannot trace the container, which would therefore outlive it. Has the system's error.
+    Unfenced(String),
 }
 
 /// Room for the three standard files.
@@ -202,6 +206,8 @@ impl Report {
             Self::Gone => b"G".to_vec(),
             Self::Spare => b"S".to_vec(),
             Self::Paused(is_so) => vec![b'Z', u8::from(*is_so)],
+            Self::OutOfMemory => b"M".to_vec(),
+            Self::Unfenced(reason) => [b"U", reason.as_bytes()].concat(),
         }
     }
 
@@ -222,6 +228,8 @@ impl Report {
             b'G' => Some(Self::Gone),
             b'S' => Some(Self::Spare),
             b'Z' => Some(Self::Paused(rest == [1])),
+            b'M' => Some(Self::OutOfMemory),
+            b'U' => Some(Self::Unfenced(String::from_utf8_lossy(rest).into_owned())),
             _ => None,
         }
     }
@@ -275,6 +283,8 @@ mod tests {
             Report::Gone,
             Report::Spare,
             Report::Paused(true),
+            Report::OutOfMemory,
+            Report::Unfenced("no".to_owned()),
         ];
         for report in reports {
             put(&other, &report.encode(), false).unwrap();

@@ -2,18 +2,22 @@
 
 use std::sync::Arc;
 
-use stint_core::{Exit, ExitCause};
+use stint_core::{Exit, ExitCause, JobResult};
 use tokio::sync::watch;
 
 use super::pool::Round;
 use super::warm::{self, Warm};
 use super::watched::{Rest, Watched, clear};
 use super::{Context, Finish, Running, conclude, exit};
+use crate::feasible::service;
 use crate::guardian::wire::{End, Ended};
 use crate::handover::format::{self, Background};
 use crate::handover::{Files, Ticket};
 use crate::orders::Orders;
 use crate::stop::Stop;
+
+/// The reason of a job that the kernel has killed.
+const OUT_OF_MEMORY: &str = "out of memory: the kernel killed it at the action's `memory` limit, or because the worker ran short";
 
 /// A process that has its job.
 pub(super) struct Followed<'a> {
@@ -53,6 +57,7 @@ impl Followed<'_> {
         let Running { mark: job_mark, guardian, mut lines, slot } = running;
         let (notes, mark) = (&context.notes, guardian.mark);
         let (mut left, mut stays) = (None, None);
+        let is_out_of_memory = guardian.process.take_out_of_memory();
         match finished.rest {
             None => stays = warm.map(|warm| (guardian, warm)),
             // An order that is still on its way must not meet another run.
@@ -70,7 +75,14 @@ impl Followed<'_> {
         if !finished.is_ours || finished.is_lapsed {
             return None;
         }
-        let ended = (exit(finished.finish, &stop), left);
+        let mut exit = exit(finished.finish, &stop);
+        if is_out_of_memory {
+            // A failed job's result is shown as its reason. One that the job has written replaces this.
+            context.put_result(job_mark.lease, JobResult::Inline(OUT_OF_MEMORY.into()));
+        }
+        let cause = is_out_of_memory.then(|| OUT_OF_MEMORY.to_owned());
+        let cause = cause.or_else(|| blame_sandbox(&mut exit));
+        let ended = (exit, left.into_iter().chain(cause).reduce(|a, b| format!("{a}; {b}")));
         let exit = conclude(context, job_mark, ended, (slot, lines), orders).await;
         // Only now its pipes are empty.
         match stays {
@@ -175,4 +187,16 @@ impl Followed<'_> {
         };
         (!ticket.park(mark, &self.stop, save).await).then_some(())
     }
+}
+
+/// Names the worker's sandbox in the reason of a job that could not start, or returns a note for one that failed.
+fn blame_sandbox(exit: &mut Exit) -> Option<String> {
+    if let ExitCause::CouldNotStart(reason) = &mut exit.cause {
+        *reason = service::with_sandbox(std::mem::take(reason));
+    }
+    let unit = service::sandbox().filter(|_| exit.cause == ExitCause::Own && exit.code != 0)?;
+    Some(format!(
+        "this job ran in the sandbox of {unit}, which hides or protects most files and forbids sudo; if it \
+         needs the real host, run it on stint-host-worker"
+    ))
 }

@@ -9,6 +9,7 @@ use stint_failpoint::failpoint;
 
 use super::warm::{self, Warm};
 use super::{Context, Run, could_not_start, disconnect_timeout};
+use crate::feasible::service;
 use crate::guardian::launch::Launch;
 use crate::lease::Guarded;
 use crate::proc::Mark;
@@ -67,7 +68,7 @@ impl From<String> for NotStarted {
 /// Gives the job to a warm process, or to a new one.
 pub(super) fn process(run: &Run) -> Result<Started, NotStarted> {
     let Context { lease, notes, program, roots, .. } = &run.context;
-    let mut invocation = run.invocation()?;
+    let mut invocation = run.invocation().map_err(service::with_sandbox)?;
     let slot = Slot::for_process(&notes.dir, run.attempt.lease, invocation.account.as_ref())?;
     invocation.environment.insert(result::VARIABLE.to_owned(), slot.path());
     if !lease.may_start(run.attempt.lease) {

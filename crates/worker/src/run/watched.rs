@@ -238,7 +238,9 @@ impl<'a> Watched<'a> {
             }
             Some(Report::Failed(reason)) => Some(Finish::Failed(reason)),
             Some(Report::Ended(end)) => Some(Finish::Ended(end)),
-            Some(Report::Left(_) | Report::Paused(_)) => None,
+            Some(
+                Report::Left(_) | Report::Paused(_) | Report::OutOfMemory | Report::Unfenced(_),
+            ) => None,
             Some(Report::Gone | Report::Spare) | None => Some(Finish::Lost),
         }
     }

@@ -1,0 +1,33 @@
+//! Warns when the worker uses a cgroup that systemd has not delegated to it.
+//!
+//! Root, and any user below their own service manager, may write there anyway. But systemd still manages such a
+//! cgroup, and can take the controllers away at any time, which silently lifts the limits of runs.
+
+use std::path::Path;
+
+/// The attributes that systemd sets on a delegated cgroup. Only root can read the second.
+const ATTRIBUTES: [&str; 2] = ["user.delegate", "trusted.delegate"];
+
+/// Logs a warning if `own`, a writable cgroup of version 2, belongs to a unit without `Delegate=`.
+pub(super) fn warn_if_missing(own: &Path) {
+    let Some(unit) = unit_of(own) else { return };
+    let is_marked =
+        ATTRIBUTES.iter().any(|name| rustix::fs::getxattr(unit, *name, &mut [0_u8; 8][..]).is_ok());
+    // The system's manager makes a cgroup writable for another user only by delegating it.
+    let was_handed_over =
+        !rustix::process::geteuid().is_root() && unit.parent().and_then(unit_of).is_none();
+    if !is_marked && !was_handed_over {
+        tracing::warn!(
+            cgroup = %unit.display(),
+            "this cgroup was not delegated, so systemd may lift the limits of jobs at any time: set \
+             Delegate=yes in the unit, or start with `systemd-run --scope -p Delegate=yes`"
+        );
+    }
+}
+
+/// Returns the cgroup of the innermost service or scope around `cgroup`.
+fn unit_of(cgroup: &Path) -> Option<&Path> {
+    cgroup
+        .ancestors()
+        .find(|dir| dir.extension().is_some_and(|it| it == "service" || it == "scope"))
+}

@@ -1,0 +1,111 @@
+//! Checks whether this worker has the privileges, users and secrets that an action needs.
+//!
+//! A worker refuses a declared action that it cannot run, so that the jobs go to a worker that can.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use rustix::thread::CapabilitySet;
+use stint_declare::{Action, Confinement};
+
+use super::service;
+use crate::account;
+use crate::config::Config;
+use crate::guardian::program::Program;
+use crate::secrets::{self, Secrets};
+
+/// One round of checks. It looks up each user and secret once, however many actions name it.
+#[derive(Debug)]
+pub(crate) struct Abilities {
+    /// Simulated runs start no process and need nothing.
+    is_simulated: bool,
+    can_switch_user: bool,
+    /// The step at which making a PID namespace fails.
+    lacks_pids: Option<String>,
+    secrets: Secrets,
+    known_secrets: BTreeMap<String, Option<String>>,
+    known_accounts: BTreeMap<(Option<String>, Option<String>), Verdict>,
+}
+
+/// The result of checking one action.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Verdict {
+    /// Why this worker cannot run the action; `None` if it can.
+    pub(crate) obstacle: Option<String>,
+    /// Whether a later check can differ without a reload, as when a secret's file is added.
+    pub(crate) may_change: bool,
+}
+
+impl Abilities {
+    pub(crate) fn new(config: &Config, program: &Program) -> Self {
+        Self {
+            is_simulated: config.runner.is_some(),
+            can_switch_user: service::is_capable(CapabilitySet::SETUID | CapabilitySet::SETGID),
+            lacks_pids: program.lacks_pids().map(str::to_owned),
+            secrets: config.secrets(),
+            known_secrets: BTreeMap::new(),
+            known_accounts: BTreeMap::new(),
+        }
+    }
+
+    /// Checks one action. Reads files and the user database.
+    pub(crate) fn check(&mut self, action: &Action) -> Verdict {
+        if self.is_simulated {
+            return Verdict::default();
+        }
+        // A container gets its users and namespaces from the engine.
+        if action.container.is_none() {
+            let verdict = self.check_process(&action.confinement);
+            if verdict.obstacle.is_some() {
+                return verdict;
+            }
+        }
+        let names = secret_names(action);
+        let may_change = !names.is_empty();
+        let obstacle = names.into_iter().find_map(|name| {
+            let known = self.known_secrets.entry(name);
+            known.or_insert_with_key(|name| self.secrets.get(name).err()).clone()
+        });
+        Verdict { obstacle, may_change }
+    }
+
+    fn check_process(&mut self, confinement: &Confinement) -> Verdict {
+        if let (Some(true), Some(step)) = (confinement.private_pids, &self.lacks_pids) {
+            return unprivileged(&format!(
+                "it has private_pids = true, and this worker cannot {step}"
+            ));
+        }
+        let key = (confinement.user.clone(), confinement.group.clone());
+        let check = || match account::resolve(confinement).map(|identity| identity.account) {
+            Ok(Some(account)) if !self.can_switch_user => unprivileged(&format!(
+                "it runs as {}, and this worker cannot switch users",
+                account.label
+            )),
+            Ok(_) => Verdict::default(),
+            Err(reason) => Verdict { obstacle: Some(reason), may_change: true },
+        };
+        self.known_accounts.entry(key).or_insert_with(check).clone()
+    }
+}
+
+fn unprivileged(problem: &str) -> Verdict {
+    let problem = service::with_sandbox(problem.to_owned());
+    let obstacle = format!("{problem}; use a worker that runs as root, such as stint-host-worker");
+    Verdict { obstacle: Some(obstacle), may_change: false }
+}
+
+fn secret_names(action: &Action) -> Vec<String> {
+    let names = RefCell::new(Vec::new());
+    let record = |name: &str| {
+        names.borrow_mut().push(name.to_owned());
+        Ok(String::new())
+    };
+    let parameters = action.command.parameters().map(|name| (name.to_owned(), String::new()));
+    action.command.arguments(&parameters.collect(), &record).ok();
+    for value in action.environment.values() {
+        secrets::fill(value, &record).ok();
+    }
+    let mut names = names.into_inner();
+    names.extend(action.container.as_ref().and_then(|container| container.credentials.clone()));
+    names
+}
