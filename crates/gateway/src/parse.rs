@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn booleans_are_those_of_go() {
+    fn booleans_parse_like_go() {
         for text in ["1", "t", "T", "true", "TRUE", "True"] {
             assert_eq!(boolean("b", text), Ok(true), "{text}");
         }
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_has_many_spellings_and_beginnings() {
+    fn job_ids_accept_variants_and_prefixes() {
         let whole = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
         let id: JobId = whole.parse().unwrap();
         for text in [
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_is_no_place_to_store_a_megabyte() {
+    fn rejects_overlong_durations() {
         let long = format!("{}5s", "0".repeat(1_000_000));
         let error = timeout("deadline", &long).unwrap_err();
         let text = "deadline: expected a duration of at most 64 bytes, got 1000002 bytes";
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_short_and_whole_characters() {
+    fn truncates_on_character_boundaries() {
         assert_eq!(shown("short"), "short");
         assert_eq!(shown(&"\u{20ac}".repeat(1_000)), "\u{20ac}".repeat(21));
     }

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_lines_are_kept_within_their_bounds_and_the_others_counted() {
+    fn keeps_recent_log_lines_and_counts_dropped_ones() {
         let process_info = ProcessInfo::default();
         for number in 0..LOG_LINES_KEPT + 10 {
             process_info.logged(&format!("line {number}\n"));

@@ -7,7 +7,7 @@ use prost_types::FileDescriptorSet;
 use stint_gateway::Operation;
 
 #[test]
-fn the_table_names_each_method_of_the_public_services_once() {
+fn every_grpc_method_has_one_operation() {
     let descriptors = FileDescriptorSet::decode(stint_proto::v0::DESCRIPTORS).unwrap();
     let mut declared = BTreeSet::new();
     for file in descriptors.file.iter().filter(|file| file.package() == "stint.v0") {
@@ -28,7 +28,7 @@ fn the_table_names_each_method_of_the_public_services_once() {
 }
 
 #[test]
-fn each_operation_has_a_path_of_its_own() {
+fn operations_have_distinct_routes() {
     let paths: BTreeSet<_> = Operation::ALL
         .into_iter()
         .map(Operation::http)
@@ -41,7 +41,7 @@ fn each_operation_has_a_path_of_its_own() {
 }
 
 #[test]
-fn each_method_is_described_by_its_path() {
+fn method_comments_end_with_their_route() {
     // Readers of the .proto files rely on the route in each method's comment.
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../proto/stint/v0");
     let sources = std::fs::read_dir(dir).unwrap();

@@ -3,7 +3,7 @@
 use stint_proto::v0::Job;
 
 #[test]
-fn times_have_fractions_only_where_there_are_some() {
+fn whole_seconds_have_no_fraction() {
     for text in [
         "1970-01-01T00:00:00Z",
         "2017-02-17T01:09:47.771Z",

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bucket_gives_its_burst_and_then_what_flows_in() {
+    fn allows_a_burst_then_the_refill_rate() {
         for per_second in [1, 3, 20_000] {
             let rate = Rate::per_second(NonZeroU32::new(per_second).unwrap());
             let start = Instant::now();
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_costs_as_much_as_several_is_given_as_often_as_they_would_be() {
+    fn costly_requests_consume_several_tokens() {
         let rate = Rate::per_second(NonZeroU32::new(100).unwrap());
         let start = Instant::now();
         let mut bucket = Bucket::full(start);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn no_rate_is_too_fast_to_be_counted() {
+    fn very_high_rates_are_enforced() {
         let rate = Rate::per_second(NonZeroU32::MAX);
         let now = Instant::now();
         assert!(Bucket::full(now).take(rate, 1, now));

@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn no_address_has_all_places_and_what_it_gives_back_is_its_again() {
+    async fn connections_are_limited_per_address() {
         let two = NonZeroU32::new(2).unwrap();
         let config =
             Config { connections_max: 3, connections_per_address: two, ..Config::default() };

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_client_gets_all_and_what_is_given_back_is_forgotten() {
+    fn permits_are_limited_per_client_and_released() {
         let user = |name: &str| Client::User(name.to_owned());
         let shares = Arc::new(Shares::new(3, 2));
         let first = shares.take(user("ann")).unwrap();

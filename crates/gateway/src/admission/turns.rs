@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_among_a_thousand_of_another_is_next_and_then_they_alternate() {
+    async fn waiting_clients_are_served_round_robin() {
         let turns = Arc::new(Turns::new(1));
         let held = turns.take(&client(1)).await;
         let mut waiting = FuturesUnordered::new();
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_places_are_one_clients_while_nobody_else_wants_any() {
+    async fn a_lone_client_can_use_every_slot() {
         let turns = Arc::new(Turns::new(8));
         let client = client(1);
         let held = join_all((0..8).map(|_| turns.take(&client))).await;
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn where_one_is_left_no_client_has_all_and_another_waits_for_nobody() {
+    async fn reserved_slot_stays_free_for_other_clients() {
         let turns = Arc::new(Turns::leaving_one(3));
         let (loud, quiet) = (client(1), client(2));
         let first = turns.take(&loud).await;
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_gives_up_leaves_nothing_behind_and_loses_no_place() {
+    async fn canceled_waiters_do_not_leak_slots() {
         let turns = Arc::new(Turns::new(1));
         let held = turns.take(&client(0)).await;
         for n in 0..10_000 {

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_machine_is_described_without_arguments_and_variables() {
+    fn host_info_omits_arguments_and_environment() {
         let machine = machine();
         assert!(machine["process"].contains("VmRSS"), "{machine:?}");
         assert!(machine["threads"].lines().count() >= 2, "{machine:?}");

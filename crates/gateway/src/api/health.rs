@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn each_replica_is_ok_or_says_what_is_wrong() {
+    fn replica_health_is_ok_or_a_problem() {
         let all = of_all(&status(Some(2), &[WORKER_REFUSED]));
         assert_eq!(all["000000000001"], "OK", "a replica is always reachable from itself");
         assert_eq!(all["000000000002"], "OK");

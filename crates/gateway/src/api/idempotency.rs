@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_1_to_255_visible_ascii_characters() {
+    fn keys_are_1_to_255_visible_ascii_characters() {
         for text in ["a", "!~", "\"8e03978e-40d5\"", &"x".repeat(255)] {
             assert_eq!(key(text).0, text.as_bytes());
         }
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_job_of_a_key_is_the_same_in_every_version_and_each_users_own() {
+    fn job_ids_from_keys_are_stable_and_per_user() {
         // These ids are a stored format. If they changed, keys in use would map to different jobs.
         let id = key("build-42").job_of("ann");
         assert_eq!(id.to_string(), "5aee23a9-c2ea-8af1-95fb-f48781685530");

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_comes_back_as_it_went() {
+    fn cursors_round_trip() {
         let key = ListKey {
             scheduled_at: Timestamp::from_ms(1_700_000_000_123),
             id: JobId::from_bytes([7; 16]),
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn statuses_are_those_that_a_list_can_have() {
+    fn status_filter_accepts_only_listable_statuses() {
         let all = |text: &str| statuses(text).map(|found| found.len());
         assert_eq!(all("any"), Ok(0));
         assert_eq!(all(""), Ok(0));

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_named_stays() {
+    fn omitted_settings_are_unchanged() {
         assert_eq!(change(&SettingsForm::default()), Ok(SettingsChange::default()));
         let form = SettingsForm { to_keep: Some(7), ..SettingsForm::default() };
         let expected =
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_no_bound() {
+    fn zero_or_empty_removes_a_limit() {
         for max_age in ["", "0", "0s", "0h0m"] {
             let form = SettingsForm {
                 to_keep: Some(0),

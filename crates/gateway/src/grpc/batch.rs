@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_many_jobs_are_refused_undecoded_whether_compressed_or_not() {
+    fn oversized_batches_are_rejected_before_decoding() {
         for count in [BATCH_MAX, BATCH_MAX + 1] {
             let jobs =
                 vec![v0::SubmitJobRequest { action: "noop".into(), ..Default::default() }; count];

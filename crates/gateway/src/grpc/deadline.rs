@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timeouts_are_those_of_the_grpc_protocol() {
+    fn parses_grpc_timeout_headers() {
         for (text, expected) in [
             ("1S", Duration::from_secs(1)),
             ("2H", Duration::from_hours(2)),

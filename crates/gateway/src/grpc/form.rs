@@ -166,7 +166,7 @@ mod tests {
     use crate::shape::timestamp;
 
     #[test]
-    fn instants_are_read_from_1970_to_9999() {
+    fn accepts_timestamps_from_1970_to_9999() {
         let at = |seconds, nanos| instant("at", Some(ProtoTimestamp { seconds, nanos }));
         assert_eq!(at(1_487_293_787, 771_999_999), Ok(Some(Timestamp::from_ms(1_487_293_787_771))));
         assert_eq!(at(LAST_SECOND, 0), Ok(Some(Timestamp::from_ms(253_402_300_799_000))));
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instant_comes_back_as_it_went() {
+    fn timestamps_round_trip() {
         for ms in [0, 1_487_293_787_771, 253_402_300_799_999] {
             let at = Timestamp::from_ms(ms);
             assert_eq!(instant("at", Some(timestamp(at))), Ok(Some(at)));
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_negative_amount_is_refused_by_its_name() {
+    fn negative_capacity_error_names_the_entry() {
         let entries = [("scan".to_owned(), 1), ("gpu".to_owned(), -2)].into();
         let error = capacity(Some(v0::CapacityMap { entries })).unwrap_err();
         let text = "capacityMap.gpu: expected an integer of at least 0, got the number -2";

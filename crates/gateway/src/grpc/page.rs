@@ -82,7 +82,7 @@ mod tests {
     use crate::shape::LAST_SECOND;
 
     #[test]
-    fn lists_that_are_not_cut_off_fit_into_one_message_at_their_largest() {
+    fn largest_unpaged_lists_fit_in_one_message() {
         let text = |bytes: usize| "x".repeat(bytes);
         let token = v0::Token {
             id: text(36),

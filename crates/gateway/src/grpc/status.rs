@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_not_carried_out_or_has_a_key_invites_a_repetition() {
+    fn only_safe_calls_get_a_retryable_status() {
         let why = || "the reason".to_owned();
         let job = JobId::from_bytes([0xab; 16]);
         for (error, code, reason, is_invited) in [

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_sent_where_there_are_streams_and_accept_names_them() {
+    fn streams_use_sse_when_accept_asks_for_it() {
         for (accept, operation, expected) in [
             ("text/event-stream", Operation::Watch, Ok(Kind::Events)),
             ("Text/Event-Stream;q=0.9, */*;q=0.1", Operation::GetJobLogs, Ok(Kind::Events)),
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn json_is_taken_unless_it_is_excluded() {
+    fn json_is_accepted_unless_excluded() {
         for accept in [
             &[][..],
             &[""],

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_compressed_is_of_another_kind() {
+    fn compressed_bodies_are_unsupported() {
         for coding in ["", "identity", " Identity "] {
             assert_eq!(sent(header::CONTENT_ENCODING, coding), Ok(()), "{coding}");
         }
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn json_may_say_its_charset_or_nothing() {
+    fn content_type_and_charset_are_optional() {
         for value in ["application/json", "Application/JSON;charset=UTF-8", "", " ; x=y"] {
             assert_eq!(kind(value), Ok(()), "{value}");
         }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_small_list_is_one_piece_and_a_large_one_never_is_in_memory_as_a_whole() {
+    async fn only_large_lists_are_streamed_in_chunks() {
         assert_eq!(pieces(0, 0).await, [b"{\"things\":[]}\n"]);
         for (count, bytes, pieces_min) in
             [(1, 10, 1), (9, 10, 1), (200, 20_000, 20), (3, 70_000, 3)]

@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_comes_back_gets_what_is_left() {
+    fn resuming_returns_the_remaining_lines() {
         let query = |offset, limit| LogQuery { offset, limit, is_followed: true };
         for (asked, last_id, left) in [
             (query(0, 0), "", Some(query(0, 0))),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_says_where_it_came_from() {
+    fn lines_include_their_source() {
         for (stream, source) in
             [(Stream::Out, "stdout"), (Stream::Err, "stderr"), (Stream::Note, "stint")]
         {

@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_asks_for_html_gets_a_page() {
+    fn pages_are_served_only_when_html_is_requested() {
         let visit = |method: &str, path: &str, accept: &str| {
             let request = Request::builder().method(method).uri(path).header("accept", accept);
             Visit::of(&request.body(()).unwrap())
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_compressed_only_for_who_takes_that() {
+    fn assets_are_gzipped_only_if_accepted() {
         let asset = Asset::named("style.css").unwrap();
         for (codings, is_gzipped) in [("br, gzip", true), ("gzip;q=0", false), ("", false)] {
             let asked = [(header::ACCEPT_ENCODING, HeaderValue::from_static(codings))];
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn signing_in_leads_to_no_other_address() {
+    fn sign_in_redirects_only_to_local_paths() {
         for (next, place) in [
             ("/crons?x=1", "/crons?x=1"),
             ("", "/"),

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_of_a_name_counts_and_unknown_names_are_ignored() {
+    fn first_value_wins_and_unknown_names_are_ignored() {
         let query = Query::parse("b=x&action=a%2Fb+c&action=d&&empty=&flag").unwrap();
         assert_eq!(query.text("action"), "a/b c");
         assert_eq!(query.text("empty"), "");
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_digits() {
+    fn numbers_must_be_plain_digits() {
         let query = Query::parse("a=0&b=18446744073709551615&empty=").unwrap();
         assert_eq!(query.number("a"), Ok(Some(0)));
         assert_eq!(query.number("b"), Ok(Some(u64::MAX)));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_decoded_is_refused() {
+    fn rejects_invalid_percent_encoding() {
         for text in ["a=%", "a=%4", "a=%zz", "%ff=1", "a=%c3%28", "other=%f0%9f"] {
             let error = Query::parse(text).unwrap_err();
             assert_eq!(error.code(), "INVALID_PARAMETERS", "{text}");

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_an_id_a_kind_and_a_line_of_json() {
+    fn events_have_an_id_a_type_and_json_data() {
         let mut bytes = Vec::new();
         put(&mut bytes, Some(&7), "line", &"a\nb");
         put(&mut bytes, None, "end", &());
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn silence_is_filled_with_comments() {
+    async fn idle_streams_send_heartbeat_comments() {
         let one = stream::once(async { Ok(Bytes::from_static(b"one")) });
         let pieces = with_heartbeat(one.chain(stream::pending()), Duration::from_millis(1));
         let seen: Vec<_> = pieces.take(3).map(Result::unwrap).collect().await;

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_may_pass_says_when_to_try_again() {
+    async fn retryable_errors_set_retry_after() {
         let why = || "the reason".to_owned();
         let full = || ApiError::from(Refusal::QueueFull { limit: 5 });
         for (error, status, code, is_passing) in [
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unknown_outcome_says_under_which_id_to_look() {
+    async fn unknown_outcome_includes_the_job_id() {
         let job = JobId::from_bytes([0xab; 16]);
         let error = ApiError::of_submission(Error::Unknown("no quorum".to_owned()), job);
         let id = "abababab-abab-abab-abab-abababababab";

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_offset_is_read() {
+    fn parses_any_utc_offset() {
         for (text, ms) in [
             ("2017-02-17T01:09:47.771Z", 1_487_293_787_771),
             ("2017-02-17T03:09:47.771+02:00", 1_487_293_787_771),
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_since_1970_is_refused() {
+    fn rejects_invalid_and_pre_1970_times() {
         for text in [
             "soon",
             "2017-02-17",

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_says_where_to_go_on() {
+    fn last_event_id_sets_the_resume_position() {
         for (id, from, seen) in [
             ("0", 1, None),
             ("41", 42, None),

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_comes_as_bearer_or_behind_a_user() {
+    fn accepts_bearer_and_basic_authorization() {
         let token = Secret::draw().unwrap().reveal();
         let basic = |pair: String| format!("Basic {}", BASE64_STANDARD.encode(pair));
         let ann = basic(format!("ann:{token}"));

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_invitation_is_read_as_it_was_written_and_nothing_else_is() {
+    fn only_intact_invitations_parse() {
         let id = WorkerId::new(10).unwrap();
         let peers = vec![(id, "a.example:7500".to_owned()), (id, "[::1]:7500".to_owned())];
         let secret = Secret::draw().unwrap();

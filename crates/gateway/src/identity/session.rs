@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cookie_counts_from_our_own_pages_and_for_changes_only_with_our_header() {
+    fn cookies_need_same_origin_and_a_header_for_writes() {
         let cookie = format!("x=y; stint={}; z", Secret::draw().unwrap().reveal());
         let own = ("sec-fetch-site", "same-origin");
         let typed = ("sec-fetch-site", "none");
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn what_any_browser_says_is_not_taken_for_a_program() {
+    fn browsers_are_not_mistaken_for_programs() {
         for (headers, expected) in [
             (&[][..], true),
             (&[("user-agent", "curl/8.14.1"), ("accept", "*/*")], true),
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn who_sends_a_token_is_known_by_that_and_not_by_a_cookie() {
+    fn tokens_take_precedence_over_cookies() {
         let cookie = format!("stint={}", Secret::draw().unwrap().reveal());
         let headers = [("cookie", cookie.as_str()), ("authorization", "Bearer x")];
         assert!(PLAIN.credentials(&request("POST", &headers)).unwrap().is_none());
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_encrypted_connection_has_a_cookie_that_no_plain_one_can_set_or_see() {
+    fn tls_sessions_use_a_secure_cookie() {
         let secret = Secret::draw().unwrap();
         let encrypted = Session { is_encrypted: true };
         let text = encrypted.begin(&secret).to_str().unwrap().to_owned();

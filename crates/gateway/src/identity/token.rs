@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_has_one_text_and_that_text_has_one_hash() {
+    fn secrets_have_a_canonical_text_and_hash() {
         let secret = Secret([0xff; 32]);
         let text = secret.reveal();
         assert_eq!(text, format!("stint_{}8", "_".repeat(42)));
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_runs_token_is_no_users_and_has_one_text() {
+    fn run_tokens_are_distinct_and_canonical() {
         let text = format!("{RUN_TOKEN_PREFIX}{}", "0f".repeat(32));
         assert!(run_token_hash(&text).is_some());
         assert!(Secret::parse(&text).is_none());
@@ -92,12 +92,12 @@ mod tests {
     }
 
     #[test]
-    fn no_two_draws_are_alike() {
+    fn generated_secrets_are_unique() {
         assert_ne!(Secret::draw().unwrap().reveal(), Secret::draw().unwrap().reveal());
     }
 
     #[test]
-    fn what_is_not_the_one_text_of_a_secret_is_none() {
+    fn rejects_non_canonical_secrets() {
         let good = Secret([7; 32]).reveal();
         let bare = good.strip_prefix("stint_").unwrap();
         for text in [

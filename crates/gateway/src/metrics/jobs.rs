@@ -177,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn actions_beyond_the_bound_are_counted_together() {
+    fn actions_over_the_limit_share_one_label() {
         let mut jobs = Jobs::default();
         for number in 0..METRICS_ACTIONS_MAX + 10 {
             jobs.of(&format!("action-{number}")).submitted += 1;

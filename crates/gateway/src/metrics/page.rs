@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_is_in_the_format_of_prometheus() {
+    fn encodes_the_prometheus_text_format() {
         let times = Times::default();
         times.note(std::time::Duration::from_micros(100));
         let labels = |value: &str| vec![("action", value.to_owned())];

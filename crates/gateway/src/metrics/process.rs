@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_knows_itself() {
+    fn reads_the_current_process_stats() {
         let process = Process::read();
         assert!(process.resident_bytes.is_some_and(|bytes| bytes > 1e6), "{process:?}");
         assert!(process.open_files.is_some_and(|count| count >= 3.0), "{process:?}");

@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_counted_by_route_and_code_of_either_protocol() {
+    fn counts_requests_by_route_and_code() {
         let requests = Requests::default();
         let submit = Route::Operation(Operation::SubmitJob);
         for (route, code) in [

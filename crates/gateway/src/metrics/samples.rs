@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_latest_steps_are_kept_and_no_more() {
+    fn keeps_only_the_latest_samples() {
         let mut samples = Samples::default();
         let count = u64::try_from(SAMPLES_MAX).unwrap() + 5;
         for ms in 1..=count {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_says_how_long_the_oldest_has_been_due() {
+    fn samples_record_the_oldest_due_age() {
         let mut samples = Samples::default();
         let queue = |action: &str, due, oldest_due| QueueStatus {
             action: action.to_owned(),

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_origin_is_written_in_one_way() {
+    fn origins_must_be_canonical() {
         for good in [
             "https://console.example.org",
             "http://localhost:3000",

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_keeps_its_id_if_it_is_a_token() {
+    fn valid_request_ids_are_kept() {
         let ids = RequestIds::new();
         let of = |id: &str| {
             let mut headers = HeaderMap::new();

@@ -59,7 +59,7 @@ fn json(job: Job, wait_reason: Option<WaitReason>) -> String {
 }
 
 #[test]
-fn a_finished_job_is_the_one_of_the_documentation_and_then_ours() {
+fn finished_job_matches_the_documented_json() {
     let documented = concat!(
         r#"{"id":"1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b","#,
         r#""retryFromID":"1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b","#,
@@ -79,7 +79,7 @@ fn a_finished_job_is_the_one_of_the_documentation_and_then_ours() {
 }
 
 #[test]
-fn a_waiting_job_has_no_worker_no_maps_and_a_reason() {
+fn waiting_job_has_a_reason_and_no_worker() {
     let mut job = finished();
     job.status = Status::Waiting;
     job.worker = None;
@@ -99,7 +99,7 @@ fn a_waiting_job_has_no_worker_no_maps_and_a_reason() {
 }
 
 #[test]
-fn a_run_that_goes_on_has_no_time_of_its_end() {
+fn running_attempt_has_no_end_time() {
     let mut job = finished();
     job.status = Status::Running;
     job.spec.capacity_map = Some(CapacityMap::default());
@@ -113,7 +113,7 @@ fn a_run_that_goes_on_has_no_time_of_its_end() {
 }
 
 #[test]
-fn every_end_of_an_attempt_has_its_words() {
+fn every_attempt_end_has_a_description() {
     for (end, expected) in [
         (AttemptEnd::Exited(3), r#""end":"exited","exitCode":3,"reason":"it exited with code 3""#),
         (AttemptEnd::Signaled(9), r#""end":"signaled","signal":9,"reason":"signal 9 ended it""#),
@@ -188,7 +188,7 @@ fn view(spec: &JobSpec) -> CronView<'_> {
 }
 
 #[test]
-fn a_cron_is_the_one_of_the_documentation() {
+fn cron_matches_the_documented_json() {
     let spec = license_update();
     let documented = concat!(
         r#"{"id":"abababab-abab-abab-abab-abababababab","action":"license_update","#,
@@ -200,7 +200,7 @@ fn a_cron_is_the_one_of_the_documentation() {
 }
 
 #[test]
-fn a_schedule_that_has_ended_has_no_time_rather_than_an_empty_one() {
+fn finished_schedule_has_no_next_run() {
     let spec = license_update();
     let ended = CronView { next_run: None, time_zone: Some("Europe/Berlin"), ..view(&spec) };
     let json = serde_json::to_string(&cron(ended)).unwrap();
@@ -209,7 +209,7 @@ fn a_schedule_that_has_ended_has_no_time_rather_than_an_empty_one() {
 }
 
 #[test]
-fn settings_that_bound_nothing_have_a_number_and_a_text_all_the_same() {
+fn unlimited_settings_still_have_values() {
     let bounds = stint_core::Settings::default();
     let view = SettingsView { settings: bounds, replica: WorkerId::new(42).unwrap() };
     let json = serde_json::to_string(&settings(&view)).unwrap();

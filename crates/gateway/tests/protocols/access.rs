@@ -110,7 +110,7 @@ async fn grpc(house: &House, operation: Operation, authorization: &str) -> Code 
 
 /// Some v0 clients exchange their password for a token first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_asks_for_a_token_by_a_user_and_a_token_gets_that() {
+async fn token_exchange_returns_the_basic_auth_token() {
     let (house, _) = House::closed().await;
     let ann = give(&house, "ann", Role::Viewer, None).await;
     let answer = house.ask_as("GET", "/auth/token", &basic("ann", &ann), "").await;
@@ -123,7 +123,7 @@ async fn who_asks_for_a_token_by_a_user_and_a_token_gets_that() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_role_may_do_what_the_table_says_by_both_protocols() {
+async fn roles_are_enforced_on_both_protocols() {
     let (house, bearers) = with_roles().await;
     for operation in Operation::ALL {
         let stranger = (http(&house, operation, "").await.0, grpc(&house, operation, "").await);
@@ -141,7 +141,7 @@ async fn each_role_may_do_what_the_table_says_by_both_protocols() {
 }
 
 #[test]
-fn viewers_change_nothing_and_only_admins_manage_tokens() {
+fn viewers_are_read_only_and_tokens_need_admin() {
     for operation in Operation::ALL {
         let (method, path) = operation.http();
         let is_for_all = [Operation::GetSettings, Operation::GetClusterStatus].contains(&operation);
@@ -166,7 +166,7 @@ fn viewers_change_nothing_and_only_admins_manage_tokens() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_learn_whether_a_replica_lives_and_what_can_be_asked_and_nothing_else() {
+async fn anonymous_callers_get_only_probes_and_docs() {
     let (house, _) = House::closed().await;
     for path in ["/healthz", "/readyz", "/version", "/healthz/", "/api/v0/docs.json"] {
         assert_eq!(house.get(path).await.status, 200, "{path}");
@@ -195,7 +195,7 @@ async fn strangers_learn_whether_a_replica_lives_and_what_can_be_asked_and_nothi
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_token_is_good_for_its_user_as_long_as_it_lasts() {
+async fn tokens_work_for_their_user_until_they_expire() {
     let (house, _) = House::closed().await;
     let far = Timestamp::from_ms(house.replica.now().as_ms() + 3_600_000);
     let ann = give(&house, "ann", Role::Viewer, Some(far)).await;
@@ -228,7 +228,7 @@ async fn a_token_is_good_for_its_user_as_long_as_it_lasts() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tokens_are_given_listed_and_taken_back_alike_by_both_protocols() {
+async fn token_lifecycle_matches_on_both_protocols() {
     let (house, admin) = House::closed().await;
     let admin = bearer(&admin);
     let body = r#"{"user":"ann","role":"operator","expiresIn":"1h","description":"deploys"}"#;
@@ -280,7 +280,7 @@ async fn tokens_are_given_listed_and_taken_back_alike_by_both_protocols() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_replica_opens_a_closed_cluster_by_its_configuration() {
+async fn insecure_open_is_ignored_once_tokens_exist() {
     let house = House::start().await;
     assert_eq!(house.get("/api/v0/tokens").await.json(), serde_json::json!({"tokens": []}));
     let body = r#"{"user":"ann","role":"viewer"}"#;
@@ -300,7 +300,7 @@ async fn no_replica_opens_a_closed_cluster_by_its_configuration() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_audit_log_says_who_changed_what_by_which_protocol_and_how_it_ended() {
+async fn audit_log_records_caller_change_and_result() {
     let (house, bearers) = with_roles().await;
     let [_, (_, operator), (_, admin)] = &bearers;
     let submitted = house.ask_as("POST", "/api/v0/jobs", operator, r#"{"action":"noop"}"#).await;

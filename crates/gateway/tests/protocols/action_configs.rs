@@ -11,7 +11,7 @@ use crate::harness::House;
 const PATH: &str = "/api/v0/action_configs";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_action_config_from_its_first_put_to_its_deletion() {
+async fn action_config_lifecycle() {
     let house = House::start().await;
     assert_eq!(house.get(PATH).await.body, r#"{"actionConfigs":[]}"#);
     let answer = house.post(PATH, r#"{"action":"noop","parameters":{"A":"b"}}"#).await;
@@ -54,7 +54,7 @@ async fn an_action_config_from_its_first_put_to_its_deletion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_wrong_action_config_has_its_code() {
+async fn invalid_action_configs_get_the_right_code() {
     let house = House::start().await;
     let wide = json!({"action": "noop", "parameters": {"P": "x".repeat(300 << 10)}}).to_string();
     let wider = json!({"action": "noop", "parameters": {"P": "x".repeat(600 << 10)}}).to_string();
@@ -84,7 +84,7 @@ async fn each_wrong_action_config_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_action_config_that_came_by_one_protocol_reads_alike_by_both() {
+async fn action_configs_match_on_both_protocols() {
     let house = House::start().await;
     let mut configs = ActionConfigsClient::new(channel(&house).await);
     let parameters = v0::StringMap { entries: [("A".to_owned(), "b".to_owned())].into() };

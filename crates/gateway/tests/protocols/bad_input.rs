@@ -10,7 +10,7 @@ use crate::harness::House;
 const UNKNOWN: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_error_has_the_shape_of_v0_and_names_the_field() {
+async fn errors_have_the_v0_shape_and_name_the_field() {
     let house = House::start().await;
     let answer = house.post("/api/v0/jobs", r#"{"action":"noop","retries":"1"}"#).await;
     assert_eq!(answer.status, 400);
@@ -44,7 +44,7 @@ async fn an_error_has_the_shape_of_v0_and_names_the_field() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_wrong_submission_has_its_code() {
+async fn invalid_submissions_get_the_right_code() {
     let house = House::start().await;
     let deep = format!("{}{}", "[".repeat(65), "]".repeat(65));
     let wide = format!(r#"{{"action":"noop","parameters":{{"P":"{}"}}}}"#, "x".repeat(300 << 10));
@@ -80,7 +80,7 @@ async fn each_wrong_submission_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_body_over_a_mebibyte_is_too_large_however_it_is_sent() {
+async fn bodies_over_one_mib_are_too_large() {
     let house = House::start().await;
     let body = |bytes: usize| format!(r#"{{"action":"noop","x":"{}"}}"#, "x".repeat(bytes));
     let limit = 1 << 20;
@@ -118,7 +118,7 @@ async fn a_body_over_a_mebibyte_is_too_large_however_it_is_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn queries_are_read_as_go_reads_them() {
+async fn queries_parse_like_go() {
     let house = House::start().await;
     for query in [
         "",
@@ -157,7 +157,7 @@ async fn queries_are_read_as_go_reads_them() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_no_id_names_nothing() {
+async fn malformed_ids_are_not_found() {
     let house = House::start().await;
     let long = "x".repeat(10_000);
     for id in [
@@ -190,7 +190,7 @@ async fn what_is_no_id_names_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_path_says_what_it_allows() {
+async fn wrong_methods_get_an_allow_header() {
     let house = House::start().await;
     let ask = async |method: &str, path: &str| {
         house.ask(format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
@@ -218,7 +218,7 @@ async fn each_path_says_what_it_allows() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn content_types_matter_only_where_a_body_does() {
+async fn content_type_is_checked_only_for_bodies() {
     let house = House::start().await;
     let post = async |path: &str, headers: &str, body: &str| {
         let length = body.len();
@@ -249,7 +249,7 @@ async fn content_types_matter_only_where_a_body_does() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_operation_answers_with_and_without_a_slash_at_its_end() {
+async fn trailing_slash_is_optional() {
     let house = House::start().await;
     crate::crons::risen(&house).await;
     for operation in Operation::ALL {

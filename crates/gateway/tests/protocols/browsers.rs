@@ -32,7 +32,7 @@ fn cookie(secret: &Secret) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_does_not_ask_for_html_gets_what_there_ever_was() {
+async fn non_html_requests_get_api_responses() {
     let (house, _) = House::closed().await;
     for headers in ["", "Accept: */*\r\n", "Accept: application/json\r\n"] {
         for path in ["/", "/crons", "/login", "/jobs/x"] {
@@ -52,7 +52,7 @@ async fn whoever_does_not_ask_for_html_gets_what_there_ever_was() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_signs_in_with_a_token_and_is_out_when_it_is_revoked() {
+async fn session_ends_when_its_token_is_revoked() {
     let (house, _) = House::closed().await;
     let ann = give(&house, "ann", Role::Viewer, None).await;
     let stranger = ask(&house, "GET", "/crons?x=1", BROWSER, "").await;
@@ -89,7 +89,7 @@ async fn one_signs_in_with_a_token_and_is_out_when_it_is_revoked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_of_elsewhere_can_use_no_session() {
+async fn cross_origin_requests_cannot_use_a_session() {
     let (house, _) = House::closed().await;
     let bob = cookie(&give(&house, "bob", Role::Operator, None).await);
     let job = r#"{"action":"noop"}"#;
@@ -124,7 +124,7 @@ async fn a_page_of_elsewhere_can_use_no_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_open_cluster_takes_no_change_from_a_page_of_elsewhere() {
+async fn open_cluster_rejects_cross_origin_writes() {
     let house = House::start().await;
     let job = r#"{"action":"noop"}"#;
     for (headers, status) in [
@@ -142,7 +142,7 @@ async fn an_open_cluster_takes_no_change_from_a_page_of_elsewhere() {
 
 /// A browser caches Basic credentials and resends them for requests from any page.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_of_elsewhere_changes_nothing_with_the_password_that_a_browser_remembers() {
+async fn cross_origin_writes_cannot_use_saved_passwords() {
     let (house, _) = House::closed().await;
     let ann = give(&house, "ann", Role::Operator, None).await;
     let job = r#"{"action":"noop"}"#;
@@ -172,7 +172,7 @@ async fn a_page_of_elsewhere_changes_nothing_with_the_password_that_a_browser_re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_body_that_calls_itself_a_form_is_json_unless_a_browser_sends_it() {
+async fn form_content_type_is_json_except_from_browsers() {
     let house = House::start().await;
     let form = "Content-Type: application/x-www-form-urlencoded\r\n";
     let submit = async |headers: &str, body: &str| {
@@ -188,7 +188,7 @@ async fn a_body_that_calls_itself_a_form_is_json_unless_a_browser_sends_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn files_may_be_kept_as_long_as_their_address_is_that_of_this_build() {
+async fn only_assets_of_this_build_are_cacheable() {
     let (house, _) = House::closed().await;
     let page = ask(&house, "GET", "/login", BROWSER, "").await;
     let path = page.body.split('"').find(|text| text.ends_with("/style.css")).expect("a sheet");

@@ -39,7 +39,7 @@ async fn get(mut stream: TcpStream, path: &str) -> (Answer, TcpStream) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_address_has_so_many_connections_and_others_have_theirs() {
+async fn connections_are_limited_per_address() {
     let house = House::with(narrow()).await;
     let mut held = Vec::new();
     // Connections from the readiness check may still be closing.
@@ -81,7 +81,7 @@ async fn one_address_has_so_many_connections_and_others_have_theirs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_is_encrypted_is_closed_before_its_handshake() {
+async fn excess_tls_connections_close_before_the_handshake() {
     let encrypted = Encrypted::start(narrow()).await;
     let address = encrypted.house.address;
     // Connections are accepted in order, and these never complete their handshake.

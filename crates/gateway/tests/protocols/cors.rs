@@ -31,7 +31,7 @@ fn preflight(origin: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_page_may_read_answers_unless_its_origin_is_listed() {
+async fn unlisted_origins_get_no_cors_headers() {
     let house = House::start().await;
     for headers in [from(PAGE), preflight(PAGE)] {
         let answer = ask(&house, "GET", "/api/v0/jobs", &headers).await;
@@ -61,7 +61,7 @@ async fn no_page_may_read_answers_unless_its_origin_is_listed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_of_a_listed_origin_may_ask_and_read_everything_even_why_it_was_refused() {
+async fn listed_origins_can_read_responses_and_errors() {
     let (house, _) = House::closed_with(config()).await;
     let ann = bearer(&give(&house, "ann", Role::Viewer, None).await);
     // A preflight carries no token, and gets the same response for every path.

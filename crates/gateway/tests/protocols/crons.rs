@@ -29,7 +29,7 @@ fn now() -> DateTime<Utc> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cron_from_its_first_put_to_its_deletion() {
+async fn cron_lifecycle() {
     let house = House::start().await;
     assert_eq!(house.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
     let before = now();
@@ -115,7 +115,7 @@ pub(crate) async fn risen(house: &House) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cron_that_is_put_again_stays_paused_and_one_that_is_changed_does_too() {
+async fn replacing_a_cron_keeps_it_paused() {
     let house = House::start().await;
     risen(&house).await;
     let put = async |schedule: &str, overlap: &str| {
@@ -154,7 +154,7 @@ const WRITTEN: [(&str, u32, IsRight); 9] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_real_clients_write_means_what_they_mean() {
+async fn schedules_from_real_clients_parse_as_intended() {
     let house = House::start().await;
     for (schedule, days_max, is_right) in WRITTEN {
         let before = now();
@@ -172,7 +172,7 @@ async fn what_real_clients_write_means_what_they_mean() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_protocols() {
+async fn schedule_errors_match_on_both_protocols() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     for (schedule, time_zone, field, problem) in [
@@ -215,7 +215,7 @@ async fn a_wrong_schedule_is_told_field_and_problem_alike_by_both_protocols() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_wrong_cron_has_its_code() {
+async fn invalid_crons_get_the_right_code() {
     let house = House::start().await;
     let wide =
         json!({"action": "noop", "schedule": "@daily", "parameters": {"P": "x".repeat(300 << 10)}});
@@ -253,7 +253,7 @@ async fn each_wrong_cron_has_its_code() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cron_that_came_by_one_protocol_reads_alike_by_both() {
+async fn crons_match_on_both_protocols() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     let put = crons
@@ -300,7 +300,7 @@ async fn a_cron_that_came_by_one_protocol_reads_alike_by_both() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn crons_too_large_for_one_message_come_in_several_and_in_json_piece_by_piece() {
+async fn large_cron_lists_are_paged_or_streamed() {
     let house = House::start().await;
     let mut crons = CronsClient::new(channel(&house).await);
     let actions: Vec<_> = (0..20).map(|i| format!("wide-{i:02}")).collect();

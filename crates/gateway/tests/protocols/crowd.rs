@@ -97,7 +97,7 @@ async fn rest(mut stream: TcpStream, mut seen: Vec<u8>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_shouts_is_refused_until_it_has_waited_and_another_is_served() {
+async fn rate_limit_affects_only_the_offending_client() {
     let (house, ann, bob) = with_bounds(1, 100).await;
     let channel = channel(&house).await;
     until("a refusal by HTTP", async || {
@@ -134,7 +134,7 @@ async fn one_that_shouts_is_refused_until_it_has_waited_and_another_is_served() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn strangers_are_counted_by_their_address_before_their_tokens_are_looked_up() {
+async fn unknown_tokens_are_rate_limited_by_address() {
     let (house, ann, _) = with_bounds(1, 100).await;
     let unknown = Secret::draw().expect("a secret");
     until("a refusal", async || {
@@ -150,7 +150,7 @@ async fn strangers_are_counted_by_their_address_before_their_tokens_are_looked_u
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_one_client_has_under_way_is_bounded_by_both_protocols_together() {
+async fn concurrency_limit_spans_both_protocols() {
     let (house, ann, bob) = with_bounds(1_000, 2).await;
     let channel = channel(&house).await;
     let watching = watch_by_grpc(&channel, &ann).await.expect("a watch");
@@ -169,7 +169,7 @@ async fn what_one_client_has_under_way_is_bounded_by_both_protocols_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_followed_log_and_a_watch_end_when_their_token_is_revoked_and_others_go_on() {
+async fn revoking_a_token_ends_only_its_streams() {
     let (house, ann, bob) = with_bounds(1_000, 100).await;
     let worker = Puppet::register(&house, &[]).await;
     let submitted = house.ask_as("POST", JOBS, &bearer(&ann), r#"{"action":"say"}"#).await;

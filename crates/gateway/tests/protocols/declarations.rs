@@ -58,7 +58,7 @@ async fn text(house: &House, query: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_becomes_true_as_a_whole_and_once() {
+async fn apply_is_atomic_and_idempotent() {
     let house = House::start().await;
     risen(&house).await;
     let shop = [BACKUP, WEEKLY].concat();
@@ -99,7 +99,7 @@ async fn a_text_becomes_true_as_a_whole_and_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_what_came_with_the_set_is_pruned() {
+async fn prune_affects_only_its_own_set() {
     let house = House::start().await;
     risen(&house).await;
     declare(&house, &[BACKUP, WEEKLY].concat(), &json!({})).await;
@@ -130,7 +130,7 @@ async fn only_what_came_with_the_set_is_pruned() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_action_of_a_set_is_read_and_changed_alone() {
+async fn one_action_can_be_exported_and_applied_alone() {
     let house = House::start().await;
     risen(&house).await;
     let other =
@@ -166,7 +166,7 @@ async fn one_action_of_a_set_is_read_and_changed_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lists_of_actions_and_crons_are_asked_for_a_part_by_either_protocol() {
+async fn action_and_cron_lists_can_be_filtered() {
     let house = House::start().await;
     risen(&house).await;
     declare(&house, &[BACKUP, WEEKLY].concat(), &json!({})).await;
@@ -212,7 +212,7 @@ async fn lists_of_actions_and_crons_are_asked_for_a_part_by_either_protocol() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_that_is_wrong_in_a_text_is_said_at_once_and_nothing_is_done() {
+async fn invalid_file_reports_all_problems_and_changes_nothing() {
     let house = House::start().await;
     risen(&house).await;
     let wrong =
@@ -248,7 +248,7 @@ async fn all_that_is_wrong_in_a_text_is_said_at_once_and_nothing_is_done() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_may_be_longer_than_other_requests_by_either_protocol() {
+async fn declarations_have_a_higher_size_limit() {
     let house = House::start().await;
     risen(&house).await;
     let text = format!("{BACKUP}{}", "# a remark\n".repeat(500_000));
@@ -268,7 +268,7 @@ async fn a_text_may_be_longer_than_other_requests_by_either_protocol() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cron_leaves_out_the_days_of_a_calendar_and_runs_next_on_another() {
+async fn next_run_skips_excluded_calendar_days() {
     let house = House::start().await;
     risen(&house).await;
     let dates: Vec<_> = (0..5).map(|day| Utc::now().date_naive() + TimeDelta::days(day)).collect();

@@ -81,7 +81,7 @@ fn connector(own: &CertificateDer<'static>) -> TlsConnector {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_handshake_holds_a_place_until_its_time_is_over() {
+async fn stalled_handshake_holds_a_slot_until_timeout() {
     let handshake_timeout = Duration::from_millis(500);
     let config = Config { connections_max: 1, handshake_timeout, ..Config::default() };
     let encrypted = Encrypted::start(config).await;
@@ -96,7 +96,7 @@ async fn a_handshake_holds_a_place_until_its_time_is_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_head_that_does_not_come_to_its_end_is_cut_off() {
+async fn incomplete_headers_time_out() {
     let config = Config { head_timeout: Duration::from_millis(300), ..Config::default() };
     let encrypted = Encrypted::start(config).await;
     assert_eq!(encrypted.ask(b"GET /healthz HT").await, "");
@@ -104,7 +104,7 @@ async fn a_head_that_does_not_come_to_its_end_is_cut_off() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
+async fn client_that_stops_reading_is_disconnected() {
     let write_timeout = Duration::from_millis(300);
     let config = Config { requests_max: 1, write_timeout, ..Config::default() };
     let encrypted = Encrypted::start(config).await;

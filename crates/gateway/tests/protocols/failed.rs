@@ -42,7 +42,7 @@ impl Tap for Breakable {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_whose_disk_fails_is_not_ready_says_why_and_answers_no_read() {
+async fn disk_failure_fails_readiness_and_reads() {
     let breakable = Breakable::default();
     let disk = Disk { tap: Some(Arc::new(breakable.clone())), ..Disk::default() };
     let config = Config { is_open: true, ..Config::default() };

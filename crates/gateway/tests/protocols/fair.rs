@@ -91,7 +91,7 @@ async fn answers_between(house: &House, shout: &str, asked: &str, status: u16) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_submissions_makes_others_wait_for_a_turn_and_not_for_the_flood() {
+async fn submission_flood_does_not_starve_others() {
     let config = Config { calls_at_once: 4, ..Config::default() };
     let (house, ann, bob) = with_two(config).await;
     let _worker = Puppet::register(&house, &[]).await;
@@ -103,7 +103,7 @@ async fn a_flood_of_submissions_makes_others_wait_for_a_turn_and_not_for_the_flo
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_lists_makes_others_wait_for_a_turn_and_not_for_the_flood() {
+async fn list_flood_does_not_starve_others() {
     let config = Config { pages_at_once: 2, ..Config::default() };
     let (house, ann, bob) = with_two(config).await;
     let _worker = Puppet::register(&house, &[]).await;
@@ -117,7 +117,7 @@ async fn a_flood_of_lists_makes_others_wait_for_a_turn_and_not_for_the_flood() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_begins_to_watch_again_and_again_has_to_wait_long_before_one_that_asks_does() {
+async fn opening_a_watch_costs_more_than_a_request() {
     let per_second = NonZeroU32::new(32).expect("not zero");
     let config = Config { requests_per_second: per_second, ..Config::default() };
     let (house, ann, bob) = with_two(config).await;
@@ -138,7 +138,7 @@ async fn one_that_begins_to_watch_again_and_again_has_to_wait_long_before_one_th
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_follows_all_it_can_leaves_places_for_others() {
+async fn one_client_cannot_take_all_stream_slots() {
     let config = Config { followers_max: 4, ..Config::default() };
     let (house, ann, bob) = with_two(config).await;
     let mut held = Vec::new();
@@ -157,7 +157,7 @@ async fn one_that_follows_all_it_can_leaves_places_for_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_sends_large_bodies_without_end_leaves_room_for_those_of_others() {
+async fn one_client_cannot_take_all_large_body_slots() {
     let (house, ann, bob) = with_two(Config::default()).await;
     let _worker = Puppet::register(&house, &[]).await;
     let text = "x".repeat(100_000);
@@ -214,7 +214,7 @@ async fn submit_packed(channel: &mut Channel, who: &Secret, message: Bytes) -> S
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_flood_of_messages_that_take_long_to_read_makes_nobody_wait_for_all_of_them() {
+async fn slow_to_decode_messages_do_not_starve_others() {
     let config = Config { pages_at_once: 2, ..Config::default() };
     let (house, ann, bob) = with_two(config).await;
     let _worker = Puppet::register(&house, &[]).await;

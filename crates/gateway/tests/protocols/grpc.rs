@@ -27,7 +27,7 @@ pub(crate) fn reason(status: &Status) -> (Code, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_job_that_came_by_one_protocol_reads_alike_by_both() {
+async fn jobs_match_on_both_protocols() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[("scan", 1)]).await;
     let mut jobs = JobsClient::new(channel(&house).await);
@@ -87,7 +87,7 @@ async fn a_job_that_came_by_one_protocol_reads_alike_by_both() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_protocols_refuse_alike() {
+async fn errors_match_on_both_protocols() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let mut submit = async |request: v0::SubmitJobRequest| {
@@ -132,7 +132,7 @@ async fn both_protocols_refuse_alike() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_method_of_the_table_is_served_and_no_other() {
+async fn serves_exactly_the_listed_methods() {
     let house = House::start().await;
     let mut client = tonic::client::Grpc::new(channel(&house).await);
     let others = [("stint.v0.Jobs", "Nothing"), ("stint.v0.Nobody", "ListJobs")];
@@ -177,7 +177,7 @@ async fn output_is_followed_until_the_job_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deadline_ends_what_would_go_on() {
+async fn deadline_ends_a_stream() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let job = house.submit(r#"{"action":"say"}"#).await;
@@ -197,7 +197,7 @@ async fn a_deadline_ends_what_would_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn messages_may_be_compressed_and_are_bounded() {
+async fn messages_can_be_compressed_and_are_size_limited() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await)
         .send_compressed(CompressionEncoding::Gzip)
@@ -218,7 +218,7 @@ async fn messages_may_be_compressed_and_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn health_follows_the_leader_and_ends_with_the_gateway() {
+async fn health_tracks_readiness_and_shutdown() {
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
     let mut house = House::start().await;
     let mut health = HealthClient::new(channel(&house).await);
@@ -249,7 +249,7 @@ async fn health_follows_the_leader_and_ends_with_the_gateway() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_versions_of_reflection_name_all_services() {
+async fn both_reflection_versions_list_all_services() {
     use tonic_reflection::pb::{v1, v1alpha};
     let house = House::start().await;
     let channel = channel(&house).await;
@@ -289,7 +289,7 @@ async fn both_versions_of_reflection_name_all_services() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_that_is_too_large_for_one_message_goes_on_where_it_was_cut() {
+async fn truncated_page_continues_at_its_cursor() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let half = "x".repeat(125 << 10);

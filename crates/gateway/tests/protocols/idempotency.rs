@@ -45,7 +45,7 @@ async fn count(house: &House) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_key_is_one_job_by_both_protocols_and_another_submission_is_a_conflict() {
+async fn reused_key_returns_the_job_or_a_conflict() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let first = id(&submit(&house, "build-42", LATER).await);
@@ -83,7 +83,7 @@ async fn one_key_is_one_job_by_both_protocols_and_another_submission_is_a_confli
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_job_of_a_key_is_found_in_history_until_it_is_deleted() {
+async fn key_is_remembered_until_its_job_is_deleted() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let say = r#"{"action":"say","parameters":{"A":"b"}}"#;
@@ -110,7 +110,7 @@ async fn the_job_of_a_key_is_found_in_history_until_it_is_deleted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn submissions_with_one_key_at_one_time_are_one_job() {
+async fn concurrent_submissions_with_one_key_create_one_job() {
     const CLIENTS: usize = 32;
     let house = House::start().await;
     let jobs = JobsClient::new(channel(&house).await);
@@ -134,7 +134,7 @@ async fn submissions_with_one_key_at_one_time_are_one_job() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_is_its_users_own_whatever_the_token() {
+async fn keys_are_scoped_to_the_user() {
     let (house, admin) = House::closed().await;
     let mut jobs = Vec::new();
     for user in ["ann", "ann", "bob"] {
@@ -152,7 +152,7 @@ async fn a_key_is_its_users_own_whatever_the_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_key_that_is_none_is_refused_by_name() {
+async fn invalid_keys_are_rejected() {
     let house = House::start().await;
     let (long, twice) =
         ("x".repeat(256), "Idempotency-Key: a\r\nIdempotency-Key: a\r\n".to_owned());

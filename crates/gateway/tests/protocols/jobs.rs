@@ -8,7 +8,7 @@ use tokio::io::AsyncWriteExt as _;
 const JSON: &str = "application/json; charset=utf-8";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_job_from_submission_to_its_tombstone() {
+async fn job_lifecycle() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[("scan", 1)]).await;
     let answer = house
@@ -70,7 +70,7 @@ async fn a_job_from_submission_to_its_tombstone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_real_clients_send_is_enough_and_null_is_as_good_as_nothing() {
+async fn omitted_and_null_fields_use_defaults() {
     let house = House::start().await;
     for body in [
         r#"{"action":"noop"}"#,
@@ -100,7 +100,7 @@ async fn what_real_clients_send_is_enough_and_null_is_as_good_as_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiting_job_is_canceled_at_once_and_a_running_one_by_request() {
+async fn cancel_is_immediate_only_for_waiting_jobs() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let later = r#"{"action":"say","scheduledAt":"2099-01-01T01:00:00.5+01:00"}"#;
@@ -127,7 +127,7 @@ async fn a_waiting_job_is_canceled_at_once_and_a_running_one_by_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_are_ten_jobs_long_and_a_thousand_at_most() {
+async fn page_size_defaults_to_10_and_is_capped_at_1000() {
     let house = House::start().await;
     let mut ids = Vec::new();
     for minute in 0..15 {
@@ -151,7 +151,7 @@ async fn pages_are_ten_jobs_long_and_a_thousand_at_most() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workers_are_those_of_v0_and_their_capacity_can_be_set() {
+async fn workers_are_listed_and_capacity_can_be_set() {
     let house = House::start().await;
     assert_eq!(house.get("/api/v0/workers").await.body, r#"{"workers":[]}"#);
     let worker = Puppet::register(&house, &[("scan", 1), ("scanCheck", 1)]).await;
@@ -186,7 +186,7 @@ async fn workers_are_those_of_v0_and_their_capacity_can_be_set() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_says_what_it_is_and_how_it_is() {
+async fn replica_reports_its_version_and_status() {
     let house = House::start().await;
     let status = house.get("/api/v0/meta/cluster_status").await;
     let json = status.json();
@@ -233,7 +233,7 @@ async fn head_is_get_without_a_body() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_id_comes_back_or_is_drawn() {
+async fn request_id_is_echoed_or_generated() {
     let house = House::start().await;
     let ask = async |header: &str| -> Answer {
         let head =
@@ -250,7 +250,7 @@ async fn a_request_id_comes_back_or_is_drawn() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_page_of_large_jobs_is_whole_and_in_no_memory_as_a_whole() {
+async fn pages_of_large_jobs_are_streamed_completely() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let half = "x".repeat(100_000);

@@ -30,7 +30,7 @@ fn objects(body: &str) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_output_of_a_job_is_an_array_of_lines() {
+async fn output_is_an_array_of_lines() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -59,7 +59,7 @@ async fn the_output_of_a_job_is_an_array_of_lines() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_long_output_comes_whole_and_in_order() {
+async fn long_output_is_complete_and_ordered() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -87,7 +87,7 @@ async fn a_long_output_comes_whole_and_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lines_are_sent_as_they_are_committed_until_the_job_ends() {
+async fn lines_are_streamed_until_the_job_ends() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -118,7 +118,7 @@ async fn lines_are_sent_as_they_are_committed_until_the_job_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_deletion_ends_the_answer() {
+async fn deleting_a_job_ends_its_log_stream() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -137,7 +137,7 @@ async fn a_deletion_ends_the_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn followers_are_few_and_one_that_hangs_up_makes_room() {
+async fn disconnecting_frees_a_stream_slot() {
     let house = House::with(Config { followers_max: 1, ..Config::default() }).await;
     Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -160,7 +160,7 @@ async fn followers_are_few_and_one_that_hangs_up_makes_room() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_follow_one_job_and_all_see_the_same() {
+async fn all_followers_see_the_same_output() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -183,7 +183,7 @@ async fn many_follow_one_job_and_all_see_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn output_that_no_replica_has_any_more_is_said_to_be_missing() {
+async fn lost_output_is_reported_as_missing() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -200,7 +200,7 @@ async fn output_that_no_replica_has_any_more_is_said_to_be_missing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lines_behind_a_gap_are_shown_while_a_job_runs_and_when_it_is_over() {
+async fn lines_after_a_gap_are_returned() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -259,7 +259,7 @@ async fn events(house: &House, job: JobId, query: &str, last_id: &str) -> Answer
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn lines_come_as_events_and_go_on_behind_the_last_id() {
+async fn log_events_resume_after_last_event_id() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;

@@ -19,7 +19,7 @@ async fn put(house: &House, more: &Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_knows_no_names_is_never_shown_two_crons_of_one_action() {
+async fn old_clients_see_one_cron_per_action() {
     let house = House::start().await;
     risen(&house).await;
     let mut old = Lines::ask(&house, "?kinds=crons", "").await;
@@ -53,7 +53,7 @@ async fn who_knows_no_names_is_never_shown_two_crons_of_one_action() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_cron_is_handled_by_its_name() {
+async fn crons_are_addressed_by_name() {
     let house = House::start().await;
     risen(&house).await;
     put(&house, &json!({})).await;

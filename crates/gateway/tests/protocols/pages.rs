@@ -45,7 +45,7 @@ async fn names(house: &House, path: &str, list: &str, name: &str) -> Vec<String>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workers_and_queues_too_many_for_one_message_come_in_several_and_in_json_in_one() {
+async fn large_worker_and_queue_lists_are_paged_over_grpc() {
     let house = House::start().await;
     for worker in 1..=WORKERS {
         register(&house, worker).await;
@@ -93,7 +93,7 @@ async fn workers_and_queues_too_many_for_one_message_come_in_several_and_in_json
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_audit_log_of_large_changes_comes_in_pages_that_miss_nothing() {
+async fn large_audit_log_is_paged_without_gaps() {
     let house = House::start().await;
     // These jobs do not exist, but the audit log still records the command with all its ids.
     let jobs: Vec<_> = (0..256_u16).map(|n| [n.to_be_bytes(); 8].concat()).collect();

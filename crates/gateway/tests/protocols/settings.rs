@@ -18,7 +18,7 @@ fn literal(is_enabled: bool, to_keep: u64, max_age: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settings_change_where_they_are_named_and_stay_elsewhere() {
+async fn only_the_given_settings_change() {
     let house = House::start().await;
     crate::crons::risen(&house).await;
     assert_eq!(house.get(PATH).await.body, literal(false, 0, ""));
@@ -51,7 +51,7 @@ async fn settings_change_where_they_are_named_and_stay_elsewhere() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn wrong_settings_are_refused_whole() {
+async fn invalid_settings_change_nothing() {
     let house = House::start().await;
     for (body, code, message) in [
         (
@@ -91,7 +91,7 @@ async fn wrong_settings_are_refused_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn settings_that_came_by_one_protocol_read_alike_by_both() {
+async fn settings_match_on_both_protocols() {
     let house = House::start().await;
     let mut settings = SettingsClient::new(channel(&house).await);
     let change = |to_keep, max_age: Option<&str>| v0::ChangeSettingsRequest {

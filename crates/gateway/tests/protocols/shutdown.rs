@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use crate::harness::{Answer, House, Puppet, read_some, soon};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_request_under_way_is_answered_idle_connections_close_and_followers_are_cut() {
+async fn shutdown_finishes_requests_and_closes_streams() {
     let mut house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(r#"{"action":"say"}"#).await;

@@ -27,7 +27,7 @@ async fn until_closed(stream: &mut TcpStream) -> (Duration, String) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_head_that_does_not_come_to_its_end_is_cut_off_though_bytes_trickle() {
+async fn trickled_headers_time_out() {
     let house = House::with(impatient()).await;
     let mut stream = house.connect().await;
     let start = Instant::now();
@@ -43,7 +43,7 @@ async fn a_head_that_does_not_come_to_its_end_is_cut_off_though_bytes_trickle() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_second_head_on_a_kept_connection_has_the_same_time() {
+async fn header_timeout_applies_to_later_requests() {
     let idle_timeout = Duration::from_mins(5);
     let house = House::with(Config { idle_timeout, ..impatient() }).await;
     let mut stream = house.connect().await;
@@ -56,7 +56,7 @@ async fn a_second_head_on_a_kept_connection_has_the_same_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_body_that_does_not_come_is_answered_with_408() {
+async fn missing_body_times_out_with_408() {
     let house = House::with(impatient()).await;
     let mut stream = house.connect().await;
     let head = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{\"action\":";
@@ -68,7 +68,7 @@ async fn a_body_that_does_not_come_is_answered_with_408() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_connection_without_requests_is_closed_and_one_with_some_is_kept() {
+async fn only_idle_connections_are_closed() {
     let idle_timeout = Duration::from_secs(2);
     let house = House::with(Config { idle_timeout, ..impatient() }).await;
     let mut silent = house.connect().await;
@@ -86,7 +86,7 @@ async fn a_connection_without_requests_is_closed_and_one_with_some_is_kept() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn more_connections_than_there_are_places_wait_for_one() {
+async fn excess_connections_wait_for_a_slot() {
     let config = Config { connections_max: 1, ..Config::default() };
     let house = House::with(config).await;
     let mut first = house.connect().await;
@@ -104,7 +104,7 @@ async fn more_connections_than_there_are_places_wait_for_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_there_is_no_room_for_requests_they_are_refused_and_life_is_still_shown() {
+async fn overload_rejects_requests_but_not_probes() {
     let house = House::with(Config { requests_max: 1, ..Config::default() }).await;
     let head = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{";
     let mut holder = house.connect().await;
@@ -128,7 +128,7 @@ async fn when_there_is_no_room_for_requests_they_are_refused_and_life_is_still_s
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn heads_are_bounded() {
+async fn header_size_is_limited() {
     let house = House::start().await;
     let long = "x".repeat(64 << 10);
     for head in [
@@ -146,7 +146,7 @@ async fn heads_are_bounded() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_takes_nothing_of_its_answer_is_cut_off() {
+async fn client_that_stops_reading_is_disconnected() {
     let house = House::with(Config { requests_max: 1, ..impatient() }).await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(r#"{"action":"say"}"#).await;

@@ -38,7 +38,7 @@ async fn a_watch_ends_as_unavailable_when_its_replica_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_follower_too_many_on_a_connection_is_told_so_and_other_calls_go_on() {
+async fn stream_limit_does_not_block_other_calls() {
     let house = House::start().await;
     let full = channel(&house).await;
     let mut held = Vec::new();
@@ -57,7 +57,7 @@ async fn one_follower_too_many_on_a_connection_is_told_so_and_other_calls_go_on(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_connection_is_asked_to_move_and_its_streams_go_on() {
+async fn old_connections_get_goaway_but_keep_their_streams() {
     let connection_age = Duration::from_millis(200);
     let house = House::with(Config { connection_age, ..Config::default() }).await;
     let made = Arc::new(AtomicUsize::new(0));
@@ -84,7 +84,7 @@ async fn an_old_connection_is_asked_to_move_and_its_streams_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_answer_says_who_gives_it_and_who_leads() {
+async fn responses_name_the_replica_and_the_leader() {
     let house = House::start().await;
     let mut jobs = JobsClient::new(channel(&house).await);
     let listed = jobs.list_jobs(v0::ListJobsRequest::default()).await.expect("a list");

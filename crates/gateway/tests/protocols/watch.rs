@@ -71,7 +71,7 @@ fn kinds(messages: &[Value]) -> Vec<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_tells_all_from_an_index_on_and_the_same_again_from_each_next() {
+async fn watch_resumes_from_any_next_index() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let mut live = Lines::ask(&house, "?from=0", "").await;
@@ -101,7 +101,7 @@ async fn a_watch_tells_all_from_an_index_on_and_the_same_again_from_each_next() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_from_now_on_begins_with_a_bookmark() {
+async fn watch_without_an_index_starts_with_a_bookmark() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     house.submit(SAY).await;
@@ -136,7 +136,7 @@ async fn a_watch_from_now_on_begins_with_a_bookmark() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_index_in_the_future_is_waited_for() {
+async fn watch_waits_for_a_future_index() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let now = Lines::ask(&house, "", "").await.json().await["next"].as_u64().expect("a number");
@@ -150,7 +150,7 @@ async fn an_index_in_the_future_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn events_have_ids_to_come_back_with() {
+async fn events_have_ids_for_resuming() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -179,7 +179,7 @@ async fn events_have_ids_to_come_back_with() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_be_watched_is_refused() {
+async fn invalid_watch_requests_are_rejected() {
     let house = House::start().await;
     for query in ["?from=x", "?from=-1", "?kinds=dogs", "?kinds=jobs,Workers"] {
         let answer = house.get(&format!("/api/v0/watch{query}")).await;
@@ -194,7 +194,7 @@ async fn what_cannot_be_watched_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn those_who_watch_are_few_and_are_let_go_at_the_end() {
+async fn watches_are_limited_and_end_at_shutdown() {
     let mut house = House::with(Config { followers_max: 1, ..Config::default() }).await;
     let mut first = Lines::ask(&house, "", "").await;
     assert_eq!(first.json().await["kind"], "bookmark");
@@ -228,7 +228,7 @@ async fn submit_large(house: &House, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
+async fn compacted_error_includes_the_oldest_index() {
     let house = House::start().await;
     Puppet::register(&house, &[]).await;
     let mut slow = Lines::ask(&house, "?from=0", "").await;
@@ -258,7 +258,7 @@ async fn what_is_not_kept_any_more_is_gone_and_the_oldest_index_is_said() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn both_protocols_tell_the_same() {
+async fn events_match_on_both_protocols() {
     let house = House::start().await;
     let worker = Puppet::register(&house, &[]).await;
     let job = house.submit(SAY).await;
@@ -284,7 +284,7 @@ async fn both_protocols_tell_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_watch_is_no_answer_to_a_post() {
+async fn watch_rejects_post() {
     let house = House::start().await;
     let mut stream = house.connect().await;
     let head = "POST /api/v0/watch HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
@@ -300,7 +300,7 @@ fn second(text: &Value) -> i64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_tick_that_goes_with_its_cron_is_told_from_the_first_to_the_last() {
+async fn ticks_dropped_with_their_cron_are_reported() {
     let house = House::start().await;
     let every_second = r#"{"action":"noop","schedule":"* * * * * *"}"#;
     let put = house.post("/api/v0/crons", every_second).await;

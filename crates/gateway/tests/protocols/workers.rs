@@ -56,7 +56,7 @@ impl Worker {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_of_workers_are_beyond_the_limits_of_clients_and_are_cut_at_the_end() {
+async fn worker_streams_bypass_client_limits() {
     let config = Config {
         connections_max: 1,
         requests_max: 1,
@@ -85,7 +85,7 @@ async fn streams_of_workers_are_beyond_the_limits_of_clients_and_are_cut_at_the_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_the_service_refuses_stays_a_stranger() {
+async fn rejected_workers_stay_under_client_limits() {
     let config = Config { connections_per_address: NonZeroU32::MIN, ..echoing() };
     let house = House::open(config, None).await;
     let held = channel(&house).await;
@@ -100,7 +100,7 @@ async fn one_that_the_service_refuses_stays_a_stranger() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn where_workers_have_an_authority_they_need_its_certificate_for_as_long_as_they_stay() {
+async fn workers_ca_requires_a_valid_client_certificate() {
     let [own, signed, foreign] = [(); 3].map(|()| {
         let key = KeyPair::generate().expect("a key");
         let params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");

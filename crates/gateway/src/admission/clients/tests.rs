@@ -32,7 +32,7 @@ fn ask(clients: &Arc<Clients>, client: Client, now: Instant) -> Result<Permit, A
 }
 
 #[test]
-fn the_table_stays_bounded_and_keeps_who_is_busy_under_a_flood_of_addresses() {
+fn table_is_bounded_and_keeps_busy_clients() {
     let clients = clients(1, 1);
     let now = Instant::now();
     let busy = ask(&clients, user("ann"), now).unwrap();
@@ -47,7 +47,7 @@ fn the_table_stays_bounded_and_keeps_who_is_busy_under_a_flood_of_addresses() {
 }
 
 #[test]
-fn who_comes_again_and_again_is_not_forgotten_though_he_is_refused() {
+fn rejected_clients_are_not_evicted_while_active() {
     let clients = clients(1, 1);
     let now = Instant::now();
     while ask(&clients, user("ann"), now).is_ok() {}
@@ -60,7 +60,7 @@ fn who_comes_again_and_again_is_not_forgotten_though_he_is_refused() {
 }
 
 #[test]
-fn a_table_full_of_busy_clients_refuses_newcomers_and_serves_those_it_knows() {
+fn full_table_rejects_only_new_clients() {
     let clients = clients(100, 2);
     let now = Instant::now();
     let max = u32::try_from(limits::CLIENTS_REMEMBERED_MAX).unwrap();
@@ -72,7 +72,7 @@ fn a_table_full_of_busy_clients_refuses_newcomers_and_serves_those_it_knows() {
 }
 
 #[test]
-fn one_client_may_not_have_more_under_way_than_its_share_and_others_have_theirs() {
+fn concurrency_is_limited_per_client() {
     let clients = clients(100, 2);
     let now = Instant::now();
     let _first = ask(&clients, user("ann"), now).unwrap();
@@ -85,7 +85,7 @@ fn one_client_may_not_have_more_under_way_than_its_share_and_others_have_theirs(
 }
 
 #[test]
-fn one_client_may_not_ask_faster_than_its_share_and_may_again_after_the_wait_it_was_told() {
+fn rate_limit_lifts_after_the_retry_delay() {
     let clients = clients(1, 100);
     let now = Instant::now();
     for _ in 0..limits::BURST_SECONDS {
@@ -98,7 +98,7 @@ fn one_client_may_not_ask_faster_than_its_share_and_may_again_after_the_wait_it_
 }
 
 #[test]
-fn addresses_are_counted_by_what_one_person_has() {
+fn ipv6_addresses_are_grouped_by_network() {
     let of = |address: &str| Client::new(None, address.parse().unwrap());
     for (one, other, is_same) in [
         ("10.0.0.1", "10.0.0.1", true),

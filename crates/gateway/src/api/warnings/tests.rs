@@ -73,7 +73,7 @@ fn once(change: impl FnOnce(&mut ClusterStatus)) -> String {
 }
 
 #[test]
-fn nothing_is_said_of_a_cluster_that_is_well() {
+fn healthy_cluster_has_no_warnings() {
     assert_eq!(said(&cluster(3)), NOTHING);
     assert_eq!(said(&cluster(5)), NOTHING);
     // A follower does not know which members are reachable.
@@ -86,7 +86,7 @@ fn nothing_is_said_of_a_cluster_that_is_well() {
 }
 
 #[test]
-fn a_member_that_is_silent_is_told_with_since_when_and_what_that_means() {
+fn warns_about_an_unreachable_member() {
     let mut cluster = cluster(3);
     cluster.members[2].is_reachable = Some(false);
     cluster.members[2].heard_ago = Some(Duration::from_mins(5));
@@ -102,7 +102,7 @@ fn a_member_that_is_silent_is_told_with_since_when_and_what_that_means() {
 }
 
 #[test]
-fn of_five_one_may_be_gone_and_then_there_is_still_a_margin() {
+fn one_lost_voter_of_five_leaves_a_margin() {
     let mut cluster = cluster(5);
     cluster.members[4].is_reachable = Some(false);
     assert_eq!(said(&cluster).len(), 1, "{:?}", said(&cluster));
@@ -111,7 +111,7 @@ fn of_five_one_may_be_gone_and_then_there_is_still_a_margin() {
 }
 
 #[test]
-fn what_only_members_know_is_said() {
+fn includes_warnings_reported_by_members() {
     let words = once(|cluster| cluster.leader = None);
     assert!(words.starts_with("no leader is known"), "{words}");
     let words = once(|cluster| cluster.members[1].lag = Some(10_001));
@@ -125,19 +125,19 @@ fn what_only_members_know_is_said() {
 }
 
 #[test]
-fn that_time_stands_still_since_all_clocks_are_back_is_said() {
+fn warns_when_cluster_time_is_frozen() {
     let words = once(|cluster| cluster.standstill = Some(Duration::from_mins(59)));
     assert!(words.contains("set back") && words.contains("stand still for 59 min"), "{words}");
 }
 
 #[test]
-fn even_and_single_voters_are_told() {
+fn warns_about_an_even_or_single_voter_count() {
     assert!(said(&cluster(4))[0].starts_with("4 replicas vote"), "{:?}", said(&cluster(4)));
     assert!(said(&cluster(1))[0].starts_with("one replica votes"), "{:?}", said(&cluster(1)));
 }
 
 #[test]
-fn a_learner_has_a_minute_before_it_is_told() {
+fn warns_about_a_learner_after_a_minute() {
     let mut cluster = cluster(3);
     let since = |seconds| Some(Duration::from_secs(seconds));
     cluster.members.push(MemberStatus {
@@ -199,7 +199,7 @@ fn submit(state: &mut State, number: u8, need: (&str, u64)) {
 }
 
 #[test]
-fn jobs_that_fit_nowhere_are_counted_and_those_that_only_wait_are_not() {
+fn warns_only_about_jobs_no_worker_can_run() {
     let mut state = work();
     for number in 1..4 {
         submit(&mut state, number, ("scan", 1));
@@ -224,7 +224,7 @@ fn jobs_that_fit_nowhere_are_counted_and_those_that_only_wait_are_not() {
 }
 
 #[test]
-fn workers_that_take_nothing_are_told() {
+fn warns_about_workers_that_take_no_jobs() {
     let mut state = work();
     apply(&mut state, Command::Drain { worker: id(1), limit: None });
     let all = of(&cluster(3), &state);
@@ -240,7 +240,7 @@ fn workers_that_take_nothing_are_told() {
 }
 
 #[test]
-fn much_of_one_kind_is_told_by_number() {
+fn many_similar_warnings_are_summarized() {
     let mut cluster = cluster(21);
     for member in &mut cluster.members {
         member.clock_ahead_ms = Some(2_000);
@@ -250,7 +250,7 @@ fn much_of_one_kind_is_told_by_number() {
 }
 
 #[test]
-fn replicas_with_different_rules_of_time_zones_are_named() {
+fn warns_about_different_time_zone_rules() {
     let rules = |text: &str| Condition { time_zone_rules: text.to_owned(), ..Condition::default() };
     let text = once(|cluster| {
         for (member, text) in cluster.members.iter_mut().zip(["2026a", "2025b", ""]) {

@@ -16,7 +16,7 @@ use stint_proto::v0;
 use super::*;
 
 #[test]
-fn the_document_describes_each_operation_and_no_other() {
+fn documents_exactly_the_served_operations() {
     let document = document();
     let paths = document["paths"].as_object().unwrap();
     let described: BTreeSet<_> = paths
@@ -40,7 +40,7 @@ fn the_document_describes_each_operation_and_no_other() {
 }
 
 #[test]
-fn every_reference_in_the_document_leads_somewhere() {
+fn every_reference_resolves() {
     fn references(value: &Value, found: &mut Vec<String>) {
         match value {
             Value::Object(fields) => {
@@ -157,7 +157,7 @@ fn compare(document: &Value, schema: &Value, json: &Value, message: &MessageDesc
 }
 
 #[test]
-fn each_field_of_an_answer_is_in_its_json_and_in_the_document() {
+fn response_schemas_match_the_json() {
     let document = document();
     let pool = DescriptorPool::decode(v0::DESCRIPTORS).unwrap();
     for operation in Operation::ALL {

@@ -10,7 +10,7 @@ fn read(body: &str) -> Result<Submission, ApiError> {
 }
 
 #[test]
-fn what_real_clients_send_is_enough() {
+fn accepts_minimal_bodies_from_real_clients() {
     let all_default = read(r#"{"action":"poll_mirror"}"#).unwrap();
     assert_eq!(all_default.spec.action, "poll_mirror");
     assert_eq!(all_default.spec.parameters, None);
@@ -46,14 +46,14 @@ fn every_field_is_read() {
 }
 
 #[test]
-fn a_map_that_somebody_set_to_nothing_is_not_one_that_nobody_set() {
+fn empty_map_differs_from_an_omitted_map() {
     let submission = read(r#"{"action":"a","capacityMap":{},"parameters":{}}"#).unwrap();
     assert_eq!(submission.spec.capacity_map, Some(CapacityMap::default()));
     assert_eq!(submission.spec.parameters, Some(Parameters::new()));
 }
 
 #[test]
-fn a_wrong_type_is_named_with_what_came() {
+fn type_errors_show_the_received_value() {
     for (field, expected, got) in [
         (r#""action":7"#, "a string", "the number 7"),
         (r#""action":["a"]"#, "a string", "an array"),
@@ -97,7 +97,7 @@ fn a_wrong_type_is_named_with_what_came() {
 }
 
 #[test]
-fn what_a_client_sent_is_shown_in_short() {
+fn errors_truncate_long_values() {
     let long = "x".repeat(100_000);
     let body = format!(r#"{{"action":"noop","capacityMap":{{"{long}":"{long}"}}}}"#);
     let message = read(&body).unwrap_err().to_string();
@@ -105,7 +105,7 @@ fn what_a_client_sent_is_shown_in_short() {
 }
 
 #[test]
-fn what_is_no_json_object_is_said_to_be_none() {
+fn rejects_bodies_that_are_not_objects() {
     let code = |bytes: &[u8]| submission(Json(bytes)).unwrap_err();
     for (bytes, message) in [
         (&b""[..], "the body is empty; a JSON object is needed"),
@@ -137,7 +137,7 @@ fn what_is_no_json_object_is_said_to_be_none() {
 }
 
 #[test]
-fn nesting_is_bounded_and_brackets_in_strings_are_no_nesting() {
+fn depth_limit_ignores_brackets_in_strings() {
     let nested =
         |depth: usize| format!(r#"{{"x":{}{}}}"#, "[".repeat(depth - 1), "]".repeat(depth - 1));
     assert!(read(&nested(64)).is_ok());
@@ -150,7 +150,7 @@ fn nesting_is_bounded_and_brackets_in_strings_are_no_nesting() {
 }
 
 #[test]
-fn what_nobody_asks_for_is_passed_over_and_has_to_be_json_all_the_same() {
+fn unknown_fields_are_skipped_but_must_be_valid_json() {
     let large = "0,".repeat(400_000);
     assert_eq!(
         read(&format!(r#"{{"x":[{large}0],"action":"noop"}}"#)).unwrap().spec.action,
@@ -170,7 +170,7 @@ fn what_nobody_asks_for_is_passed_over_and_has_to_be_json_all_the_same() {
 }
 
 #[test]
-fn names_are_read_in_any_letter_case_and_the_last_of_two_counts() {
+fn names_ignore_case_and_the_last_duplicate_wins() {
     let job =
         read(r#"{"Action":"noop","SCHEDULEDAT":"2031-01-01T00:00:00Z","Retries":3}"#).unwrap();
     assert_eq!((job.spec.action.as_str(), job.retries), ("noop", Some(3)));
@@ -188,7 +188,7 @@ fn names_are_read_in_any_letter_case_and_the_last_of_two_counts() {
 }
 
 #[test]
-fn a_name_that_is_nearly_one_of_the_form_is_refused_with_both() {
+fn misspelled_names_are_rejected_with_a_suggestion() {
     for (sent, meant) in [
         ("scheduled_at", "scheduledAt"),
         ("capacity-map", "capacityMap"),
@@ -210,7 +210,7 @@ fn a_name_that_is_nearly_one_of_the_form_is_refused_with_both() {
 }
 
 #[test]
-fn what_was_answered_may_be_sent_back() {
+fn responses_are_valid_request_bodies() {
     let document = document();
     let answer = |name: &str| {
         let fields = document["definitions"][name]["properties"].as_object().unwrap().keys();
