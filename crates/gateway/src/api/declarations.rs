@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_consensus::{Error, blocking};
-use stint_core::{Command, Declare, Refusal};
+use stint_core::{Command, Declare, Refusal, Reply};
 use stint_declare::{File, Problem, Source};
 
 use super::jobs::done;
@@ -13,6 +13,7 @@ use crate::limits;
 mod affected;
 mod collisions;
 mod fit;
+mod guard;
 mod plan;
 mod refusals;
 mod there;
@@ -153,13 +154,16 @@ impl Api {
             if changes.is_empty() {
                 return Ok(self.add_refusals(wanted, declared).await);
             }
-            if is_dry_run {
-                return Ok(declared);
-            }
             let is_first = self.replica.with_state(|state| state.declared_number() == 0);
-            let command = Command::Declare(Box::new(Declare { set, revision, changes }));
-            match self.propose(caller, command).await? {
+            let new = Declare { set, revision, changes };
+            let answer = if is_dry_run {
+                self.dry_run(caller, new).await?.map(|()| Reply::Ok)
+            } else {
+                self.propose(caller, Command::Declare(Box::new(new))).await?
+            };
+            match answer {
                 Err(other) if is_of_others(&other) => refusal = Some(other),
+                Ok(_) if is_dry_run => return Ok(declared),
                 answer => {
                     done(&answer?)?;
                     self.wait_for_workers(is_first).await;
