@@ -145,7 +145,7 @@ fn crons_action_configs_and_settings_by_the_command_line() {
         (&["cron", "get", "say"][..], 7, "it has no cron"),
         (&["cron", "delete", "say"], 7, "stint cron list"),
         (&["action-config", "delete", "say"], 7, "stint action-config list"),
-        (&["cron", "put", "say", "0 0 25 * * *"], 2, "25 is outside of 0 to 23"),
+        (&["cron", "put", "say", "0 0 25 * * *"], 2, "25 is outside the range 0 to 23"),
         (&["cron", "put", "unheard-of", "@daily"], 7, "unheard-of"),
     ] {
         let run = stint(&[&["--address", addresses.as_str()], args].concat());

@@ -188,7 +188,7 @@ fn a_tick_on_a_day_of_a_calendar_makes_no_job_and_says_why() {
     assert_eq!(closed["skipped"], json!({}));
 
     let history = stint(&["cron", "history", "noop", "--name", "open", "--address", &addresses]);
-    assert!(history.out.contains("nothing: its calendars leave the day out"), "{history:?}");
+    assert!(history.out.contains("nothing: its calendars exclude that day"), "{history:?}");
     let foretold = get("/api/v0/schedules/next?action=noop&name=open&n=1").expect("an answer");
     assert_eq!(foretold["ticks"], json!([open["nextRun"]]));
 

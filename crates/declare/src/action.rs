@@ -1,4 +1,4 @@
-//! An action: what its jobs run, and how.
+//! The definition of an action: its command and the settings for running it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,50 +28,49 @@ pub(crate) use read::backoff as read_backoff;
 pub(crate) use written::Backoff as WrittenBackoff;
 pub use written::Written;
 
-/// What the jobs of one action run, and how.
+/// A validated action definition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Action {
-    /// What it does, for those who choose among actions.
+    /// A description for users who choose an action.
     pub description: String,
     /// The command line, with placeholders for the job's parameters.
     pub command: CommandLine,
-    /// Where the process starts; `None` is the root directory.
+    /// The working directory of the process. `None` means the root directory.
     pub working_dir: Option<PathBuf>,
-    /// Variables of the operator. They come on top of a fixed `PATH`, which they may replace; of
-    /// the worker's own environment the process sees nothing.
+    /// The configured environment variables. They are added to a fixed `PATH`, which they may override. The
+    /// process inherits nothing from the worker's environment.
     pub environment: BTreeMap<String, String>,
-    /// What a job has where its submission says nothing.
+    /// The values that a job gets if its submission does not set them.
     pub defaults: Defaults,
-    /// What its parameters may be. A parameter of the command line that has no default is
-    /// required, whether it is here or not.
+    /// The explicit parameter rules. A parameter that the command line uses is required unless it has a
+    /// default, even if it is not listed here.
     pub declarations: Declarations,
-    /// What becomes of a job whose worker is lost, and how long a retry waits.
+    /// The worker-loss and retry settings.
     pub traits: ActionTraits,
-    /// How much output a job may have.
     pub output: OutputLimits,
-    /// Standard error goes where standard output goes: only then lines are in the order in which they
-    /// were written, whichever of the two they were written to.
+    /// Whether stderr shares the stdout pipe. Only then is the order of lines across the two streams
+    /// preserved.
     pub merges_stderr: bool,
     /// Whether a job lasts until its background processes have ended, instead of killing them.
     pub waits_for_background: bool,
-    /// Whom its process runs as, and how much it may use.
+    /// The user and resource limits of its processes.
     pub confinement: Confinement,
-    /// Which workers may run its jobs, and which of them should.
+    /// The workers that may run its jobs, and which of them are preferred.
     pub placement: Option<Arc<Placement>>,
-    /// How many jobs one process may serve, one after the other; 0 is a new process for each.
+    /// The number of jobs that one process may serve in sequence. 0 starts a new process for each job.
     pub reuse: u32,
-    /// What its command runs in, if not on the worker itself.
+    /// The container to run the command in. `None` runs it directly on the worker.
     pub container: Option<Container>,
 }
 
-/// What reads a script if the action does not say it.
+/// The default interpreter for `shell`.
 const SHELL: &str = "/bin/sh";
 
 impl Action {
-    /// Reads the keys of one table, as [`definition`](Self::definition) writes them.
+    /// Parses an action from the TOML that [`definition`](Self::definition) produces.
     ///
     /// # Errors
-    /// All that is wrong with them.
+    /// Returns every problem in the definition.
     pub fn parse(name: &str, definition: &str) -> Result<Self, Vec<Problem>> {
         let problem = |wrong| Problem::new("", definition, wrong);
         let written = toml::from_str(definition);
@@ -79,7 +78,7 @@ impl Action {
         action(name, written).map_err(|wrongs| wrongs.into_iter().map(problem).collect())
     }
 
-    /// An action that runs `command`, with the defaults for everything else.
+    /// Creates an action that runs `command` with default settings.
     pub fn new(command: CommandLine) -> Self {
         Self {
             description: String::new(),
@@ -99,7 +98,7 @@ impl Action {
         }
     }
 
-    /// What the cluster is told of it.
+    /// Returns the properties that the state machine needs.
     pub fn offer(&self) -> ActionOffer {
         ActionOffer {
             traits: self.traits,
@@ -110,7 +109,7 @@ impl Action {
         }
     }
 
-    /// What its parameters may be, those of the command line among them.
+    /// Returns the parameter rules, including those implied by the command line's placeholders.
     pub fn whole_declarations(&self) -> Declarations {
         let mut declared = self.declarations.clone();
         for name in self.command.parameters() {
@@ -120,10 +119,10 @@ impl Action {
         declared
     }
 
-    /// Whether a worker can offer it by this name.
+    /// Validates the action and its name.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a message that describes the first problem.
     pub fn check(&self, name: &str) -> Result<(), String> {
         let wrong = |what: String| Err(format!("action \"{name}\": {what}"));
         if BUILT_IN_ACTIONS.contains(&name) {
@@ -159,7 +158,7 @@ impl Action {
             return wrong(format!("line_bytes_max is {line}; it must be {least} to {most}"));
         }
         if self.output.lines_max >= core_limits::LINES_PER_JOB_MAX {
-            // The line that says that there were more has to have a number too.
+            // Reserve one line number for the note that says the output was truncated.
             let limit = core_limits::LINES_PER_JOB_MAX - 1;
             return wrong(format!("lines_max must be at most {limit}"));
         }
@@ -167,14 +166,14 @@ impl Action {
     }
 }
 
-/// How much output a job may have. What comes after a limit is dropped, and one line says so.
+/// The limits on a job's output. Output beyond a limit is dropped and replaced by a one-line note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutputLimits {
-    /// Bytes of one line; a longer line goes on in the next.
+    /// The longest line. A longer one is split.
     pub line_bytes_max: usize,
-    /// Lines of one job, all its attempts together.
+    /// The most lines over all attempts of a job.
     pub lines_max: u64,
-    /// Bytes of one attempt, as they are stored.
+    /// The most stored bytes per attempt.
     pub bytes_max: u64,
 }
 

@@ -1,27 +1,26 @@
-//! What an operator allows a process to be, and how much it may use.
+//! The user, priority and resource limits of a job's processes.
 
 use std::time::Duration;
 
-/// What a process may be, and how much it may use. `None` leaves what the worker itself has.
+/// The identity and resource limits of a job's processes. For `None`, they inherit the worker's value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Confinement {
-    /// The user that it runs as, by name or number.
+    /// The user to run as, by name or id.
     pub user: Option<String>,
-    /// The group that it runs as, by name or number; `None` is the user's own.
+    /// The group to run as, by name or id. `None` means the user's primary group.
     pub group: Option<String>,
-    /// The permissions that files it creates do not get.
     pub umask: Option<u32>,
-    /// Its priority, from -20, the first to be run, to 19, the last.
+    /// The scheduling priority, from -20 (highest) to 19 (lowest).
     pub nice: Option<i32>,
-    /// Memory of all its processes together.
+    /// The memory limit for all processes together.
     pub memory_bytes: Option<u64>,
-    /// Its processes and threads at a time.
+    /// The most processes and threads at once.
     pub pids: Option<u64>,
-    /// Time that one process of it may compute.
+    /// The CPU time limit per process.
     pub cpu_time: Option<Duration>,
-    /// Files that one process of it may have open.
+    /// The most open files per process.
     pub open_files: Option<u64>,
-    /// Whether it sees no processes but its own, by which the kernel can end them with its guardian.
-    /// `None` is wherever the machine allows it.
+    /// Whether the job gets its own PID namespace, so that the kernel kills its processes with the guardian.
+    /// `None` uses one if the host allows it.
     pub private_pids: Option<bool>,
 }

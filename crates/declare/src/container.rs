@@ -1,4 +1,4 @@
-//! The container in which the jobs of an action run. Whether a worker allows it is that worker's to say.
+//! Parses the `container` key of an action. Each worker decides separately whether it allows the container.
 
 use std::fmt;
 use std::path::{Component, Path};
@@ -12,40 +12,37 @@ use crate::toml_text::{line, list, table};
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "Written")]
 pub struct Container {
-    /// The image, as `docker pull` takes it.
+    /// The image reference, as `docker pull` accepts it.
     pub image: String,
-    /// What it sees of the machine's files.
     pub volumes: Vec<Volume>,
-    /// The engine's network that it is in; `None` is no network.
+    /// The engine network to join. `None` means no network.
     pub network: Option<String>,
-    /// When the image is pulled.
     pub pull: Pull,
     /// The name of the secret that holds `USER:PASSWORD` for the image's registry.
     pub credentials: Option<String>,
 }
 
-/// Files of the machine in a container.
+/// A host path or named volume that is mounted into a container.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Volume {
-    /// An absolute path of the machine, or the name of a volume of the engine.
+    /// An absolute host path, or the name of an engine volume.
     pub source: String,
-    /// Where it is in the container.
+    /// The mount point in the container.
     pub target: String,
-    /// The container cannot write to it.
     pub is_read_only: bool,
 }
 
-/// When an image is pulled.
+/// The image pull policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Pull {
-    /// If the engine does not have it.
+    /// Pull the image if the engine does not have it.
     #[default]
     Missing,
-    /// Before each run.
+    /// Pull the image before each run.
     Always,
-    /// Somebody else puts it there.
+    /// Never pull. The image must already be present.
     Never,
 }
 
@@ -96,7 +93,7 @@ impl TryFrom<Written> for Container {
 }
 
 impl Container {
-    /// The value of the key `container`, on one line.
+    /// Serializes the container as a TOML inline table.
     pub fn definition(&self) -> String {
         let Self { image, volumes, network, pull, credentials } = self;
         let volumes: Vec<_> = volumes.iter().map(Volume::to_string).collect();
@@ -147,7 +144,7 @@ impl fmt::Display for Volume {
     }
 }
 
-/// What engines take as a name. It can stand in a URL as it is.
+/// Checks that `text` is a name that engines accept, which also needs no escaping in a URL.
 fn is_name(text: &str) -> bool {
     let is_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
     text.starts_with(is_word) && text.chars().all(|c| is_word(c) || c == '.' || c == '-')
@@ -159,7 +156,7 @@ fn is_plain_path(text: &str) -> bool {
         && Path::new(text).components().all(|part| part != Component::ParentDir)
 }
 
-/// What was written is not repeated: it may be the password.
+/// Extracts the name from `{secret:NAME}`. The error omits the input, which may be a password.
 fn secret(text: &str) -> Result<String, String> {
     let name = text.strip_prefix("{secret:").and_then(|rest| rest.strip_suffix('}'));
     let name = name.filter(|name| !name.is_empty() && !name.contains(['{', '}']));

@@ -1,30 +1,30 @@
-//! Whose text it is that is none of stint's, by what stands in it.
+//! Recognizes the file formats of other schedulers.
 
-/// A text of another tool.
+/// A file format of another tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Foreign {
-    /// Which `stint import` reads it, if one does.
+    /// The `stint import` subcommand that reads it, if any.
     pub import: Option<&'static str>,
-    /// What it is, and what reads it.
+    /// A description of the format and how to import it, for error messages.
     pub words: &'static str,
 }
 
-/// Each tool that is known, with what it is called by.
 const CRONTAB: Foreign = by("crontab", "a crontab, which `stint import crontab` reads");
-const SYSTEMD: Foreign = by("systemd", "a unit of systemd, which `stint import systemd` reads");
+const SYSTEMD: Foreign = by("systemd", "a systemd unit, which `stint import systemd` reads");
 const KUBERNETES: Foreign =
-    by("kubernetes", "a manifest of Kubernetes, which `stint import kubernetes` reads");
-const DKRON: Foreign = by("dkron", "JSON like that of Dkron, which `stint import dkron` reads");
-const NOMAD: Foreign = Foreign { import: None, words: "a job of Nomad, which no import reads" };
+    by("kubernetes", "a Kubernetes manifest, which `stint import kubernetes` reads");
+const DKRON: Foreign = by("dkron", "Dkron-style JSON, which `stint import dkron` reads");
+const NOMAD: Foreign = Foreign { import: None, words: "a Nomad job, which cannot be imported" };
 const GITHUB: Foreign =
-    Foreign { import: None, words: "a workflow of GitHub, which no import reads" };
-const MARKUP: Foreign = Foreign { import: None, words: "XML or a web page, which no import reads" };
+    Foreign { import: None, words: "a GitHub workflow, which cannot be imported" };
+const MARKUP: Foreign =
+    Foreign { import: None, words: "XML or a web page, which cannot be imported" };
 
 const fn by(import: &'static str, words: &'static str) -> Foreign {
     Foreign { import: Some(import), words }
 }
 
-/// What a text is, if it is certainly of another tool.
+/// Returns the format of `text` if it clearly belongs to another tool.
 pub fn foreign(text: &str) -> Option<Foreign> {
     let lines = || {
         text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with(['#', ';']))
@@ -50,7 +50,7 @@ pub fn foreign(text: &str) -> Option<Foreign> {
     }
 }
 
-/// Whether a line begins as those of crontabs do.
+/// Checks whether a line starts like a crontab entry.
 fn is_entry(line: &str) -> bool {
     let names =
         ["reboot", "hourly", "daily", "midnight", "weekly", "monthly", "yearly", "annually"];
@@ -61,7 +61,7 @@ fn is_entry(line: &str) -> bool {
     };
     match words.as_slice() {
         [first, _, ..] if first.starts_with('@') => names.contains(&first.trim_start_matches('@')),
-        // The month and the day of the week may have names.
+        // Check only the first three fields, because months and weekdays may be names.
         [fields @ .., _] if fields.len() >= 5 => {
             fields.iter().take(3).filter(is_field).count() == 3
         }

@@ -1,9 +1,8 @@
-//! What users write down: actions, when they run by themselves, and the text in which it stands.
+//! Parses, validates and serializes the TOML in which users declare actions, schedules and rules.
 //!
-//! A replica's own file and what is declared for a whole cluster have the same actions, and one parser. It
-//! knows no cluster and no process. Start at [`Action`], which is what a worker needs to run a job, and at
-//! [`read`], which tells all that is wrong in a file at once.
-#![deny(missing_docs)]
+//! A replica's configuration and a cluster-wide jobs file share one action parser. The crate knows nothing
+//! about clusters or processes. Start with [`Action`], which is what a worker needs to run a job, and
+//! [`read`], which reports all problems in a file at once.
 
 mod action;
 mod command_line;

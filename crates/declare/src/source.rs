@@ -1,4 +1,4 @@
-//! Where declarations stand: a file, the files of a folder, standard input.
+//! Loads declarations from a file, a directory or standard input.
 
 use std::borrow::Cow;
 use std::fs;
@@ -8,32 +8,30 @@ use std::path::{Path, PathBuf};
 use crate::problem::Problem;
 use crate::wrong::Wrong;
 
-/// A text with declarations.
+/// The text of one jobs file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Source {
-    /// What its file is called in messages.
+    /// The file name for messages.
     pub name: String,
-    /// What stands in it.
     pub text: String,
-    /// Where the files are that it names. None are read for a text without such a place, which may come
-    /// from anybody.
+    /// The base directory for files that the text refers to. If `None`, the text is untrusted and no files
+    /// are read.
     pub dir: Option<PathBuf>,
 }
 
-/// How files with declarations end.
+/// The extension of jobs files.
 const ENDING: &str = "toml";
 
 impl Source {
-    /// A text that names no files.
+    /// Creates a source that may not refer to other files.
     pub fn of_text(name: &str, text: &str) -> Self {
         Self { name: name.to_owned(), text: text.to_owned(), dir: None }
     }
 
-    /// Reads what is at a path: a file, each `.toml` of a folder in the order of their names, or standard
-    /// input, which is `-`.
+    /// Loads a file, all `.toml` files of a directory in name order, or standard input if `path` is `-`.
     ///
     /// # Errors
-    /// All that cannot be read.
+    /// Returns a problem for each file that cannot be read.
     pub fn load(path: &Path) -> Result<Vec<Self>, Vec<Problem>> {
         if path == Path::new("-") {
             let read = stint_text::read_from(io::stdin());

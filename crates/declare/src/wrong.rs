@@ -1,15 +1,15 @@
-//! What is wrong in a text, and where.
+//! An error with a byte range, before it is resolved to a line and column.
 
 use std::ops::Range;
 
-/// Something that is wrong, by its place in a text that somebody else has.
+/// An error at a byte range of a source text, which the caller holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wrong {
-    /// The bytes that show it.
     pub place: Range<usize>,
-    /// What is wrong, and what would be right.
+    /// The error and how to fix it.
     pub message: String,
-    /// Something is missing. It may be there, and be what is wrong.
+    /// Whether the error is a missing key. That may be spurious, if the key was dropped because its value was
+    /// invalid.
     pub(crate) is_of_absence: bool,
 }
 
@@ -22,7 +22,7 @@ impl Wrong {
         Self { is_of_absence: true, ..Self::new(place, message) }
     }
 
-    /// What the parser says of the table at `path`.
+    /// Converts a TOML error in the table at `path`.
     pub(crate) fn within(path: &str, error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
         let (key, message) = in_our_words(error);
@@ -36,7 +36,6 @@ impl Wrong {
 }
 
 impl From<toml::de::Error> for Wrong {
-    /// What the parser says, in our words.
     fn from(error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
         let (key, message) = in_our_words(error);
@@ -44,8 +43,8 @@ impl From<toml::de::Error> for Wrong {
     }
 }
 
-/// The message of the parser in the words of a configuration file, and the key that it is about if it does
-/// not say it.
+/// Rewords a serde error for configuration files. Also returns the affected key, if the message does not name
+/// it.
 fn in_our_words(mut error: toml::de::Error) -> (Option<String>, String) {
     let message = error.message().trim().replace('`', "\"").replace('\n', ", ");
     for (theirs, ours) in [
@@ -55,14 +54,14 @@ fn in_our_words(mut error: toml::de::Error) -> (Option<String>, String) {
     ] {
         if let Some(rest) = message.strip_prefix(theirs) {
             let text = format!("{ours}{}", rest.replacen(", expected", "; expected", 1));
-            // It may have been written for another version, on the way up or down.
+            // Show the version, because the file may have been written for an older or newer one.
             let version = env!("CARGO_PKG_VERSION");
             let is_unknown = ours.starts_with("unknown");
             let text = if is_unknown { format!("{text} (in version {version})") } else { text };
             return (None, text);
         }
     }
-    // Without its input the parser names the key instead of showing the line.
+    // Without its input, the error shows the key path and not the source line.
     error.set_input(None);
     let shown = error.to_string();
     let key = shown.lines().find_map(|line| line.strip_prefix("in `")?.strip_suffix('`'));

@@ -1,20 +1,18 @@
-//! Texts of other schedulers in, a file of stint's declarations out.
+//! Converts the configuration of other schedulers into a declarations file.
 //!
-//! Four readers (`crontab`, `systemd`, `kubernetes`, `dkron`) make one picture, `plan`, and `write` makes
-//! the text of it. The file belongs to whoever imports: it keeps their comments and their order, and can
-//! stay in git. Three things hold for each reader:
+//! Four readers (`crontab`, `systemd`, `kubernetes`, `dkron`) build a common `plan`, which `write` formats.
+//! The output keeps the user's comments and order, so it can be checked into git. Every reader follows three
+//! rules:
 //!
-//! - **A job stays the same job.** It runs the same command as the same user, on the same host, in the same
+//! - **Jobs behave as before.** They run the same command as the same user, on the same host, in the same
 //!   directory and environment. Defaults of the other scheduler that differ from stint's are written out.
-//! - **Nothing is lost silently.** Each line of the input becomes a key, stays as a comment, or is named in
-//!   a remark that says why it has no equal. Readers take what they know out of what they were given, and
-//!   what is left in the end is told.
-//! - **What runs, runs at the same times.** Schedules that look alike mean different things to cron, Go's
-//!   cron library and systemd; `timing` and `systemd/calendar` translate the meaning, and each result is read
-//!   by stint's own parser before it is written.
+//! - **Nothing is dropped silently.** Each input line becomes a key, stays as a comment, or appears in a
+//!   warning that says why it was not imported. Readers remove the fields they understand and report the
+//!   rest.
+//! - **Jobs run at the same times.** Similar schedules mean different things to cron, Go's cron library and
+//!   systemd. `timing` and `systemd/calendar` translate them, and stint's own parser checks each result.
 //!
-//! It reads no files and knows no cluster. Start at [`import`].
-#![deny(missing_docs)]
+//! This crate does no I/O. The entry point is [`import`].
 
 mod crontab;
 mod detect;
@@ -43,14 +41,14 @@ pub use error::Error;
 pub use options::{Cron, Form, Options, Source, Tool};
 pub use shell::quoted;
 
-/// A file of declarations, and what there is to say of it.
+/// A generated declarations file, with notes and warnings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Imported {
-    /// The file.
+    /// The contents of the file.
     pub text: String,
-    /// How many actions it has.
+    /// The number of actions.
     pub actions: usize,
-    /// How many schedules they have.
+    /// The number of schedules.
     pub schedules: usize,
     /// The assumptions that hold for the whole file. They are also comments at its top.
     pub notes: Vec<String>,
@@ -67,10 +65,11 @@ pub struct Warning {
     pub text: String,
 }
 
-/// Makes a file of declarations of what another scheduler was told.
+/// Converts the configuration of another scheduler into a declarations file.
 ///
 /// # Errors
-/// If the text is of another tool than `tool`, or wrong for it: all that is wrong, with the lines.
+/// Fails if the input belongs to a different scheduler or is invalid. The error lists every problem with its
+/// line.
 pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Imported, Error> {
     let sources: Vec<_> = sources.iter().map(Source::with_plain_blanks).collect();
     let read = match tool {
@@ -79,7 +78,7 @@ pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Impor
         Tool::Kubernetes => kubernetes::read(&sources, options),
         Tool::Dkron => dkron::read(&sources, options),
     };
-    // A text of another tool is wrong in many ways, of which that one says it all.
+    // Input for the wrong tool causes many errors. Report only the cause.
     let found = sources.iter().find_map(|source| detect::other_than(tool, &source.text));
     let is_empty = |plan: &plan::Plan| plan.actions().next().is_none();
     match (read, found) {
@@ -90,7 +89,7 @@ pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Impor
     }
 }
 
-/// Applies what is the same for all tools, and writes the file.
+/// Runs the steps that all tools share, and formats the file.
 fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Imported, Error> {
     if let Some(host) = &options.host {
         let invalid = || Error::Wrong(vec![format!("{host:?} is not a valid host name")]);

@@ -1,4 +1,4 @@
-//! A text of declarations becomes true, as a whole or not at all.
+//! Applies a set of declarations atomically.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ pub(super) mod retain;
 use former::Former;
 use retain::Candidates;
 
-/// Makes all changes, or none if one of them is refused, which is named then.
+/// Applies all changes, or none. A refusal identifies the change that failed.
 ///
-/// They were worked out from a state that others may have changed meanwhile. Then they are refused, and
-/// whoever proposed them works them out anew; so a proposal that arrives twice takes effect once.
+/// The proposer computed the changes against a revision. If the declarations have changed since, the command
+/// is refused and the proposer recomputes it. This also makes a duplicate proposal harmless.
 pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> Answer {
     let number = state.revision + 1;
     let Changed { candidates, formers, is_of_actions, is_of_rules } = make_all(state, events, new)?;
@@ -73,7 +73,7 @@ fn make_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Chan
         made = made.and_then(|()| rule::are_whole(state));
     }
     if let Err(refusal) = made {
-        // The last one first: two changes may be of one thing.
+        // Undo in reverse order, because two changes may affect the same item.
         formers.into_iter().rev().for_each(|former| former.put_back(state));
         state.last_generation = last_generation;
         events.truncate(said);
@@ -82,7 +82,7 @@ fn make_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Chan
     Ok(Changed { candidates, formers, is_of_actions, is_of_rules })
 }
 
-/// Makes one change, and says whether there was anything to change.
+/// Applies one change. Returns false if there was nothing to change.
 fn make(
     state: &mut State,
     events: &mut Events,
@@ -125,7 +125,7 @@ fn make(
     Ok(true)
 }
 
-/// An action that stays as it is keeps its number: no worker has to look at it again.
+/// Stores an action. An unchanged action keeps its number, so workers do not have to load it again.
 fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
     let former = state.declared.get(&new.name);
     let stays = |former: &&Arc<DeclaredAction>| {
@@ -141,7 +141,7 @@ fn put(state: &mut State, new: DeclaredAction) -> Result<bool, Refusal> {
     let new = Arc::new(new);
     state.declared.put(new);
     let (actions, most) = (count(state.declared.len()), count(limits::DECLARED_ACTIONS_MAX));
-    at_most("list of declared actions", actions, most)?;
+    at_most("number of declared actions", actions, most)?;
     at_most("bytes of declared actions", state.declared.bytes(), limits::DECLARED_BYTES_MAX)?;
     Ok(true)
 }

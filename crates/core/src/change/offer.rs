@@ -1,8 +1,8 @@
-//! What workers say of their actions: taken in, and used where a submission says nothing.
+//! Stores the actions that workers offer, and applies their defaults to submissions.
 //!
-//! Names, rules, defaults and backoff are in the log, so that every replica refuses, explains and fills in
-//! alike. An offer has no command line: that stays in the worker's file. Only the commands of declared actions are in
-//! the log (see `declare`).
+//! Names, parameter rules, defaults and backoff are in the log, so that every replica validates and completes a
+//! job in the same way. An offer has no command line, which stays in the worker's configuration. Only declared
+//! actions have their commands in the log (see `declare`).
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::record::{
 };
 use crate::state::State;
 
-/// A worker says anew what it has and offers. Its runs go on as they began.
+/// Replaces a worker's capacity and offered actions. Running jobs are not affected.
 pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answer {
     if new.number <= state.live_worker(new.worker, new.epoch)?.offer_number {
         return Ok(Reply::Ok);
@@ -34,17 +34,17 @@ pub(crate) fn offer(state: &mut State, events: &mut Events, new: Offer) -> Answe
     Ok(Reply::Ok)
 }
 
-/// What a job has been given beside what its submitter wrote.
+/// The values that a job received from defaults and not from its submitter.
 #[derive(Debug, Default)]
 pub(crate) struct Given {
-    /// The names of parameters.
+    /// The names of the defaulted parameters.
     pub(crate) parameters: BTreeSet<String>,
-    /// What was left out otherwise.
+    /// The other defaulted fields.
     pub(crate) left_out: AllLeftOut,
 }
 
-/// Gives a job what it does not say itself: the parameters of its action's config, and what its
-/// action has for such jobs. Says how many retries it has, and what it was given.
+/// Fills in the action config's parameters and the action's defaults. Returns the number of retries and what
+/// was defaulted.
 pub(crate) fn complete(
     state: &State,
     spec: &mut JobSpec,
@@ -70,7 +70,7 @@ pub(crate) fn complete(
     (retries.unwrap_or(0), given)
 }
 
-/// Whether the parameters of a job are as its action declares them.
+/// Validates a job's parameters against its action's declarations.
 pub(crate) fn is_as_declared(state: &State, spec: &JobSpec) -> Result<(), Refusal> {
     let Some(offer) = state.offer(&spec.action) else { return Ok(()) };
     let none = Parameters::new();
@@ -78,8 +78,8 @@ pub(crate) fn is_as_declared(state: &State, spec: &JobSpec) -> Result<(), Refusa
     offer.declarations.check(parameters).map_err(|mismatch| refused(&spec.action, mismatch))
 }
 
-/// Refuses parameters with which a job of `action` could never start. The built-in actions are no
-/// processes; and what the first release accepts is accepted for as long as there may be replicas of it.
+/// Refuses parameters that cannot be passed as environment variables. Built-in actions are exempt because
+/// they start no process. So is feature level 1, at which replicas of the first release may accept such jobs.
 pub(crate) fn is_for_a_process(
     state: &State,
     action: &str,

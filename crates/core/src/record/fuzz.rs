@@ -1,4 +1,4 @@
-//! What clients write as text: whatever it is, it is refused in words or means one thing.
+//! Fuzzes the duration parser: any input is either rejected with a short message or round-trips.
 
 use crate::record::{Selector, Timeout};
 
@@ -10,7 +10,7 @@ fn durations_are_rejected_or_round_trip() {
             Ok(None) => assert!(text.is_empty()),
             Ok(Some(timeout)) => {
                 let kept = Timeout::parse(timeout.text());
-                assert_eq!(kept.as_ref(), Ok(&Some(timeout.clone())), "what is kept is read back");
+                assert_eq!(kept.as_ref(), Ok(&Some(timeout.clone())), "stored text parses again");
                 let ms = format!("{}ms", timeout.span().as_ms());
                 let again = Timeout::parse(&ms).map(|again| again.map(|again| again.span()));
                 assert_eq!(again, Ok(Some(timeout.span())), "{text} is {ms}");

@@ -1,4 +1,4 @@
-//! Why jobs wait.
+//! Explains why a queued job has not been claimed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,14 +10,14 @@ use crate::record::{
 use crate::state::gates::Passed;
 use crate::state::{ListKey, Shape, State};
 
-/// Why a job that can be claimed is not claimed.
+/// The reason why a claimable job has not been claimed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WaitReason {
     /// It is scheduled for later.
     NotDue(Timestamp),
     /// Its action's queue is paused.
     Paused(String),
-    /// No worker that lives offers its action.
+    /// No live worker offers its action.
     NoWorkerOffers(String),
     /// A worker has the labels for the job but refuses its declared action, and no other can run it.
     Refused {
@@ -28,55 +28,52 @@ pub enum WaitReason {
         /// The worker's reason, cut to [`limits::WARNING_BYTES_MAX`].
         reason: String,
     },
-    /// No worker that lives and offers its action has the labels for it.
+    /// No live worker that offers its action has the required labels.
     Label {
-        /// The `where` that none of them meets: its action's, or its own.
+        /// The `where` that no worker matches, from the action or the job.
         selector: Selector,
-        /// The label that none has, as `gpu` or `zone=eu`, if one alone is to blame.
+        /// The label that no worker has, as `gpu` or `zone=eu`, if a single label is the cause.
         missing: Option<String>,
     },
-    /// It is for this worker alone, which is dead or stopped, or does not offer its action any more.
+    /// It is pinned to this worker, which is dead, stopped, or no longer offers its action.
     Worker(WorkerId),
-    /// No worker that lives and offers its action has as much capacity at all.
+    /// No live worker that offers its action has this much total capacity.
     NoWorkerHas(CapacityMap),
     /// The capacity that it needs is in use.
     CapacityInUse {
-        /// What it needs.
         need: CapacityMap,
-        /// Jobs that use some of it, at most [`limits::WAIT_NAMES_MAX`].
+        /// Up to [`limits::WAIT_NAMES_MAX`] jobs that hold some of it.
         by: Vec<JobId>,
     },
-    /// The workers that could run it take no more jobs: at most [`limits::WAIT_NAMES_MAX`] of them.
+    /// All workers that could run it are draining. Lists up to [`limits::WAIT_NAMES_MAX`] of them.
     Draining(Vec<WorkerId>),
     /// The workers that could run it have no CPU, memory or disk bandwidth to spare.
     Saturated {
-        /// The bottleneck of the first of them.
+        /// The bottleneck of the first worker.
         bottleneck: Bottleneck,
-        /// At most [`limits::WAIT_NAMES_MAX`] of them.
+        /// Up to [`limits::WAIT_NAMES_MAX`] of the workers.
         workers: Vec<WorkerId>,
     },
-    /// As many jobs run as its action allows, or a limit that this shares with others.
+    /// The `max_running` of its action or of a shared limit is reached.
     Limit {
         /// The action or the shared limit.
         of: RuleKey,
-        /// How many that is.
         max_running: u32,
     },
-    /// As many jobs of its concurrency key run, or are next, as may run at once.
+    /// All slots of its concurrency key are taken by jobs that are running or ahead of it.
     Key {
-        /// The beginning of the key.
+        /// The key, truncated.
         key: String,
-        /// How many that is.
         max_running: u32,
     },
-    /// As many jobs have started as a rate allows.
+    /// A rate limit is exhausted.
     Rate {
         /// The action or the shared limit.
         of: RuleKey,
-        /// When the next one may.
+        /// The time at which the next job may start.
         until: Timestamp,
     },
-    /// Nothing is in its way: it is about to be claimed.
+    /// Nothing blocks it, and it is about to be claimed.
     Soon,
 }
 
@@ -98,7 +95,7 @@ impl fmt::Display for WaitReason {
                 write!(f, "no live worker for its action matches where: {selector}")
             }
             Self::Worker(id) => {
-                write!(f, "it is for worker {id} only, which is gone or does not offer its action")
+                write!(f, "it is pinned to worker {id}, which is gone or does not offer its action")
             }
             Self::NoWorkerHas(need) => write!(f, "no live worker has the capacity {}", Sum(need)),
             Self::CapacityInUse { need, .. } => write!(f, "the capacity {} is in use", Sum(need)),
@@ -130,22 +127,21 @@ impl fmt::Display for Sum<'_> {
     }
 }
 
-/// Why jobs wait. What is found for one is known for all that are like it, so that a page of a
-/// thousand costs little more than a job of each kind.
+/// Computes wait reasons, cached by action and shape. A page of a thousand jobs costs little more than one
+/// job of each kind.
 #[derive(Debug)]
 pub struct Waits<'a> {
     state: &'a State,
-    /// By action and shape: why a job that is due waits.
+    /// The wait reason of due jobs, by action and shape.
     known: BTreeMap<(String, Shape), WaitReason>,
 }
 
 impl<'a> Waits<'a> {
-    /// Nothing is known yet.
     pub const fn new(state: &'a State) -> Self {
         Self { state, known: BTreeMap::new() }
     }
 
-    /// Why a job waits; `None` if it does not.
+    /// Returns the reason why a job is waiting, or `None` if it is not.
     pub fn why(&mut self, job: &Job) -> Option<WaitReason> {
         let state = self.state;
         if !job.is_claimable() || !state.jobs.contains_key(&job.id) {
@@ -162,7 +158,7 @@ impl<'a> Waits<'a> {
             .known
             .entry(kind)
             .or_insert_with_key(|(action, shape)| state.why_due(action, shape));
-        // That no worker could run it matters more than that it would have to wait anyway.
+        // Report a limit only if some worker could run the job, because the lack of a worker matters more.
         let has_workers = matches!(
             reason,
             WaitReason::Soon | WaitReason::CapacityInUse { .. } | WaitReason::Saturated { .. }
@@ -173,26 +169,24 @@ impl<'a> Waits<'a> {
     }
 }
 
-/// Jobs of one action that are due and that no worker which lives could run, even if it had nothing
-/// else to do.
+/// The due jobs of one action that no live worker could run, even when idle.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stuck {
-    /// Their action.
     pub action: String,
     /// How many there are.
     pub count: usize,
-    /// Why some of them fit nowhere.
+    /// The wait reason of the first such shape.
     pub reason: WaitReason,
 }
 
 impl State {
-    /// Why a job waits; `None` if it does not.
+    /// Returns the reason why a job is waiting, or `None` if it is not.
     pub fn why_waiting(&self, job: &Job) -> Option<WaitReason> {
         Waits::new(self).why(job)
     }
 
-    /// The jobs that fit nowhere, by their actions; of no more than `shapes_max` kinds of jobs. What it
-    /// costs does not depend on how many jobs wait.
+    /// Returns the jobs that no worker can run, grouped by action. Examines at most `shapes_max` shapes, so
+    /// the cost does not depend on the queue length.
     pub fn stuck(&self, shapes_max: usize) -> Vec<Stuck> {
         let mut all: Vec<Stuck> = Vec::new();
         let shapes = self.queue.shapes().filter(|(action, ..)| !self.paused.contains_key(*action));
@@ -216,7 +210,7 @@ impl State {
         all
     }
 
-    /// The limit of the cluster that a job waits for, if there is one.
+    /// Returns the cluster-wide limit that blocks a job, if any.
     fn why_limited(&self, job: &Job) -> Option<WaitReason> {
         let action = &job.spec.action;
         if let Some(limit) = self.queue.per_key(action).filter(|_| self.queue.is_parked(job)) {
@@ -227,7 +221,8 @@ impl State {
         self.gates.closed(self.gates.of(action), &Passed::new(), self.now)
     }
 
-    /// The workers that live, offer the action and have the labels; or why there is none.
+    /// Returns the live workers that offer the action and match the selectors, or the reason why there are
+    /// none.
     fn workers_for(&self, action: &str, shape: &Shape) -> Result<Vec<&Worker>, WaitReason> {
         let all =
             shape.worker.map_or_else(|| self.workers.range(..), |id| self.workers.range(id..=id));
@@ -273,9 +268,9 @@ impl State {
         })
     }
 
-    /// Why a job of this action and this shape waits although it is due.
+    /// Returns the wait reason for a due job with this action and shape.
     fn why_due(&self, action: &str, shape: &Shape) -> WaitReason {
-        // Each submission asks this, and mostly one of the first workers could take it.
+        // Fast path: every submission calls this, and usually one of the first workers can take the job.
         let could_take = |worker: &Worker| {
             worker.is_ready()
                 && worker.draining.is_none()
@@ -339,7 +334,7 @@ impl DeclaredAction {
     }
 }
 
-/// Those of the workers that meet a selector; or what they lack, if none does.
+/// Filters workers by a selector. If none matches, returns what they lack.
 fn narrowed<'a>(
     workers: &[&'a Worker],
     selector: Option<&Selector>,

@@ -18,7 +18,6 @@ use crate::text::{Length, Size, Time, Umask};
 /// An `[actions.NAME]` table before validation. `docs/actions.md` describes each key.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[expect(missing_docs, reason = "docs/actions.md describes each key")]
 pub struct Written {
     pub(super) description: Option<String>,
     #[serde(default, deserialize_with = "words")]

@@ -1,4 +1,4 @@
-//! Tables that are read as a whole, with all that is wrong in them and not only the first of it.
+//! Deserializes TOML tables with error recovery, so that all errors are reported and not only the first.
 
 use std::ops::Range;
 
@@ -9,31 +9,31 @@ use toml::de::{DeTable, DeValue, ValueDeserializer};
 use crate::limits::PROBLEMS_MAX;
 use crate::wrong::Wrong;
 
-/// What was read of a table, and whether something in it had to be left out.
+/// A deserialized table, and whether invalid keys had to be dropped from it.
 pub(super) struct Read<T> {
     pub(super) value: T,
     pub(super) is_partial: bool,
 }
 
-/// Reads the table at `path`. What is wrong is told and left out, and the rest is read again.
+/// Deserializes the table at `path`. After each error, it drops the offending key and tries again.
 pub(super) fn table<T: DeserializeOwned>(
     path: &str,
     mut value: Spanned<DeValue<'_>>,
     wrongs: &mut Vec<Wrong>,
 ) -> Option<Read<T>> {
     if !value.get_ref().is_table() {
-        wrongs.push(Wrong::new(&value.span(), &format!("{path}: this is to be a table")));
+        wrongs.push(Wrong::new(&value.span(), &format!("{path}: expected a table")));
         return None;
     }
     let mut is_partial = false;
-    // Each round reads all of it.
+    // Bounded, because each attempt deserializes the whole table.
     for _ in 0..PROBLEMS_MAX {
         let error = match T::deserialize(ValueDeserializer::from(value.clone())) {
             Ok(value) => return Some(Read { value, is_partial }),
             Err(error) => Wrong::within(path, error),
         };
         let place = error.place.clone();
-        // What is missing may be what was left out.
+        // A missing key may be one that an earlier attempt dropped.
         if !is_partial || !error.is_of_absence {
             wrongs.push(error);
         }
@@ -46,7 +46,7 @@ pub(super) fn table<T: DeserializeOwned>(
     None
 }
 
-/// Takes these keys out of a table, as a table of their own; `None` if it has none of them.
+/// Moves these keys into a new table. Returns `None` if none of them is present.
 pub(super) fn split_off<'a>(
     value: &mut Spanned<DeValue<'a>>,
     keys: &[&str],
@@ -56,7 +56,7 @@ pub(super) fn split_off<'a>(
     (!taken.is_empty()).then(|| Spanned::new(value.span(), DeValue::Table(taken)))
 }
 
-/// Takes out the key that is there, or whose value is; false if there is none.
+/// Removes the entry whose key or value is at `place`. Returns false if there is none.
 fn remove_at(table: &mut DeTable<'_>, place: &Range<usize>) -> bool {
     let is_there = |span: Range<usize>| span.start <= place.start && place.start < span.end;
     let mut found = None;

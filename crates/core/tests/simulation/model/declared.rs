@@ -1,4 +1,4 @@
-//! What a text of declarations makes true: everything that it says, or nothing.
+//! Models declarations, which apply atomically.
 
 use std::sync::Arc;
 
@@ -12,11 +12,11 @@ use super::{Answer, Model};
 #[derive(Clone, Default)]
 pub(crate) struct Declared {
     pub(crate) actions: Vec<DeclaredAction>,
-    /// Those that were taken back, and whose jobs are not all over.
+    /// Removed actions that still have unfinished jobs.
     pub(crate) leaving: Vec<DeclaredAction>,
     pub(crate) calendars: Vec<Calendar>,
     pub(crate) number: u64,
-    /// How often anything that can be declared was changed.
+    /// The number of entries that changed a declaration.
     pub(crate) revision: u64,
 }
 
@@ -92,7 +92,7 @@ impl Model {
             }
             DeclaredChange::RemoveCalendar { name } => self.remove_calendar(name),
             DeclaredChange::PutRule(_) | DeclaredChange::RemoveRule(_) => {
-                unreachable!("rules have histories of their own")
+                unreachable!("tests/bounds covers rules")
             }
         }
     }
@@ -110,7 +110,7 @@ impl Model {
         Ok(Reply::Ok)
     }
 
-    /// Whether a cron of this policy has no jobs on a day.
+    /// Returns whether the policy's calendars exclude the day.
     pub(super) fn is_left_out(&self, policy: &CronPolicy, day: Day) -> bool {
         let is_in = |names: &std::collections::BTreeSet<String>| {
             let all = self.declared.calendars.iter();
@@ -119,13 +119,13 @@ impl Model {
         is_in(&policy.except) || !policy.only.is_empty() && !is_in(&policy.only)
     }
 
-    /// An action that was taken back is needed for as long as it has jobs.
+    /// Drops removed actions that have no more jobs.
     pub(super) fn forget_left(&mut self) {
         let of_jobs: Vec<_> = self.live_jobs().map(|job| job.spec.action.clone()).collect();
         self.declared.leaving.retain(|action| of_jobs.contains(&action.name));
     }
 
-    /// Counts a change, once for each entry that has made one.
+    /// Increments the revision if this entry changed a declaration.
     pub(super) fn count_revision(&mut self, command: &Command) {
         let is_change = |event: &Event| {
             let is_old = matches!(
@@ -137,7 +137,7 @@ impl Model {
                     | Event::CalendarChanged(_)
                     | Event::CalendarDeleted(_)
             );
-            // Replicas of before know of no such number.
+            // Replicas below feature level 3 have no revision.
             is_old && self.level >= 3
         };
         let is_new = matches!(command, Command::Declare(_))
@@ -145,7 +145,7 @@ impl Model {
         self.declared.revision += u64::from(is_new || self.events.iter().any(is_change));
     }
 
-    /// What an action is to a worker; nothing if it runs no jobs of it.
+    /// Returns the action's offer on this worker, or `None` if the worker cannot run it.
     pub(super) fn offer_to(&self, worker: &Worker, action: &str) -> Option<ActionOffer> {
         if let Some(own) = worker.actions.get(action) {
             return Some(own.clone());
@@ -171,7 +171,7 @@ impl Model {
         Some(stint_core::WaitReason::Refused { action: action.to_owned(), worker, reason })
     }
 
-    /// All declared actions by name, as the state tells them.
+    /// Returns the declared and the removed actions, sorted by name like the state's.
     pub(crate) fn declared_actions(&self) -> [Vec<Arc<DeclaredAction>>; 2] {
         [&self.declared.actions, &self.declared.leaving].map(|actions| {
             let mut actions = actions.clone();

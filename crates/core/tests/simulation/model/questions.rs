@@ -1,4 +1,4 @@
-//! What a client may ask of the state, answered by looking at every job.
+//! Answers queries by scanning every job.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -111,7 +111,7 @@ impl Model {
         })
     }
 
-    /// The first jobs on these workers that use something of what this one needs.
+    /// Returns the first jobs on these workers that use a capacity that `job` needs.
     fn holders(&self, workers: &[&&&Worker], job: &Job) -> Vec<JobId> {
         let mut ids: Vec<_> = workers.iter().map(|w| w.id).collect();
         ids.sort_unstable();

@@ -140,7 +140,7 @@ fn cross_reference_errors_have_a_location() {
         ("exclusive = 'yes'", "exclusive: expected true or false"),
         ("[defaults]\ntime_zone = 'Berlin'", "no time zone"),
         ("[replica]\nid = '1'", "replica's own configuration"),
-        ("[actions]\na = 1", "actions.a: this is to be a table"),
+        ("[actions]\na = 1", "actions.a: expected a table"),
         ("actions = 1", "write a [actions.NAME]"),
         ("[actions.a]\nshell = 'a'\nwhere = 'zone = eu'", "3:9: actions.a.where: at character 6"),
         ("[defaults]\nprefer = 'near'", "defaults.prefer: expected \"spread\""),
