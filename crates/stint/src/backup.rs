@@ -49,8 +49,9 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
 async fn take(caller: &Caller, file: &Path) -> anyhow::Result<()> {
     let mut backup = caller.client.backup().await?;
     let written = || format!("{}: the backup cannot be written", file.display());
-    // It has the parameters and the output of all jobs: for its owner alone.
-    let opened = File::options().write(true).create(true).truncate(true).mode(0o600).open(file);
+    // It has the parameters and output of all jobs. A leftover file would keep its mode and its readers.
+    drop(fs::remove_file(file));
+    let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
     let mut to = BufWriter::new(opened.with_context(written)?);
     while let Some(piece) = backup.next().await? {
         to.write_all(&piece).with_context(written)?;

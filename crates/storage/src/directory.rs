@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Write as _},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
@@ -15,6 +16,7 @@ use crate::{
     Error,
     error::is_full,
     limits::{LOCK_TRIES, LOCK_WAIT_MS, RESERVE_BYTES},
+    private::restrict_to_owner,
     reserve,
 };
 
@@ -35,7 +37,10 @@ impl DirLock {
             .map_err(|error| io_error("open the lock file", &path, error))?;
         for _ in 0..LOCK_TRIES {
             match file.try_lock() {
-                Ok(()) => return Ok(Arc::new(Self { _file: file })),
+                Ok(()) => {
+                    restrict_to_owner(dir);
+                    return Ok(Arc::new(Self { _file: file }));
+                }
                 Err(TryLockError::WouldBlock) => {
                     thread::sleep(Duration::from_millis(LOCK_WAIT_MS));
                 }
@@ -68,16 +73,20 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
         .map_err(|error| io_error("sync the directory", dir, error))
 }
 
-/// Creates `dir` and what is missing above it, durably.
+/// Creates `dir` for its owner alone, and any missing parents with the default mode, durably.
 pub(crate) fn create_dir(dir: &Path) -> Result<(), Error> {
+    create_dir_with_mode(dir, 0o700)
+}
+
+fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<(), Error> {
     if dir.is_dir() {
         return Ok(());
     }
     let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
     if let Some(parent) = parent {
-        create_dir(parent)?;
+        create_dir_with_mode(parent, 0o777)?;
     }
-    match fs::create_dir(dir) {
+    match fs::DirBuilder::new().mode(mode).create(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
             return Err(io_error("create the directory", dir, error));
         }

@@ -29,6 +29,7 @@ mod level;
 mod limits;
 mod log;
 mod output;
+mod private;
 mod reserve;
 mod snapshot;
 mod state;
@@ -49,6 +50,7 @@ pub use limits::{
 };
 pub use log::{Durable, Log, Pace, Turn};
 pub use output::{Batch, Loss, Output, Swept};
+pub use private::restrict_to_owner;
 pub use snapshot::{Received, SnapshotReader, SnapshotWriter};
 pub use state::{
     Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Gone, Key, Kind, Oldest, Record,

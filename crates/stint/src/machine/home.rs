@@ -18,6 +18,9 @@ use crate::{init, ownership};
 
 const FILE: &str = "identity.json";
 
+/// Everything that a worker keeps in its data directory.
+const OWN_NAMES: [&str; 6] = [FILE, "identity.new", "worker.lock", "runs", "images", "lost+found"];
+
 /// A data directory that no other process works in.
 pub(super) struct Home {
     dir: PathBuf,
@@ -64,7 +67,7 @@ impl Home {
         if dir.is_dir() && init::owner(dir)?.is_some() {
             bail!(wrong("this is the data directory of a replica"));
         }
-        let lock = fs::create_dir_all(dir).and_then(|()| private(&dir.join("worker.lock")));
+        let lock = create_private(dir).and_then(|()| private(&dir.join("worker.lock")));
         let lock =
             lock.map_err(|error| wrong(&format!("the data directory cannot be used: {error}")))?;
         // This kind of lock is not inherited: it ends with the worker, whatever that leaves behind.
@@ -138,6 +141,17 @@ impl Saved {
         self.addresses.splice(..0, addresses.iter().cloned());
         self.addresses.truncate(ADDRESSES_KEPT);
     }
+}
+
+/// Creates the directory and restricts it to its owner. A directory that also has other files keeps its mode, since
+/// others may need them; the worker's identity and `runs` are private in any case.
+fn create_private(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    let is_own = |entry: fs::DirEntry| OWN_NAMES.iter().any(|name| entry.file_name() == *name);
+    if fs::read_dir(dir)?.all(|entry| entry.is_ok_and(is_own)) {
+        stint_storage::restrict_to_owner(dir);
+    }
+    Ok(())
 }
 
 /// An empty file for its owner alone.
