@@ -14,7 +14,7 @@ mod killed;
 mod limits;
 mod mail;
 mod pruned;
-mod servers;
+pub(crate) mod servers;
 mod webhook;
 
 /// A cluster with a replica for each of these `[worker]` tables. They share their secrets.

@@ -1,7 +1,14 @@
 //! Full disks: what is new waits, what was taken is carried on with, and what makes room goes on.
 
+use serde_json::json;
+
 use super::House;
-use crate::harness::wait_for;
+use crate::actions::scripts::{begin, over};
+use crate::actions::wait_for_newest_level;
+use crate::harness::disk::Disk;
+use crate::harness::machine::Machine;
+use crate::harness::{Cluster, Options, wait_for};
+use crate::notifications::servers::Receiver;
 
 /// Between the two bounds: too little for new work, enough to carry on.
 const FEW: u64 = 48 << 20;
@@ -136,4 +143,39 @@ fn replicas_whose_disks_somebody_fills_to_the_last_byte_live_on_are_read_and_go_
     }
     house.works(2);
     wait_for("room to be held again", are_held);
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_failed_job_is_reported_while_the_disk_is_full() {
+    let (disk, receiver) = (Disk::new(), Receiver::start(0));
+    let cluster = Cluster::for_machines(Options {
+        replicas: 1,
+        data_dirs: vec![disk.mount.join("data")],
+        ..Options::default()
+    })
+    .started();
+    let _machine = Machine::new(&cluster, "[worker]\ndeclared_actions = true").start(&cluster);
+    wait_for_newest_level(&cluster);
+    let go = cluster.dir().join("go");
+    // More output than the job's pipe and the worker's usual buffer hold.
+    cluster.apply(&format!(
+        "[notifiers.ops]\nwebhook.url = '{}'\n[actions.fail]\nnotify.failure = 'ops'\nmerge_stderr = true\n\
+         shell = 'echo up; until [ -e {} ]; do sleep 0.1; done; seq 50000; echo no space; exit 3'",
+        receiver.url,
+        go.display()
+    ));
+    let failing = begin(&cluster, &json!({"action": "fail"}));
+    disk.fill(FEW);
+    wait_for("new work to be refused", || {
+        let answer = cluster.post(0, "/api/v0/jobs", r#"{"action":"sleep"}"#)?;
+        if answer.status == 507 { Ok(()) } else { Err(format!("{answer:?}")) }
+    });
+    std::fs::write(go, "").unwrap();
+    let ended = over(&cluster, &failing);
+    ended.failed("code 3");
+    assert_eq!(ended.out.last().unwrap(), "no space");
+    assert!(ended.rest.contains("output before these last lines was dropped"), "{}", ended.rest);
+    let message = receiver.requests(1)[0].body.to_string();
+    assert!(message.contains("no space"), "{message}");
 }

@@ -17,20 +17,20 @@ use crate::harness::{Cluster, wait_for};
 pub(super) const PASSWORD: &str = "correct horse";
 
 /// A receiver of webhooks.
-pub(super) struct Receiver {
-    pub(super) url: String,
+pub(crate) struct Receiver {
+    pub(crate) url: String,
     requests: Arc<Mutex<Vec<Request>>>,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Request {
+pub(crate) struct Request {
     pub(super) headers: BTreeMap<String, String>,
-    pub(super) body: Value,
+    pub(crate) body: Value,
 }
 
 impl Receiver {
     /// One that refuses so many requests first, and repeats their heads as a careless server does.
-    pub(super) fn start(refusals: usize) -> Self {
+    pub(crate) fn start(refusals: usize) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let requests = Arc::new(Mutex::new(Vec::new()));
@@ -50,7 +50,7 @@ impl Receiver {
     }
 
     /// All requests, once there are so many.
-    pub(super) fn requests(&self, count: usize) -> Vec<Request> {
+    pub(crate) fn requests(&self, count: usize) -> Vec<Request> {
         wait_for(&format!("{count} requests"), || {
             let all = self.requests.lock().expect("nobody has panicked");
             if all.len() >= count { Ok(all.clone()) } else { Err(all.len()) }

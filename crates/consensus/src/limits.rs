@@ -19,6 +19,9 @@ pub(crate) const COMMITTED_MARK_INTERVAL: Duration = Duration::from_millis(50);
 /// before the first is on its disk.
 pub(crate) const READ_BYTES_MAX: usize = 256 * 1024;
 
+/// Bytes of a finished run's last lines that are accepted on a full disk: about as much as the job's own record.
+pub(crate) const FULL_DISK_TAIL_BYTES_MAX: usize = 4 * 1024;
+
 /// Entries in one message to a follower.
 pub(crate) const ENTRIES_PER_MESSAGE_MAX: u64 = 1_024;
 

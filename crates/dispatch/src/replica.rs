@@ -194,6 +194,8 @@ impl Drop for Seat {
 fn failed(error: stint_consensus::Error) -> Error {
     if matches!(error, stint_consensus::Error::ShuttingDown) {
         Error::ReplicaStopped
+    } else if let stint_consensus::Error::DiskFull(detail) = &error {
+        Error::disk_full(detail)
     } else {
         Error::Unavailable(error.to_string())
     }

@@ -61,3 +61,18 @@ pub enum Error {
     #[error("{0}")]
     Refused(String),
 }
+
+impl Error {
+    /// Remote workers receive errors as text, so this prefix is part of their protocol.
+    const DISK_FULL: &str = "the disk is full: ";
+
+    /// Creates the error for a command that a replica refused because its disk is full.
+    pub fn disk_full(detail: &str) -> Self {
+        Self::Unavailable(format!("{}{detail}", Self::DISK_FULL))
+    }
+
+    /// Returns whether this is a [`disk_full`](Self::disk_full) error.
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Unavailable(text) if text.starts_with(Self::DISK_FULL))
+    }
+}

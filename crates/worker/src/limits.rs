@@ -70,6 +70,13 @@ pub(crate) const PIPE_BYTES_MAX: usize = 1024 * 1024;
 /// The least that a compaction rests after each of its steps.
 pub(crate) const COMPACTION_REST_MIN: Duration = Duration::from_millis(5);
 
+/// How long a full disk may refuse the output of a finished run before the job ends with only its last lines. A
+/// leader with a full disk hands over sooner if another replica has free space.
+pub(crate) const FULL_DISK_GRACE: Duration = Duration::from_secs(5);
+
+/// The size of those last lines, counting [`LINE_OVERHEAD_BYTES`] for each. Replicas accept 4 KiB on a full disk.
+pub(crate) const FULL_DISK_TAIL_BYTES: usize = 3 * 1024;
+
 /// Between two attempts to append lines that could not be.
 pub(crate) const APPEND_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -219,7 +226,7 @@ pub(crate) const NTFY_BYTES_MAX: usize = 4_000;
 /// Bytes that are kept of what a server answers to a notification.
 pub(crate) const REPLY_BYTES_MAX: usize = 1_000;
 
-/// A shorter part of a secret is not taken out of such an answer: it would hit words and status codes.
+/// Shorter secrets and parts of secrets are not masked: they would match ordinary words and status codes.
 pub(crate) const SECRET_WORD_BYTES_MIN: usize = 4;
 
 /// How long a worker that is being stopped goes on with a message.

@@ -1,16 +1,22 @@
 //! Carries a run's output into the log, one batch at a time.
+//!
+//! A job ends after its output is in the log. In an outage that delays nothing, since the end cannot be committed
+//! either. A full disk refuses output but accepts the end, so there a finished run gives up all but its last lines.
 
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, WorkerId};
+use stint_core::{Attempt, Command, Epoch, JobId, Line, Refusal, Reply, Stream, WorkerId};
 use stint_failpoint::failpoint;
 use stint_work::{Cluster, Error};
+use tokio::time::Instant;
 
 use crate::handover::{Files, format};
-use crate::limits::APPEND_RETRY_PAUSE;
+use crate::limits::{
+    APPEND_RETRY_PAUSE, FULL_DISK_GRACE, FULL_DISK_TAIL_BYTES, LINE_OVERHEAD_BYTES,
+};
 use crate::output::Output;
 use crate::proc::Mark;
 
@@ -48,6 +54,10 @@ pub(crate) struct Pump {
     batch: Vec<Line>,
     append: Option<Append>,
     is_closed: bool,
+    /// When a full disk first refused the current batch.
+    full_since: Option<Instant>,
+    /// Whether `batch` is the shortened rest of the output, which is sent only once.
+    is_tail: bool,
 }
 
 impl Pump {
@@ -56,7 +66,16 @@ impl Pump {
         if channel.spools {
             output.enable_spool();
         }
-        Self { channel, output, next: first, batch: Vec::new(), append: None, is_closed: false }
+        Self {
+            channel,
+            output,
+            next: first,
+            batch: Vec::new(),
+            append: None,
+            is_closed: false,
+            full_since: None,
+            is_tail: false,
+        }
     }
 
     /// Appends lines until the pump is closed and everything is in the log. Cancel safe.
@@ -66,8 +85,9 @@ impl Pump {
                 self.batch = self.output.take().unwrap_or_default();
             }
             if self.append.is_none() && !self.batch.is_empty() {
+                self.shorten_if_stuck();
                 let (channel, lines) = (self.channel.clone(), self.batch.clone());
-                self.append = Some(Box::pin(append_lines(channel, self.next, lines)));
+                self.append = Some(Box::pin(append(channel, self.next, lines)));
             }
             if self.append.is_none() && self.output.is_over() && self.is_closed {
                 return Ok(());
@@ -75,13 +95,31 @@ impl Pump {
             tokio::select! {
                 () = self.output.read(), if !self.output.has_read_all() => {}
                 appended = pending(&mut self.append) => {
-                    (self.append, self.batch) = (None, Vec::new());
+                    self.append = None;
                     match appended? {
-                        Some(line_count) => self.next = line_count,
-                        None => self.output.discard(),
+                        Appended::LineCount(count) => self.next = count,
+                        Appended::TooManyLines => self.output.discard(),
+                        Appended::DiskFull if self.is_tail => {}
+                        Appended::DiskFull => {
+                            self.full_since.get_or_insert_with(Instant::now);
+                            // A job that blocks on its pipes would never end.
+                            self.output.enable_spool();
+                            continue;
+                        }
                     }
+                    (self.batch, self.full_since) = (Vec::new(), None);
                 }
             }
+        }
+    }
+
+    /// Replaces all remaining output with its tail if the run has finished and the disk stays full.
+    fn shorten_if_stuck(&mut self) {
+        let is_stuck = self.full_since.is_some_and(|since| since.elapsed() >= FULL_DISK_GRACE);
+        if is_stuck && self.is_closed && self.output.has_read_all() {
+            self.batch.extend(std::iter::from_fn(|| self.output.take()).flatten());
+            self.batch = tail(self.channel.mark.job, std::mem::take(&mut self.batch));
+            self.is_tail = true;
         }
     }
 
@@ -109,22 +147,65 @@ impl Pump {
     }
 }
 
-type Append = Pin<Box<dyn Future<Output = Result<Option<u64>, Lost>> + Send>>;
+type Append = Pin<Box<dyn Future<Output = Result<Appended, Lost>> + Send>>;
 
-async fn pending(append: &mut Option<Append>) -> Result<Option<u64>, Lost> {
+/// The cluster's answer to a batch of lines.
+enum Appended {
+    /// The job now has this many.
+    LineCount(u64),
+    TooManyLines,
+    DiskFull,
+}
+
+async fn pending(append: &mut Option<Append>) -> Result<Appended, Lost> {
     match append {
         Some(append) => append.await,
         None => std::future::pending().await,
     }
 }
 
-/// Appends lines from number `first` on, and says how many the job has then: `None` if it can have
-/// no more. Tries until there is an answer; that lines are sent twice does no harm.
+/// Appends lines from number `first` on, or only their tail if the disk stays full. Returns the job's new line
+/// count, or `None` if nothing was appended.
 pub(crate) async fn append_lines(
     channel: Channel,
-    mut first: u64,
-    lines: Vec<Line>,
+    first: u64,
+    mut lines: Vec<Line>,
 ) -> Result<Option<u64>, Lost> {
+    let (mut full_since, mut is_tail) = (None, false);
+    loop {
+        match append(channel.clone(), first, lines.clone()).await? {
+            Appended::LineCount(count) => return Ok(Some(count)),
+            Appended::DiskFull if !is_tail => {
+                if full_since.get_or_insert_with(Instant::now).elapsed() >= FULL_DISK_GRACE {
+                    (lines, is_tail) = (tail(channel.mark.job, lines), true);
+                }
+            }
+            Appended::DiskFull | Appended::TooManyLines => return Ok(None),
+        }
+    }
+}
+
+/// Returns the last lines, which usually say why a job failed, and a note. Replicas accept a short batch that ends
+/// with a note even on a full disk.
+fn tail(job: JobId, mut lines: Vec<Line>) -> Vec<Line> {
+    let mut bytes = 0;
+    let last_dropped = lines.iter().rposition(|line| {
+        bytes += line.text.len() + LINE_OVERHEAD_BYTES;
+        bytes > FULL_DISK_TAIL_BYTES
+    });
+    let text = if let Some(last_dropped) = last_dropped {
+        tracing::warn!(%job, "dropped output of a finished run because the leader's disk is full");
+        lines.drain(..=last_dropped);
+        "the cluster's disks are full: output before these last lines was dropped"
+    } else {
+        "the cluster's disks are full: this output was delayed"
+    };
+    lines.push(Line { stream: Stream::Note, text: text.to_owned() });
+    lines
+}
+
+/// Proposes the lines until the cluster answers. Sending them twice does no harm.
+async fn append(channel: Channel, mut first: u64, lines: Vec<Line>) -> Result<Appended, Lost> {
     loop {
         let command = Command::AppendLines {
             worker: channel.worker,
@@ -139,13 +220,18 @@ pub(crate) async fn append_lines(
             Err(why) => Err(Error::Unavailable(why.to_string())),
         };
         match proposed {
-            Ok(Ok(Reply::LinesAppended { line_count })) => return Ok(Some(line_count)),
+            Ok(Ok(Reply::LinesAppended { line_count })) => {
+                return Ok(Appended::LineCount(line_count));
+            }
             Ok(Err(Refusal::LineGap { expected, .. })) if expected < first => first = expected,
-            Ok(Err(Refusal::TooManyLines { .. })) => return Ok(None),
+            Ok(Err(Refusal::TooManyLines { .. })) => return Ok(Appended::TooManyLines),
             Ok(Ok(_) | Err(_)) => return Err(Lost),
             Err(error) => {
                 tracing::debug!(job = %channel.mark.job, %error, "lines are not appended yet");
                 tokio::time::sleep(APPEND_RETRY_PAUSE).await;
+                if error.is_disk_full() {
+                    return Ok(Appended::DiskFull);
+                }
             }
         }
     }

@@ -2,12 +2,13 @@
 //! on with, as long as the reserve lasts. What frees space is part of that.
 
 use bytes::Bytes;
-use stint_core::{Bulk, COMPACTION_ACTION, Command, SENDER_PREFIX, State};
+use stint_core::{Bulk, COMPACTION_ACTION, Command, Line, SENDER_PREFIX, State, Stream};
 use stint_storage::Error as StorageError;
 use tonic::Status;
 
 use crate::error::Error;
 use crate::inner::Inner;
+use crate::limits::FULL_DISK_TAIL_BYTES_MAX;
 use crate::requests::memory::Source;
 
 /// What a command is to the disk.
@@ -36,20 +37,17 @@ impl Need {
                 let is_upkeep = firings.iter().all(|one| is_compaction(&one.cron.action));
                 unless(Source::Schedules, is_upkeep)
             }
-            // The others' output waits in their pipes. The compaction says what it does, and people are
-            // still told.
-            Command::AppendLines { job, .. } => {
+            // Compactions and notifications keep their output. Workers buffer that of other jobs.
+            Command::AppendLines { job, lines, .. } => {
                 let action = state.job(*job).map_or("", |job| &job.spec.action);
-                when(is_compaction(action) || action.starts_with(SENDER_PREFIX))
+                when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
             }
             Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
             Command::SubmitAll(_)
             | Command::PutCron(_)
             | Command::PutActionConfig(_)
             | Command::Declare(_) => Self::Memory(Source::Clients),
-            Command::GiveToken { .. } | Command::TestNotifier { .. } | Command::CreateToken(_) => {
-                Self::Work
-            }
+            Command::TestNotifier { .. } | Command::CreateToken(_) => Self::Work,
             Command::Tick
             | Command::Cancel { .. }
             | Command::PauseQueue { .. }
@@ -65,6 +63,7 @@ impl Need {
             | Command::Renew(_)
             | Command::ReportSaturation { .. }
             | Command::Claim { .. }
+            | Command::GiveToken { .. }
             | Command::Finish { .. }
             | Command::Leave { .. }
             | Command::Expire { .. }
@@ -88,6 +87,13 @@ impl Need {
             Command::Notch => Self::Work,
         }
     }
+}
+
+/// Returns whether this is the short batch with a final note that a worker sends for a finished run when a full disk
+/// refuses the rest. The failure's notification quotes these lines.
+fn is_tail(lines: &[Line]) -> bool {
+    lines.last().is_some_and(|line| line.stream == Stream::Note)
+        && lines.iter().map(|line| line.text.len() + 1).sum::<usize>() <= FULL_DISK_TAIL_BYTES_MAX
 }
 
 impl Inner {

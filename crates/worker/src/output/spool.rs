@@ -1,4 +1,5 @@
-//! Decides how much output a run with a `disconnect_timeout` may buffer while the cluster accepts none.
+//! Decides how much output a run with a `disconnect_timeout` may buffer while the cluster accepts none. Any
+//! other run gets a spool too once a full disk refuses its output.
 //!
 //! Normally a full buffer slows the job down through its pipes. During an outage that would stop the job, so the
 //! buffer grows, and when it is at its limit the oldest lines are dropped. The last lines usually say why a job failed.
@@ -61,7 +62,7 @@ impl Spool {
         let dropped = std::mem::take(&mut self.dropped);
         (dropped > 0).then(|| Line {
             stream: Stream::Note,
-            text: format!("{dropped} lines were dropped while the cluster was unreachable"),
+            text: format!("{dropped} lines were dropped while the cluster accepted no output"),
         })
     }
 
