@@ -3,10 +3,12 @@
 use crate::harness::{Cluster, wait_for};
 
 mod declared;
+mod guards;
 mod reload;
 mod results;
 mod runs;
 pub(crate) mod scripts;
+mod secrets;
 mod warm;
 mod webhook;
 

@@ -114,6 +114,13 @@ fn a_payload_is_delivered_signed_and_the_answer_is_the_output() {
     );
     assert!(!lines.contains("x=1"), "what follows the path may be a secret: {lines}");
     assert!(!cluster.log(0).contains("0123456789abcdef"));
+
+    let (address, _requests) = server("HTTP/1.1 401 No\r\n\r\nexpected key 0123456789abcdef");
+    let parameters = json!({"url": format!("http://{address}/"), "secret": "main"});
+    let id = submit(&cluster, &parameters, &json!({}));
+    cluster.wait_for_status(0, &id, "error");
+    let lines = output(&cluster, &id);
+    assert!(lines.contains("expected key ***"), "{lines}");
 }
 
 #[test]

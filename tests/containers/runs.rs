@@ -26,6 +26,11 @@ pids = 40
 open_files = 99
 cpu_time = "1m"
 
+[actions.secret]
+shell = 'echo "key $KEY" | tee $STINT_RESULT'
+environment.KEY = "{secret:key}"
+container = { image = "$IMAGE" }
+
 [actions]
 plain.container = { image = "$IMAGE" }
 absent.container = { image = "stint-test-absent", pull = "never" }
@@ -64,6 +69,10 @@ fn a_container_has_what_its_action_says_and_its_worker_allows() {
     assert_eq!(job["result"], job["id"]);
     let greedy = run(&cluster, "small", "dd if=/dev/zero of=/dev/null bs=100M count=1");
     assert_eq!(greedy.job["attempts"][0]["exitCode"], 137, "{greedy:?}");
+
+    std::fs::write(dir.path().join("key"), "hunter2").unwrap();
+    let Over { job, out, .. } = run(&cluster, "secret", "");
+    assert_eq!((out.concat().as_str(), job["result"].as_str()), ("key ***", Some("key ***\n")));
 
     run(&cluster, "absent", "").failed("the engine has no image stint-test-absent");
     run(&cluster, "outside", "").failed("add it to worker.containers.volumes");

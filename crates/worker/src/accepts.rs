@@ -1,13 +1,14 @@
 //! Which declared actions may run here: who declares them administers the cluster, and who says what runs
 //! on a machine is its operator.
 
-use std::path::{Component, PathBuf};
+use std::path::PathBuf;
 
+use rustix::process::{Resource, getrlimit};
 use stint_declare::Action;
 
 use crate::account;
-use crate::invocation::find;
-use crate::limits::PATH_DEFAULT;
+
+mod directories;
 
 /// What an operator says of the actions that are declared for the whole cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -36,12 +37,31 @@ impl Accepts {
         match self {
             Self::Nothing => Err("this worker accepts no declared actions".to_owned()),
             Self::Everything => Ok(()),
-            Self::Only(rule) if action.container.is_some() => may_be_contained(rule, action),
-            Self::Only(Rule { users, directories }) => {
-                users.as_ref().map_or(Ok(()), |users| is_one_of(users, action))?;
-                directories.as_ref().map_or(Ok(()), |directories| is_below(directories, action))
-            }
+            Self::Only(rule) => rule.check(action).map(drop),
         }
+    }
+
+    /// Returns the rule that each start of an accepted action must pass again.
+    pub(crate) fn rule(&self) -> Option<Rule> {
+        match self {
+            Self::Nothing | Self::Everything => None,
+            Self::Only(rule) => Some(rule.clone()),
+        }
+    }
+}
+
+impl Rule {
+    /// Checks the action against the disk and the user database as they are now. With `directories`, returns the
+    /// path that must be executed.
+    pub(crate) fn check(&self, action: &Action) -> Result<Option<PathBuf>, String> {
+        if action.container.is_some() {
+            return may_be_contained(self, action).map(|()| None);
+        }
+        if let Some(users) = &self.users {
+            is_one_of(users, action)?;
+            has_no_privileges(action)?;
+        }
+        self.directories.as_ref().map(|allowed| directories::program(allowed, action)).transpose()
     }
 }
 
@@ -88,31 +108,21 @@ fn is_one_of(users: &[String], action: &Action) -> Result<(), String> {
     Err(format!("{who}; this worker runs declared actions as {} only", users.join(", ")))
 }
 
-/// Whether its program is below one of these directories, links followed.
-fn is_below(directories: &[PathBuf], action: &Action) -> Result<(), String> {
-    // What the loader is told would bring in code from anywhere.
-    if let Some(variable) = action.environment.keys().find(|name| name.starts_with("LD_")) {
+/// Refuses limits that only root could set: the guardian sets them before it changes user.
+fn has_no_privileges(action: &Action) -> Result<(), String> {
+    let confinement = &action.confinement;
+    if let Some(nice) = confinement.nice.filter(|nice| *nice < 0) {
         return Err(format!(
-            "it sets {variable}, by which a program loads others than those that this worker allows"
+            "it sets nice = {nice}, and a worker that restricts users allows only 0 to 19"
         ));
     }
-    let path = action.environment.get("PATH").map_or(PATH_DEFAULT, String::as_str);
-    let program = find(action.command.program(), path)?;
-    let shown = program.display();
-    if program.components().any(|part| part == Component::ParentDir) || !program.is_absolute() {
-        return Err(format!("its program {shown} is no plain path from the root"));
+    match confinement.open_files.zip(getrlimit(Resource::Nofile).maximum) {
+        Some((wanted, most)) if wanted > most => Err(format!(
+            "it sets open_files = {wanted}, and a worker that restricts users allows only its own hard \
+             limit of {most}"
+        )),
+        Some(_) | None => Ok(()),
     }
-    let program =
-        program.canonicalize().map_err(|error| format!("its program {shown}: {error}"))?;
-    let is_in = |directory: &PathBuf| {
-        directory.canonicalize().is_ok_and(|directory| program.starts_with(directory))
-    };
-    if directories.iter().any(is_in) {
-        return Ok(());
-    }
-    let allowed = directories.iter().map(|directory| directory.display().to_string());
-    let allowed = allowed.collect::<Vec<_>>().join(", ");
-    Err(format!("its program {shown} is not below {allowed}"))
 }
 
 #[cfg(test)]
@@ -156,16 +166,30 @@ mod tests {
         for (path, why) in [
             (bad, "not below"),
             (inside.join("linked"), "not below"),
-            (inside.join("../outside/bad"), "no plain path"),
+            (inside.join("../outside/bad"), "must be an absolute path"),
             (inside.join("missing"), "missing"),
             (PathBuf::from("sh"), "not below"),
         ] {
             let refused = accepts.judge(&action(&path)).unwrap_err();
             assert!(refused.contains(why), "{}: {refused}", path.display());
         }
-        let mut loads = action(&good);
-        loads.environment.insert("LD_PRELOAD".to_owned(), "/tmp/other.so".to_owned());
-        assert!(accepts.judge(&loads).unwrap_err().contains("LD_PRELOAD"));
+        let inside = inside.display();
+        for (name, value, is_accepted) in [
+            ("LD_PRELOAD", "/tmp/other.so", false),
+            ("BASH_FUNC_ls%%", "() { :; }", false),
+            ("PERL5OPT", "-Mother", false),
+            ("ENV", "/tmp/other", false),
+            ("ENV", "production", true),
+            ("PYTHONUNBUFFERED", "1", true),
+            ("PATH", &format!("{inside}/bin:/usr/sbin/:/bin"), true),
+            ("PATH", &format!("{inside}/../outside"), false),
+            ("PATH", &format!("{inside}/{{secret:a}}"), false),
+            ("PATH", "/bin:", false),
+        ] {
+            let mut action = action(&good);
+            action.environment.insert(name.to_owned(), value.to_owned());
+            assert_eq!(accepts.judge(&action).is_ok(), is_accepted, "{name}={value}");
+        }
     }
 
     #[test]
@@ -181,6 +205,8 @@ mod tests {
         action.confinement.user = Some("0".to_owned());
         assert_eq!(users(&["4321", "root"]).judge(&action), Ok(()), "a number and its name");
         assert!(users(&["4321"]).judge(&action).unwrap_err().contains("\"0\""));
+        action.confinement.open_files = Some(u64::MAX);
+        assert!(users(&["root"]).judge(&action).unwrap_err().contains("hard limit"));
         action.confinement.group = Some("0".to_owned());
         assert!(users(&["root"]).judge(&action).unwrap_err().contains("group"));
         let contained = |keys: &str| {

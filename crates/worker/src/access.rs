@@ -15,6 +15,9 @@ use crate::orders::{self, Orders};
 /// Bytes of the randomness of a token: nobody finds one by trying.
 const SECRET_BYTES: usize = 32;
 
+/// The variable that holds the token of a run.
+pub(crate) const TOKEN_VARIABLE: &str = "STINT_TOKEN";
+
 /// Where the cluster is, and what lets a process in.
 pub(crate) struct Access {
     addresses: String,
@@ -51,7 +54,7 @@ impl Access {
     pub(crate) fn variables(self) -> impl Iterator<Item = (String, String)> {
         let Self { addresses, token, ca } = self;
         let told =
-            [("STINT_ADDRESS", Some(addresses)), ("STINT_TOKEN", Some(token)), ("STINT_CA", ca)];
+            [("STINT_ADDRESS", Some(addresses)), (TOKEN_VARIABLE, Some(token)), ("STINT_CA", ca)];
         told.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)))
     }
 }

@@ -51,7 +51,8 @@ pub(crate) struct Agent {
     actions: BTreeMap<String, Arc<Action>>,
     /// What it offered before it was told otherwise: a job may have been claimed until the cluster
     /// hears of that.
-    former_actions: BTreeMap<String, Arc<Action>>,
+    /// A declared action comes with the rule that it was accepted under.
+    former_actions: BTreeMap<String, (Arc<Action>, Option<crate::Rule>)>,
     /// What it runs of the actions that are declared for the whole cluster.
     declared: Declared,
     untold: Untold,

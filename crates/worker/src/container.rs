@@ -68,6 +68,7 @@ pub(crate) async fn run(
     let unreadable = |error| format!("cannot read its output: {error}");
     let (pipes, ends) = Pipes::new(action.merges_stderr).map_err(unreadable)?;
     let output = Output::new(pipes, action.output, progress.line_count).map_err(unreadable)?;
+    let output = output.masked(run.mask());
     let lines = Lines::new(Pump::new(progress.channel, output, progress.line_count));
     let launch = Launch::of_container(plan.named, &context.notes.cgroups);
     let guardian = run.blocking(move |run| run::guard(run, launch, &[])).await?;

@@ -34,6 +34,7 @@ mod container;
 pub(crate) mod engine;
 mod fuse;
 mod hunt;
+mod inherited;
 pub(crate) mod launch;
 mod memory;
 mod pids;
@@ -98,7 +99,9 @@ fn guard(is_small: bool) -> ExitCode {
     }
     // The file that it was started from is a number.
     rustix::thread::set_name(c"run-guardian").ok();
-    let reason = match begin::hear(&control, None) {
+    let closed = inherited::close_all_except(&control)
+        .map_err(|error| format!("its guardian cannot close inherited files: {error}"));
+    let reason = match closed.and_then(|()| begin::hear(&control, None)) {
         Ok(None) => return begin::try_out(&control, is_small),
         Ok(Some((launch, until))) => match begin::prepare(&launch, until) {
             Ok(Some(prepared)) => {

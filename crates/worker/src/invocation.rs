@@ -10,7 +10,7 @@ use stint_declare::Action;
 
 use crate::account::{self, Account, Identity};
 use crate::limits::PATH_DEFAULT;
-use crate::secrets::{self, Secrets};
+use crate::secrets;
 use stint_declare::Confinement;
 
 /// Finds the secret of a name.
@@ -41,7 +41,7 @@ impl Invocation {
         action: &Action,
         job: &Job,
         run: &Attempt,
-        secrets: &Secrets,
+        secret: Secret<'_>,
     ) -> Result<Self, String> {
         let none = Parameters::new();
         let parameters = job.spec.parameters.as_ref().unwrap_or(&none);
@@ -52,7 +52,7 @@ impl Invocation {
             ("STINT_WORKER_ID", run.worker.to_string()),
             ("STINT_ACTION", job.spec.action.clone()),
         ];
-        Self::of_run(action, parameters, marks, &|name| secrets.get(name))
+        Self::of_run(action, parameters, marks, secret)
     }
 
     /// What a run with these parameters and these marks is started with, or why it cannot be.
@@ -75,9 +75,11 @@ impl Invocation {
             for (name, value) in variables {
                 environment.entry(name.to_owned()).or_insert(value);
             }
-            let path =
+            let path: &String =
                 environment.entry("PATH".to_owned()).or_insert_with(|| PATH_DEFAULT.to_owned());
-            (find(&name, path)?, account)
+            // The error shows the names of secrets in `PATH`, not their values.
+            let shown = action.environment.get("PATH").unwrap_or(path);
+            (find(&name, path).map_err(|_| not_found(&name, shown))?, account)
         };
         let working_dir = action.working_dir.clone().unwrap_or_else(|| PathBuf::from("/"));
         let confinement = action.confinement.clone();
@@ -117,7 +119,11 @@ pub(crate) fn find(name: &str, path: &str) -> Result<PathBuf, String> {
         .filter(|dir| dir.starts_with('/'))
         .map(|dir| Path::new(dir).join(name))
         .find(|file| is_executable(file))
-        .ok_or_else(|| format!("cannot start \"{name}\": no such program in the PATH {path}"))
+        .ok_or_else(|| not_found(name, path))
+}
+
+fn not_found(name: &str, path: &str) -> String {
+    format!("cannot start \"{name}\": no such program in the PATH {path}")
 }
 
 fn is_executable(file: &Path) -> bool {
@@ -130,6 +136,7 @@ mod tests {
 
     use super::*;
     use crate::CommandLine;
+    use crate::secrets::Secrets;
     use crate::testing::job;
 
     fn action(command: &[&str]) -> Action {
@@ -139,7 +146,7 @@ mod tests {
 
     fn invocation(action: &Action, parameters: &[(&str, &str)]) -> Result<Invocation, String> {
         let job = job("print", parameters);
-        Invocation::new(action, &job, job.run().unwrap(), &Secrets::default())
+        Invocation::new(action, &job, job.run().unwrap(), &|name| Secrets::default().get(name))
     }
 
     #[test]
@@ -175,8 +182,9 @@ mod tests {
     fn a_run_knows_how_often_it_was_tried_before_by_other_jobs() {
         let mut job = Job::clone(&job("print", &[]));
         job.former = Some(Former { first: JobId::from_bytes([1; 16]), attempts: 4 });
-        let found =
-            Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &Secrets::default());
+        let found = Invocation::new(&action(&["sh"]), &job, job.run().unwrap(), &|name| {
+            Secrets::default().get(name)
+        });
         let found = found.unwrap();
         assert_eq!(found.environment["STINT_ATTEMPT"], "5");
     }
@@ -189,13 +197,16 @@ mod tests {
         let mut action = action(&["sh", "--password={secret:smtp}"]);
         action.environment.insert("URL".to_owned(), "smtp://me:{secret:smtp}@host".to_owned());
         let job = job("print", &[]);
-        let found = Invocation::new(&action, &job, job.run().unwrap(), &secrets).unwrap();
+        let found =
+            Invocation::new(&action, &job, job.run().unwrap(), &|name| secrets.get(name)).unwrap();
         assert_eq!(found.arguments, ["--password=hunter2"]);
         assert_eq!(found.environment["URL"], "smtp://me:hunter2@host");
         let shown = crate::Preview::new("print", &action, Parameters::new()).unwrap();
         assert_eq!(shown.arguments, ["sh", "--password=<the secret smtp>"]);
         assert_eq!(shown.environment["URL"], "smtp://me:<the secret smtp>@host");
-        let missing = Invocation::new(&action, &job, job.run().unwrap(), &Secrets::default());
+        let missing = Invocation::new(&action, &job, job.run().unwrap(), &|name| {
+            Secrets::default().get(name)
+        });
         assert!(missing.unwrap_err().contains("the secret \"smtp\""));
     }
 

@@ -26,6 +26,7 @@ mod inventory;
 mod invocation;
 mod lease;
 mod limits;
+mod mask;
 mod notify;
 mod orders;
 mod orphans;

@@ -16,6 +16,7 @@ use crate::limits::{
     BATCH_BYTES_MAX, BATCH_LINES_MAX, LINE_OVERHEAD_BYTES, PIECE_AFTER, PIECE_AFTER_MAX,
     PIPE_BYTES_MAX, READ_BYTES,
 };
+use crate::mask::{Held, Mask};
 use crate::process::Pipes;
 use crate::run::sleep_until;
 
@@ -53,6 +54,7 @@ pub(crate) struct Output {
     last: Option<Line>,
     spool: Option<Spool>,
     pulse: Arc<Pulse>,
+    mask: Mask,
 }
 
 /// Whether a run is still heard of.
@@ -75,6 +77,7 @@ impl Pulse {
 struct Source {
     pipe: Pipe,
     buffer: Vec<u8>,
+    held: Held,
     splitter: Splitter,
     /// When what has come of a line that goes on is a piece of it.
     piece_at: Option<Instant>,
@@ -102,7 +105,17 @@ impl Output {
             last: None,
             spool: None,
             pulse: Arc::default(),
+            mask: Mask::default(),
         })
+    }
+
+    /// Masks these secrets in everything that is read.
+    pub(crate) fn masked(self, mask: Mask) -> Self {
+        Self { mask, ..self }
+    }
+
+    pub(crate) fn mask(&self) -> &Mask {
+        &self.mask
     }
 
     /// Keeps reading while the cluster accepts no output, so that the job is not blocked.
@@ -137,9 +150,9 @@ impl Output {
         match (source.as_mut(), got) {
             // Nobody takes it any more: it is not worth splitting.
             (Some(_), Some(1..)) if self.allowance.is_exhausted() => {}
-            (Some(source), Some(count @ 1..)) => source.split(count, &mut lines),
+            (Some(source), Some(count @ 1..)) => source.split(count, &self.mask, &mut lines),
             (_, Some(0) | None) | (None, Some(_)) => {
-                lines = source.take().map(|source| source.splitter.finish()).unwrap_or_default();
+                lines = source.take().map(|source| source.finish(&self.mask)).unwrap_or_default();
             }
         }
         for line in lines {
@@ -256,19 +269,29 @@ impl Source {
         Ok(Self {
             pipe: Pipe::Open(pipe::Receiver::from_owned_fd(end)?),
             buffer: vec![0; READ_BYTES],
+            held: Held::default(),
             splitter: Splitter::new(stream, limits.line_bytes_max),
             piece_at: None,
         })
     }
 
     /// Takes in what was read, and adds the lines that it completes.
-    fn split(&mut self, count: usize, lines: &mut Vec<Line>) {
-        self.splitter.push(self.buffer.get(..count).unwrap_or_default(), lines);
+    fn split(&mut self, count: usize, mask: &Mask, lines: &mut Vec<Line>) {
+        let masked = mask.push(&mut self.held, self.buffer.get(..count).unwrap_or_default());
+        self.splitter.push(&masked, lines);
         let waits = self.piece_at.filter(|_| lines.is_empty());
         self.piece_at = self.splitter.unended().map(|pieces| {
             let after = PIECE_AFTER.saturating_mul(1 << pieces.min(16)).min(PIECE_AFTER_MAX);
             waits.unwrap_or_else(|| Instant::now() + after)
         });
+    }
+
+    /// Returns the lines that remain at the end of the stream.
+    fn finish(mut self, mask: &Mask) -> Vec<Line> {
+        let mut lines = Vec::new();
+        self.splitter.push(&mask.finish(self.held, &[]), &mut lines);
+        lines.extend(self.splitter.finish());
+        lines
     }
 
     /// What has come of a line that goes on, if it was kept back for long enough.

@@ -1,9 +1,10 @@
 //! One run of a job's command, from its claim to how it ended.
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use stint_core::{Attempt, Exit, ExitCause, Job, Line, Stream, Timeout};
+use stint_core::{Attempt, Exit, ExitCause, Job, JobResult, Line, Stream, Timeout};
 use stint_declare::Action;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -15,6 +16,7 @@ use crate::handover::format::Background;
 use crate::invocation::Invocation;
 use crate::lease::Lease;
 use crate::limits::STOP_TIMEOUT_DEFAULT;
+use crate::mask::Mask;
 use crate::orders::{self, Orders};
 use crate::output::Output;
 use crate::proc::Mark;
@@ -44,6 +46,8 @@ pub(crate) struct Run {
     pub(crate) action: Arc<Action>,
     /// The variables with which it submits jobs.
     access: Vec<(String, String)>,
+    /// Set when its secrets have been read.
+    mask: OnceLock<Mask>,
 }
 
 /// Runs the command of `action` for `job` under `attempt`, its lease. Returns when the process is
@@ -67,12 +71,12 @@ pub(crate) async fn command(
     if standing != Orders::default() {
         return standing.before_it_began();
     }
-    let run = Arc::new(Run { context, job, attempt, action, access });
+    let run = Arc::new(Run { context, job, attempt, action, access, mask: OnceLock::new() });
     let exit = match &run.action.container {
         Some(wanted) => Box::pin(container::run(&run, wanted, &mut orders)).await,
         None => as_process(&run, &mut orders).await,
     };
-    exit.unwrap_or_else(NotStarted::exit)
+    exit.unwrap_or_else(|failed| failed.exit().map(|exit| run.mask().exit(exit)))
 }
 
 async fn as_process(
@@ -85,7 +89,7 @@ async fn as_process(
     let Started { guardian, pipes, warm, slot } = run.blocking(start::process).await?;
     let output = Output::new(pipes, action.output, job.line_count)
         .map_err(|error| format!("cannot read its output: {error}"))?;
-    let lines = Lines::new(Pump::new(run.channel(), output, job.line_count));
+    let lines = Lines::new(Pump::new(run.channel(), output.masked(run.mask()), job.line_count));
     let running = Running { mark: run.mark(), guardian, lines, slot };
     let stop = Stop::new(Instant::now(), deadline(job), stop_timeout(job));
     let background = if action.waits_for_background { Background::Wait } else { Background::Kill };
@@ -103,13 +107,29 @@ impl Run {
 
     /// What it is started with. Asks the disk.
     pub(crate) fn invocation(&self) -> Result<Invocation, String> {
-        let mut invocation =
-            Invocation::new(&self.action, &self.job, &self.attempt, &self.context.secrets)?;
+        let checked = self.context.rule.as_ref().map(|rule| rule.check(&self.action)).transpose();
+        let checked = checked.map_err(|why| format!("this worker refuses the action: {why}"))?;
+        let token = self.access.iter().filter(|(name, _)| name == access::TOKEN_VARIABLE);
+        let secrets = RefCell::new(token.map(|(_, token)| token.clone()).collect::<Vec<_>>());
+        let secret = |name: &str| {
+            self.context.secrets.get(name).inspect(|value| secrets.borrow_mut().push(value.clone()))
+        };
+        let invocation = Invocation::new(&self.action, &self.job, &self.attempt, &secret);
+        self.mask.get_or_init(|| Mask::new(secrets.take()));
+        let mut invocation = invocation?;
+        if let Some(program) = checked.flatten() {
+            invocation.program = program;
+        }
         for (name, value) in self.access.iter().cloned() {
             // What an operator has written stays.
             invocation.environment.entry(name).or_insert(value);
         }
         Ok(invocation)
+    }
+
+    /// Returns the mask for the secrets that [`invocation`](Self::invocation) has read.
+    pub(crate) fn mask(&self) -> Mask {
+        self.mask.get().cloned().unwrap_or_default()
     }
 
     /// Does what may wait for a disk on a thread for that.
@@ -141,10 +161,15 @@ pub(crate) async fn conclude(
     (slot, lines): (Slot, Lines),
     orders: &mut watch::Receiver<Orders>,
 ) -> Option<Exit> {
+    let secrets = lines.pump.output.mask().clone();
     if slot.is_used() {
         let results_dir = context.results_dir.clone();
         let read = blocking(move || slot.read(results_dir.as_deref(), mark));
         match orders::unless_lost(read, orders).await.ok()? {
+            Ok(JobResult::Inline(text)) => {
+                context
+                    .put_result(mark.lease, JobResult::Inline(secrets.text(&text).as_str().into()));
+            }
             Ok(result) => context.put_result(mark.lease, result),
             // Whoever waits for the result must not take the job for done.
             Err(why) if exit.cause == ExitCause::Own && exit.code == 0 => {
@@ -153,8 +178,8 @@ pub(crate) async fn conclude(
             Err(why) => note = note.or(Some(format!("its result {why}"))),
         }
     }
-    let last = note.map(|text| Line { stream: Stream::Note, text });
-    lines.flush(last, orders).await.ok().map(|()| exit)
+    let last = note.map(|text| Line { stream: Stream::Note, text: secrets.text(&text) });
+    lines.flush(last, orders).await.ok().map(|()| secrets.exit(exit))
 }
 
 /// How a run finished, as its guardian says.

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 
 use crate::builtin::TRAITS;
 use crate::limits::{STOP_TIMEOUT_DEFAULT, WEBHOOK_ANSWER_BYTES_MAX, WEBHOOK_URL_BYTES_MAX};
+use crate::mask::Held;
 use crate::orders::{self, Orders};
 use crate::output::lines_of;
 use crate::pump::{Channel, append_lines};
@@ -209,7 +210,8 @@ pub(crate) async fn exchange(
         }
         match body {
             Ok(body) => {
-                lines.extend(lines_of(&body.to_bytes(), OutputLimits::default().line_bytes_max));
+                let body = delivery.mask.finish(Held::default(), &body.to_bytes());
+                lines.extend(lines_of(&body, OutputLimits::default().line_bytes_max));
             }
             Err(error) => {
                 let text = format!("the body of the answer is left out: {error}");

@@ -69,9 +69,11 @@ impl Agent {
     pub(super) fn reconfigure(&mut self) {
         let config = self.configs.borrow_and_update().clone();
         warn_of_limits(&config, &self.context.notes.cgroups);
-        self.former_actions = self.declared.begin_anew();
-        self.former_actions.append(&mut self.actions);
-        self.actions = shared(&config.actions);
+        let rule = self.config.accepts.rule();
+        let declared = self.declared.begin_anew().into_iter();
+        let declared = declared.map(|(name, action)| (name, (action, rule.clone())));
+        let own = std::mem::replace(&mut self.actions, shared(&config.actions)).into_iter();
+        self.former_actions = declared.chain(own.map(|(name, own)| (name, (own, None)))).collect();
         self.config = config;
         self.untold.add();
         self.findings.doubt();

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;
 
+use crate::accepts::Rule;
 use crate::notify::{self, Outbox};
 use crate::orders::Orders;
 use crate::proc::Mark;
@@ -146,8 +147,7 @@ impl Agent {
         }
         let (sender, orders) = watch::channel(Orders::default());
         let name = &job.spec.action;
-        let action = self.actions.get(name).or_else(|| self.declared.get(name));
-        let action = action.or_else(|| self.former_actions.get(name)).map(Arc::clone);
+        let action = self.find_action(name);
         let has_process = action.is_some();
         let task = if let Some(action) = action {
             self.start_command((Arc::clone(job), attempt.clone()), action, is_notification, orders)
@@ -184,14 +184,21 @@ impl Agent {
         self.inventory.begin(mark, sender, task.id(), has_process);
     }
 
+    /// Returns the action with this name, and for a declared one the rule that its start must pass.
+    fn find_action(&self, name: &str) -> Option<(Arc<Action>, Option<Rule>)> {
+        let own = self.actions.get(name).map(|action| (Arc::clone(action), None));
+        own.or_else(|| Some((Arc::clone(self.declared.get(name)?), self.config.accepts.rule())))
+            .or_else(|| self.former_actions.get(name).cloned())
+    }
+
     fn start_command(
         &mut self,
         claimed: (Arc<Job>, Attempt),
-        action: Arc<Action>,
+        (action, rule): (Arc<Action>, Option<Rule>),
         is_notification: bool,
         orders: watch::Receiver<Orders>,
     ) -> AbortHandle {
-        let context = self.context.configured(&self.config);
+        let context = self.context.configured(&self.config, rule);
         let what = is_notification.then(|| notify::notification(&claimed.0)).flatten();
         if let Some(runner) = context.runner.clone() {
             self.runs.spawn(simulated::command(context, claimed, action.output, runner, orders))

@@ -14,6 +14,7 @@ use stint_core::LeaseId;
 use tokio::time::Instant;
 
 use crate::clock::Boottime;
+use crate::mask::Held;
 use crate::proc;
 
 /// The index of a descriptor among those of its run.
@@ -132,11 +133,16 @@ pub(crate) struct Output {
     pub(crate) sources: [Option<Source>; 2],
     pub(crate) allowance: Allowance,
     pub(crate) waiting: Vec<Line>,
+    /// The values to mask. The files that they came from may have changed since the run started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) secrets: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Source {
     pub(crate) pipe: FileIndex,
+    #[serde(default, skip_serializing_if = "Held::is_empty")]
+    pub(crate) held: Held,
     pub(crate) splitter: Splitter,
     pub(crate) piece_at: Option<Time>,
 }

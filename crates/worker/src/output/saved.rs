@@ -9,6 +9,7 @@ use tokio::net::unix::pipe;
 use super::{Allowance, Output, Pipe, Source, Splitter};
 use crate::handover::{Files, format};
 use crate::limits::READ_BYTES;
+use crate::mask::Mask;
 
 impl Output {
     /// Saves everything that was read and not taken. The output must not be closed.
@@ -17,6 +18,7 @@ impl Output {
             sources: [out, err],
             allowance,
             waiting,
+            mask,
             is_errs_turn: _,
             waiting_bytes: _,
             last: _,
@@ -29,6 +31,7 @@ impl Output {
             sources: [save(out.as_ref())?, save(err.as_ref())?],
             allowance: allowance.save(),
             waiting: waiting.iter().map(Into::into).collect(),
+            secrets: mask.secrets(),
         })
     }
 
@@ -45,6 +48,7 @@ impl Output {
             last: None,
             spool: None,
             pulse: Arc::default(),
+            mask: Mask::new(saved.secrets),
         })
     }
 }
@@ -56,13 +60,19 @@ impl Source {
             Pipe::Closing { end, .. } => files.add(end)?,
         };
         let piece_at = self.piece_at.map(Into::into);
-        Ok(format::Source { pipe, splitter: self.splitter.save(), piece_at })
+        Ok(format::Source {
+            pipe,
+            held: self.held.clone(),
+            splitter: self.splitter.save(),
+            piece_at,
+        })
     }
 
     fn restore(saved: format::Source, files: &mut Files) -> io::Result<Self> {
         Ok(Self {
             pipe: Pipe::Open(pipe::Receiver::from_owned_fd(files.take(saved.pipe)?)?),
             buffer: vec![0; READ_BYTES],
+            held: saved.held,
             splitter: Splitter::restore(saved.splitter),
             piece_at: saved.piece_at.map(Into::into),
         })

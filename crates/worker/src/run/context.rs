@@ -10,6 +10,7 @@ use stint_work::Cluster;
 use super::pool::Pool;
 use super::start::Guardian;
 use super::warm::{self, Warm};
+use crate::accepts::Rule;
 use crate::admission::Roots;
 use crate::config::Config;
 use crate::container::{Containers, Tidy};
@@ -34,6 +35,8 @@ pub(crate) struct Context {
     /// What runs in the place of processes, where replicas are simulated.
     pub(crate) runner: Option<Arc<dyn Runner>>,
     pub(crate) secrets: Secrets,
+    /// The rule that the run must pass, if its action is declared and this worker restricts those.
+    pub(super) rule: Option<Arc<Rule>>,
     pub(crate) containers: Arc<Containers>,
     pub(crate) tidy: Arc<Tidy>,
     /// Where admission control finds the processes of each run.
@@ -64,6 +67,7 @@ impl Context {
             ca: config.ca.as_deref().map(Arc::from),
             runner: config.runner.clone(),
             secrets: config.secrets(),
+            rule: None,
             containers: Arc::new(config.containers.clone()),
             tidy: Arc::new(Tidy::new(&config.data_dir)),
             results_dir: config.results_dir.as_deref().map(Arc::from),
@@ -76,9 +80,10 @@ impl Context {
     }
 
     /// The same for a run that begins under this configuration.
-    pub(crate) fn configured(&self, config: &Config) -> Self {
+    pub(crate) fn configured(&self, config: &Config, rule: Option<Rule>) -> Self {
         Self {
             secrets: config.secrets(),
+            rule: rule.map(Arc::new),
             containers: Arc::new(config.containers.clone()),
             results_dir: config.results_dir.as_deref().map(Arc::from),
             ..self.clone()

@@ -15,6 +15,7 @@ use super::{Secret, Webhooks};
 use crate::limits::{
     WEBHOOK_HEADERS_MAX, WEBHOOK_TIMEOUT_DEFAULT, WEBHOOK_TIMEOUT_MAX, WEBHOOK_URL_BYTES_MAX,
 };
+use crate::mask::Mask;
 
 /// Where a request goes, and what it is.
 #[derive(Debug)]
@@ -27,6 +28,8 @@ pub(crate) struct Delivery {
     pub(super) request: Request<Full<Bytes>>,
     /// The URL without what follows the path, which may be a secret.
     pub(crate) shown: String,
+    /// Masks the signing key, which the receiver has too and may repeat in an error.
+    pub(super) mask: Mask,
 }
 
 impl Delivery {
@@ -84,7 +87,17 @@ impl Delivery {
         *request.headers_mut() = headers;
         let scheme = if is_encrypted { "https" } else { "http" };
         let shown = format!("{scheme}://{authority}{}", uri.path());
-        Ok(Self { host, port, is_encrypted, timeout: WEBHOOK_TIMEOUT_DEFAULT, request, shown })
+        let mask =
+            Mask::new(secret.iter().map(|key| String::from_utf8_lossy(key).into()).collect());
+        Ok(Self {
+            host,
+            port,
+            is_encrypted,
+            timeout: WEBHOOK_TIMEOUT_DEFAULT,
+            request,
+            shown,
+            mask,
+        })
     }
 }
 

@@ -1,0 +1,186 @@
+//! Replaces the values of a run's secrets with `***` before its output, result or failure reason leaves the worker.
+//!
+//! This guards against accidents such as `set -x`. A job that encodes a secret can still reveal it.
+
+use std::fmt;
+use std::sync::Arc;
+
+use aho_corasick::{AhoCorasick, AhoCorasickKind};
+use stint_core::limits::VARIABLE_BYTES_MAX;
+use stint_core::{Exit, ExitCause};
+
+use crate::limits::SECRET_WORD_BYTES_MIN;
+
+/// Shorter than any pattern, so masked text never exceeds a limit that the original kept.
+const REPLACEMENT: &[u8] = b"***";
+
+/// The secrets of one run. The default has none, and changes nothing.
+#[derive(Clone, Default)]
+pub(crate) struct Mask(Option<Arc<Patterns>>);
+
+struct Patterns {
+    secrets: Vec<String>,
+    /// Every form in which a secret is recognized, in order.
+    sorted: Vec<String>,
+    longest: usize,
+    searcher: AhoCorasick,
+}
+
+/// The end of a stream, held back because the next read may complete a secret that starts in it.
+#[derive(Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Held {
+    // These names are part of the handover format.
+    bytes: Vec<u8>,
+    /// How many of them belong to a secret that is already replaced.
+    replaced: usize,
+}
+
+impl Mask {
+    pub(crate) fn new(mut secrets: Vec<String>) -> Self {
+        // No process can be given a longer one.
+        secrets.retain(|secret| secret.len() <= VARIABLE_BYTES_MAX);
+        let mut sorted: Vec<_> = secrets.iter().flat_map(|secret| forms(secret)).collect();
+        sorted.sort();
+        sorted.dedup();
+        Self(sorted.iter().map(String::len).max().map(|longest| {
+            // A DFA would take megabytes for one private key.
+            let searcher = AhoCorasick::builder()
+                .kind(Some(AhoCorasickKind::ContiguousNFA))
+                .build(&sorted)
+                .expect("the size of an action bounds the patterns");
+            Arc::new(Patterns { secrets, sorted, longest, searcher })
+        }))
+    }
+
+    /// Returns the secrets, for the next program in an upgrade.
+    pub(crate) fn secrets(&self) -> Vec<String> {
+        self.0.as_ref().map(|patterns| patterns.secrets.clone()).unwrap_or_default()
+    }
+
+    /// Masks a complete text.
+    pub(crate) fn text(&self, text: &str) -> String {
+        String::from_utf8_lossy(&self.finish(Held::default(), text.as_bytes())).into_owned()
+    }
+
+    /// Masks the reason of a run that could not start.
+    pub(crate) fn exit(&self, mut exit: Exit) -> Exit {
+        if let ExitCause::CouldNotStart(reason) = &mut exit.cause {
+            *reason = self.text(reason);
+        }
+        exit
+    }
+
+    /// Masks the next bytes of a stream, and returns those that are safe to pass on.
+    pub(crate) fn push(&self, held: &mut Held, bytes: &[u8]) -> Vec<u8> {
+        held.bytes.extend_from_slice(bytes);
+        let end = self.0.as_ref().and_then(|patterns| patterns.partial_match(&held.bytes));
+        self.release(held, end.unwrap_or(held.bytes.len()))
+    }
+
+    /// Masks the last bytes of a stream.
+    pub(crate) fn finish(&self, mut held: Held, bytes: &[u8]) -> Vec<u8> {
+        held.bytes.extend_from_slice(bytes);
+        let end = held.bytes.len();
+        self.release(&mut held, end)
+    }
+
+    /// Removes the held bytes before `end` and returns them masked. Overlapping secrets get one replacement.
+    fn release(&self, held: &mut Held, end: usize) -> Vec<u8> {
+        let Some(patterns) = &self.0 else { return std::mem::take(&mut held.bytes) };
+        let found = patterns.searcher.find_overlapping_iter(&held.bytes);
+        let mut found: Vec<_> = found.map(|one| one.range()).filter(|at| at.start < end).collect();
+        found.sort_unstable_by_key(|range| range.start);
+        let (mut masked, mut done) = (Vec::with_capacity(end), held.replaced);
+        for range in found {
+            if let Some(plain) = held.bytes.get(done..range.start) {
+                masked.extend_from_slice(plain);
+                masked.extend_from_slice(REPLACEMENT);
+            }
+            done = done.max(range.end);
+        }
+        masked.extend_from_slice(held.bytes.get(done..end).unwrap_or_default());
+        held.replaced = done.saturating_sub(end);
+        held.bytes.drain(..end);
+        masked
+    }
+}
+
+impl Patterns {
+    /// Returns where the longest suffix of `bytes` starts that more input could complete to a pattern.
+    fn partial_match(&self, bytes: &[u8]) -> Option<usize> {
+        (bytes.len().saturating_sub(self.longest)..bytes.len()).find(|&start| {
+            let suffix = bytes.get(start..).unwrap_or_default();
+            let next = self.sorted.partition_point(|pattern| pattern.as_bytes() <= suffix);
+            self.sorted.get(next).is_some_and(|pattern| pattern.as_bytes().starts_with(suffix))
+        })
+    }
+}
+
+impl Held {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+}
+
+/// Returns the secret and each of its lines: as they are, as `set -x` quotes them, and as JSON escapes them.
+fn forms(secret: &str) -> impl Iterator<Item = String> {
+    let parts = secret.lines().chain([secret]).map(str::trim);
+    parts.filter(|part| part.len() >= SECRET_WORD_BYTES_MIN).flat_map(|part| {
+        let json = serde_json::Value::from(part).to_string();
+        let json = json.get(1..json.len() - 1).unwrap_or(part).to_owned();
+        [part.to_owned(), part.replace('\'', r"'\''"), json]
+    })
+}
+
+impl fmt::Debug for Mask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Mask")
+    }
+}
+
+impl fmt::Debug for Held {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Held")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mask(secrets: &[&str]) -> Mask {
+        Mask::new(secrets.iter().map(|&secret| secret.to_owned()).collect())
+    }
+
+    #[test]
+    fn the_size_of_reads_does_not_change_the_result() {
+        for (secrets, text, expected) in [
+            (&["hunter2"][..], "hunhunter2 hunter hunter2hunter2 hun", "hun*** hunter ****** hun"),
+            (&["abcd", "cdefgh"], "abcdefgh abcdef cdefgh", "*** ***ef ***"),
+            (&["pass", "password"], "password passwor pass", "*** ***wor ***"),
+            (&["aaaa"], "aaa aaaaaaaaa.", "aaa ***."),
+            (&["first\n}\n  last\n"], "first\n}\n  last\n> last }", "***\n> *** }"),
+            (&["it's \"é\""], r#"'it'\''s "é"' "it's \"é\"""#, r#"'***' "***""#),
+            (&["", "abc"], "abc", "abc"),
+        ] {
+            let mask = mask(secrets);
+            assert_eq!(mask.text(text), expected);
+            for size in 1..=text.len() {
+                let (mut held, mut masked) = (Held::default(), Vec::new());
+                for read in text.as_bytes().chunks(size) {
+                    masked.extend(mask.push(&mut held, read));
+                }
+                masked.extend(mask.finish(held, &[]));
+                assert_eq!(String::from_utf8_lossy(&masked), expected, "reads of {size} bytes");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_possible_start_of_a_secret_is_held_back() {
+        let (mask, mut held) = (mask(&["hunter2"]), Held::default());
+        assert_eq!(mask.push(&mut held, b"Password: "), b"Password: ");
+        assert_eq!(mask.push(&mut held, b"is hunt"), b"is ");
+        assert_eq!(mask.push(&mut held, b"er2"), b"***");
+    }
+}

@@ -1,0 +1,72 @@
+//! The values of a job's secrets stay on its worker.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::scripts::{begin, over, run};
+use super::wait_for_newest_level;
+use crate::harness::{Cluster, Options};
+use crate::upgrade::installation::{Installation, upgrade};
+
+const ACTIONS: &str = r#"
+[actions.sh]
+command = ["bash", "-c", "{param:script}", "{secret:key}"]
+environment.DB = "postgres://app:{secret:db}@db"
+children = true
+
+[actions.path]
+command = ["nothere"]
+environment.PATH = "{secret:db}"
+
+[actions.warm]
+shell = 'while echo "$$ $DB"; do echo 0 >&0; read -r next; case $next in *wrong*) echo "$DB" >&0; read -r next; esac; done'
+environment.DB = "{secret:db}"
+reuse = 5
+"#;
+
+fn start(installation: &Installation) -> Cluster {
+    let worker = "secrets_dir = '.'";
+    let options = Options { replicas: 1, worker, actions: ACTIONS, ..Options::default() };
+    let mut cluster = Cluster::prepare(&options);
+    fs::write(cluster.dir().join("db"), "it's-hunter2\n").expect("a secret");
+    fs::write(cluster.dir().join("key"), "first-line\nsecond-line\n").expect("a secret");
+    cluster.replicas[0].program = installation.program();
+    cluster.spawn(0);
+    cluster.wait_until_whole();
+    wait_for_newest_level(&cluster);
+    cluster
+}
+
+#[test]
+fn secrets_are_masked_in_output_results_and_reasons() {
+    let installation = Installation::new();
+    let cluster = start(&installation);
+    let script = r#"echo "$0" | sed 's/^/> /'; echo "$STINT_TOKEN"; printf %s "$DB" > "$STINT_RESULT"
+        printf "it's"; set -x; : "$DB""#;
+    let done = run(&cluster, "sh", script);
+    assert_eq!(done.out.join("|").replace(r"\x..", ""), "> ***|> ***|***|it's", "{done:?}");
+    assert_eq!(done.rest, "+ : 'postgres://app:***@db'");
+    assert_eq!(done.job["result"], "postgres://app:***@db");
+
+    run(&cluster, "path", "").failed("no such program in the PATH {secret:db}");
+
+    let first = run(&cluster, "warm", "").out;
+    assert!(first.concat().ends_with(" ***"), "{first:?}");
+    assert_eq!(run(&cluster, "warm", "").out, first, "the same process");
+    run(&cluster, "warm", "wrong").failed(r#"answered "***\n""#);
+}
+
+#[test]
+fn a_secret_split_by_an_upgrade_is_masked() {
+    let installation = Installation::new();
+    let cluster = start(&installation);
+    let wait = installation.shell_wait("go");
+    let script = format!("printf %s \"${{DB:0:22}}\"; {wait}; echo \"${{DB:22}}\"");
+    let id = begin(&cluster, &json!({"action": "sh", "parameters": {"script": script}}));
+    fs::write(cluster.dir().join("db"), "rotated").unwrap();
+    let upgraded = upgrade(cluster.pid(0));
+    assert_eq!(upgraded.code, Some(0), "{upgraded:?}");
+    installation.touch("go");
+    assert_eq!(over(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
+}
