@@ -135,7 +135,7 @@ fn what_is_wrong_in_files_is_told_by_their_names_before_anything_changes() {
     assert_eq!(applied.code, Some(0), "{applied:?}");
     let status = cluster.get(0, "/api/v0/meta/cluster_status").expect("an answer").json();
     let warnings = status["clusterWarnings"].to_string();
-    assert!(warnings.contains("Let workers run declared actions"), "{warnings}");
+    assert!(warnings.contains("Enable declared_actions on a worker"), "{warnings}");
 }
 
 /// Each second, but on the days of a calendar, and on those alone.

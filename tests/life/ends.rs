@@ -29,8 +29,8 @@ fn each_cause_of_an_end_is_recorded_as_what_it_was() {
     let cases = [
         (submit(&cluster, "exit 0", ""), "done", "exited", "it exited with code 0"),
         (submit(&cluster, "exit 7", ""), "error", "exited", "it exited with code 7"),
-        (submit(&cluster, "kill -9 $$", ""), "error", "signaled", "signal 9 ended it"),
-        (submit(&cluster, "kill -15 $$", ""), "error", "signaled", "signal 15 ended it"),
+        (submit(&cluster, "kill -9 $$", ""), "error", "signaled", "it was killed by signal 9"),
+        (submit(&cluster, "kill -15 $$", ""), "error", "signaled", "it was killed by signal 15"),
         (
             submit(&cluster, "sleep 600", r#","deadline":"200ms""#),
             "error",

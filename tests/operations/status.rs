@@ -36,8 +36,9 @@ fn the_status_of_a_cluster_has_each_replica_with_its_disk_and_lease_and_says_wha
         let shown = look(&[]).map_err(|run| format!("{run:?}"))?;
         let told = format!("\n{}: not responding", ids[dead]);
         // The one that leads now may have heard of it before.
-        let since = format!("\nreplica {} has not been heard of ", ids[dead]);
-        let margin = "2 are heard of, and 2 are needed: one more loss stops all writes";
+        let since = format!("\nreplica {} has been unreachable ", ids[dead]);
+        let margin =
+            "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes";
         let others = ids.iter().enumerate().filter(|(i, _)| *i != dead);
         let is_warned = shown.contains(&since) && shown.contains(margin);
         let is_told =
@@ -61,7 +62,7 @@ fn work_that_cannot_go_on_is_warned_of_by_each_protocol() {
         let all = status["clusterWarnings"].as_array().expect("warnings").clone();
         all.iter().map(|one| one.as_str().expect("words").to_owned()).collect::<Vec<_>>()
     };
-    let alone = "one replica votes: without it nothing works";
+    let alone = "the cluster has only one voter, so it tolerates no failure";
     assert!(matches!(&*warnings(), [one] if one.starts_with(alone)), "{:?}", warnings());
 
     cluster.submit(0, r#"{"action":"say","capacityMap":{"gpu":1}}"#);
@@ -73,8 +74,8 @@ fn work_that_cannot_go_on_is_warned_of_by_each_protocol() {
     let words = [
         alone,
         &format!("worker {worker} is draining and takes no jobs"),
-        "the queue of the action \"hush\" is paused (the disk is full): none of its jobs is claimed",
-        "1 job of the action \"say\" fits nowhere: no live worker has the capacity",
+        "the queue of the action \"hush\" is paused (the disk is full): no new jobs start",
+        "1 job of the action \"say\" cannot run on any worker: no live worker has the capacity",
     ];
     let all = warnings();
     assert_eq!(all.len(), words.len(), "{all:?}");
@@ -95,7 +96,7 @@ fn an_action_that_a_cron_needs_and_nobody_offers_any_more_is_warned_of() {
     assert_eq!(cluster.post(0, "/api/v0/crons", cron).expect("an answer").status, 202);
     let is_warned = || {
         let status = cluster.get(0, "/api/v0/meta/cluster_status")?.json();
-        let words = "no live worker offers the action \\\"report\\\", which has a cron";
+        let words = "no live worker offers the action \\\"report\\\", so the jobs of its cron";
         let all = status["clusterWarnings"].to_string();
         Ok::<_, String>((all.contains(words), all))
     };

@@ -1,4 +1,4 @@
-//! One function per operation, knowing no protocol: HTTP and gRPC translate and call these.
+//! The API operations, independent of protocol. The HTTP and gRPC handlers decode a request and call these.
 
 mod access;
 mod action_configs;
@@ -76,25 +76,24 @@ use crate::process_info::ProcessInfo;
 use follow::Hub;
 use jobs::done;
 
-/// The places of one who follows or watches: at the replica, and on the connection.
+/// The permits that a log stream or watch holds: one for the replica and one for its connection.
 type Seat = (Share, OwnedSemaphorePermit);
 
-/// A cluster as one replica knows it.
+/// The cluster as this replica sees it.
 pub(crate) struct ClusterView {
     pub(crate) status: ClusterStatus,
-    /// What is to be said of the cluster, in words.
+    /// Human-readable warnings about the cluster.
     pub(crate) warnings: Vec<String>,
 }
 
-/// All that can be asked of this replica.
+/// The implementation of all API operations on this replica.
 pub(crate) struct Api {
     replica: Replica,
     pub(crate) metrics: Metrics,
-    /// Whether callers need no token while the cluster has none.
+    /// Whether requests without a token are accepted until the cluster has its first token.
     is_open: bool,
-    /// Whether this replica is about to stop.
+    /// Whether this replica is about to shut down.
     is_leaving: AtomicBool,
-    /// What this process knows of itself.
     process_info: Arc<ProcessInfo>,
     hub: Arc<Hub>,
     followers: Arc<Shares>,
@@ -107,7 +106,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// The operations on `replica`, until `stopping` becomes true.
+    /// Creates the API for `replica`. Streams and background tasks end when `stopping` becomes true.
     pub(crate) fn new(replica: Replica, config: &Config, stopping: watch::Receiver<bool>) -> Self {
         let hub = Arc::new(Hub::default());
         let followers_each = config.followers_max / limits::FOLLOWERS_PER_ONE_OF_A_CLIENT;
@@ -138,32 +137,31 @@ impl Api {
         }
     }
 
-    /// Tells followers what happens to their jobs, until the gateway stops. Runs once.
+    /// Forwards job events to log followers until the gateway stops. Call it once.
     pub(crate) async fn run_hub(&self) {
         self.hub.run(&self.replica, self.stopping.clone()).await;
     }
 
-    /// Counts what happens in the log, until the gateway stops. Runs once.
+    /// Updates the metrics from log events until the gateway stops. Call it once.
     pub(crate) async fn run_metrics(&self) {
         self.metrics.run(self.stopping.clone()).await;
     }
 
-    /// What each client may ask.
     pub(crate) fn clients(&self) -> Arc<Clients> {
         Arc::clone(&self.clients)
     }
 
-    /// A place among those who read for as long as something happens.
+    /// Admits a log stream or watch.
     fn place(&self, caller: &Caller) -> Result<Seat, ApiError> {
         let client = caller.client();
         self.clients.begin_to_follow(&client, tokio::time::Instant::now())?;
         let on_connection = caller.place_on_connection()?;
         let share = self.followers.take(client.clone()).map_err(|taken| {
             let message = match taken {
-                Taken::All => "too many requests follow jobs or watch the log".to_owned(),
+                Taken::All => "too many log streams and watches are open".to_owned(),
                 Taken::Own(each) => format!(
-                    "{client}: {each} requests follow jobs or watch the log on this replica, which \
-                     is all that one client may have"
+                    "{client}: {each} log streams and watches are open on this replica, which is \
+                     the limit per client"
                 ),
             };
             ApiError::TooManyRequests(format!("{message}; try another replica"))
@@ -171,12 +169,12 @@ impl Api {
         Ok((share, on_connection))
     }
 
-    /// The caller's turn to change something, or to read one record.
+    /// Waits for a call slot, which a write or a single-record read needs.
     async fn turn_to_call(&self, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
         turn(&self.calls, caller).await
     }
 
-    /// The caller's turn to make a page, or to read a large body.
+    /// Waits for a page slot, which CPU-heavy work such as building a list or parsing a large body needs.
     pub(crate) async fn turn_to_page(
         &self,
         caller: &Caller,
@@ -184,12 +182,12 @@ impl Api {
         turn(&self.pages, caller).await
     }
 
-    /// The caller's turn to begin to watch: what comes first is as much work as a page.
+    /// Waits for a slot to start a watch. Its first batch costs as much as a page.
     async fn turn_to_begin(&self, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
         turn(&self.beginnings, caller).await
     }
 
-    /// What this replica knows of its cluster, leader or not.
+    /// Returns this replica's view of the cluster. Works without a leader.
     pub(crate) fn cluster_status(&self) -> ClusterView {
         let status = self.replica.status();
         let warnings =
@@ -197,7 +195,7 @@ impl Api {
         ClusterView { status, warnings }
     }
 
-    /// A look at all that is current, in the caller's turn to make a page.
+    /// Runs a linearizable read of many records in a page slot.
     async fn list<T>(
         &self,
         caller: &Caller,
@@ -208,8 +206,8 @@ impl Api {
         Ok(self.replica.with_state(look))
     }
 
-    /// The same of a list by names, in steps: many thousands take a while, and whoever applies waits meanwhile.
-    /// `some` adds the first behind a name, and says behind which it goes on.
+    /// Like `list`, but in steps, because a long read of the state blocks the apply loop. The callback
+    /// appends the next few items after a name, and returns the name to continue from.
     async fn list_by_name<T>(
         &self,
         caller: &Caller,
@@ -225,7 +223,7 @@ impl Api {
         Ok(all)
     }
 
-    /// The same at one record.
+    /// Runs a linearizable read of one record in a call slot.
     async fn find<T>(
         &self,
         caller: &Caller,
@@ -236,7 +234,7 @@ impl Api {
         Ok(self.replica.with_state(look))
     }
 
-    /// Has a command carried out for a caller, who is written down with it.
+    /// Proposes a command, with the caller as its origin for the audit log.
     async fn propose(
         &self,
         caller: &Caller,
@@ -246,27 +244,27 @@ impl Api {
         self.replica.propose_for(&caller.origin(), command).await
     }
 
-    /// The same of one that has nothing to answer.
+    /// Proposes a command whose reply carries no data.
     async fn order(&self, caller: &Caller, command: Command) -> Result<(), ApiError> {
         done(&self.propose(caller, command).await??)
     }
 
-    /// Returns once this replica is as current as any was when it was called.
+    /// Waits until this replica has applied everything that was committed before the call.
     async fn barrier(&self) -> Result<(), ApiError> {
         self.replica.barrier().await.map_err(ApiError::of_read)
     }
 
-    /// From now on this replica is not ready.
+    /// Makes readiness probes fail from now on.
     pub(crate) fn leave(&self) {
         self.is_leaving.store(true, Ordering::Relaxed);
     }
 
-    /// Becomes true when the gateway stops.
+    /// Returns a flag that becomes true when the gateway stops.
     pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
         self.stopping.clone()
     }
 
-    /// Returns if this replica is as current as any, and says what is missing otherwise.
+    /// Checks that this replica can serve consistent reads. The error is the reason why it cannot.
     pub(crate) async fn readiness(&self) -> Result<(), String> {
         if self.is_leaving.load(Ordering::Relaxed) || *self.stopping.borrow() {
             return Err("this replica is shutting down".to_owned());
@@ -284,15 +282,15 @@ impl Api {
     }
 }
 
-/// The caller's turn, if it comes in time.
+/// Waits for a slot, up to [`limits::TURN_WAIT_MAX`].
 async fn turn(turns: &Arc<Turns>, caller: &Caller) -> Result<Turn, stint_consensus::Error> {
     let client = caller.client();
     let turn = tokio::time::timeout(limits::TURN_WAIT_MAX, turns.take(&client)).await;
     turn.map_err(|_| {
         let waited = limits::TURN_WAIT_MAX.as_secs();
         stint_consensus::Error::Unavailable(format!(
-            "{client}: this replica has more to do than it can, and it was not this request's turn \
-             within {waited} s; try again, or ask another replica"
+            "{client}: this replica is overloaded and did not start the request within \
+             {waited} s; retry, or use another replica"
         ))
     })
 }

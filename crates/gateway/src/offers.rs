@@ -1,8 +1,8 @@
-//! Which actions have crons and no worker to run their jobs.
+//! Finds actions that have a cron but no worker to run their jobs.
 //!
-//! Every page, `stint top` and Prometheus ask this every few seconds, under the lock of the state. With an
-//! action for each of a thousand hosts a search would compare a million pairs, so the worker that was found
-//! last time is tried first.
+//! The web UI, `stint top` and Prometheus trigger this every few seconds, under the state lock. With one
+//! action for each of a thousand hosts, a full search would compare a million pairs, so the worker that
+//! matched last time is tried first.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,15 +12,15 @@ use stint_core::{DeclaredAction, SENDER_PREFIX, Selector, State, Worker, WorkerI
 
 use crate::limits::OFFERS_COMPARED_MAX;
 
-/// For each action a worker that has offered it. It is a hint, and checked at each use.
+/// A cache of one worker per action that could run it. Entries are verified on each use.
 #[derive(Debug, Default)]
 pub(crate) struct Offers(Mutex<HashMap<String, WorkerId>>);
 
 impl Offers {
-    /// Actions whose crons make jobs that nobody runs; of very many the first.
+    /// Returns the actions with an active cron that no live worker can run, up to a limit.
     pub(crate) fn missing(&self, state: &State) -> Vec<String> {
         let crons = state.crons().filter(|cron| cron.due().is_some());
-        // An action may have several, which come one after the other.
+        // An action's crons are adjacent, so `dedup` leaves one entry per action.
         let mut actions: Vec<_> = crons.map(|cron| &cron.spec.action).collect();
         actions.dedup();
         let mut hints = self.0.lock();
@@ -40,12 +40,12 @@ impl Offers {
     }
 }
 
-/// Whether a live worker runs the jobs of an action.
+/// Returns whether any live worker can run the action.
 pub(crate) fn is_offered(state: &State, action: &str) -> bool {
     state.workers().any(|worker| runs(state, worker, action))
 }
 
-/// Whether this one lives, offers the action and has the labels for it.
+/// Returns whether the worker is live, offers the action and has the labels that it requires.
 pub(crate) fn runs(state: &State, worker: &Worker, action: &str) -> bool {
     worker.status == WorkerStatus::Running && !worker.is_revoked() && state.may_run(worker, action)
 }

@@ -1,10 +1,10 @@
-//! How an attempt ended, and why a job waits, in the words of the API.
+//! The API's names and descriptions for attempt outcomes and wait reasons.
 
 use std::borrow::Cow;
 
 use stint_core::{AttemptEnd, Job, WaitReason};
 
-/// All ends of attempts, by their names.
+/// The names of all attempt outcomes.
 pub(crate) const ENDS: [&str; 7] = [
     "exited",
     "signaled",
@@ -15,7 +15,7 @@ pub(crate) const ENDS: [&str; 7] = [
     "worker_shutdown",
 ];
 
-/// All reasons to wait, by their names.
+/// The names of all wait reasons.
 pub(crate) const WAITS: [&str; 13] = [
     "not_due",
     "no_worker_offers",
@@ -32,7 +32,7 @@ pub(crate) const WAITS: [&str; 13] = [
     "soon",
 ];
 
-/// In one word.
+/// Returns the API name of an attempt's outcome.
 pub(crate) const fn name(end: &AttemptEnd) -> &'static str {
     match end {
         AttemptEnd::Exited(_) => "exited",
@@ -45,24 +45,24 @@ pub(crate) const fn name(end: &AttemptEnd) -> &'static str {
     }
 }
 
-/// What the process returned, if it returned.
+/// Returns the exit code, if the process exited.
 pub(crate) const fn exit_code(end: &AttemptEnd) -> Option<i32> {
     if let AttemptEnd::Exited(code) = end { Some(*code) } else { None }
 }
 
-/// The signal that ended the process, if one did that was not ours.
+/// Returns the signal that killed the process, unless stint sent it.
 pub(crate) const fn signal(end: &AttemptEnd) -> Option<i32> {
     if let AttemptEnd::Signaled(signal) = end { Some(*signal) } else { None }
 }
 
-/// In a sentence.
+/// Describes an attempt's outcome.
 pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
     match end {
         AttemptEnd::Exited(code) => format!("it exited with code {code}").into(),
-        AttemptEnd::Signaled(signal) => format!("signal {signal} ended it").into(),
+        AttemptEnd::Signaled(signal) => format!("it was killed by signal {signal}").into(),
         AttemptEnd::DeadlineExceeded => "it ran longer than its deadline".into(),
         AttemptEnd::Canceled => "it was canceled".into(),
-        // A whole sentence, such as that it ran and its result could not be kept.
+        // Already a full sentence, for example that the job ran but its result could not be stored.
         AttemptEnd::CouldNotStart(why) if why.starts_with("it ") => why.clone().into(),
         AttemptEnd::CouldNotStart(why) => format!("it could not be started: {why}").into(),
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
@@ -70,12 +70,12 @@ pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
     }
 }
 
-/// Why a job ended that nobody asked to end, in one word.
+/// Returns the job's `endReason`, if it ended without running to completion or being canceled by a client.
 pub(crate) fn of_end(job: &Job) -> Option<&'static str> {
     job.is_expired.then_some("expired")
 }
 
-/// Why a job waits, in one word.
+/// Returns the API name of a wait reason.
 pub(crate) const fn wait(reason: &WaitReason) -> &'static str {
     match reason {
         WaitReason::NotDue(_) => "not_due",

@@ -1,9 +1,9 @@
-//! Which fields the JSON of an answer always has. The build script derives the JSON from this, and the
-//! gateway the document that describes it.
+//! Defines which fields a JSON response always contains. The build script derives the serialization from
+//! this, and the gateway derives `docs.json`.
 
 use prost_types::{DescriptorProto, FieldDescriptorProto};
 
-/// Fields that JSON leaves out when they are empty, which messages cannot say of them.
+/// The fields that JSON omits when they are empty. The `.proto` files cannot express this.
 const LEFT_OUT: &[&str] = &[
     "Job.wait_reason",
     "Job.cron_id",
@@ -73,22 +73,22 @@ const LEFT_OUT: &[&str] = &[
     "WatchResponse.cron_name",
 ];
 
-/// Messages that are a map, which JSON shows as such.
+/// The wrapper messages that JSON represents as plain objects.
 pub const MAPS: [&str; 2] = ["CapacityMap", "StringMap"];
 
-/// How a field is there in JSON.
+/// When a field is present in JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Presence {
-    /// Always, with a value.
+    /// Always present and never null.
     Always,
-    /// Always; a map that nobody set is null.
+    /// Always present. An unset map is null.
     OrNull,
-    /// Only if there is something to say.
+    /// Omitted if empty or unset.
     IfAny,
 }
 
 impl Presence {
-    /// That of a field of an answer.
+    /// Returns the presence of a response field.
     pub fn of(message: &DescriptorProto, field: &FieldDescriptorProto) -> Self {
         if LEFT_OUT.contains(&format!("{}.{}", message.name(), field.name()).as_str()) {
             Self::IfAny
@@ -102,7 +102,7 @@ impl Presence {
     }
 }
 
-/// The message that a field is, without its package; empty if it is none.
+/// Returns a field's message type without its package, or an empty string for a scalar.
 pub fn type_of(field: &FieldDescriptorProto) -> &str {
     field.type_name().rsplit('.').next().unwrap_or_default()
 }

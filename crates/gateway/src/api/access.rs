@@ -1,4 +1,4 @@
-//! Who calls, and what that user may do.
+//! Authentication and authorization.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -17,99 +17,97 @@ use crate::identity::{Credentials, Sent};
 use crate::limits::{self, TOKEN_LOOK_INTERVAL};
 use crate::operation::Operation;
 
-/// Why the token of a run lets nobody in.
-pub(super) const RUN_IS_OVER: &str =
-    "the token is not valid: it is that of a run that is over, or of none";
+/// The error for a run token that is no longer valid.
+pub(super) const RUN_IS_OVER: &str = "the token is not valid: its run has ended or does not exist";
 
-/// How far a run sees.
+/// The jobs that a run token may access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reach {
-    /// What descends from its job, and its job.
+    /// The run's own job and its descendants.
     Itself,
-    /// What descends from its job.
+    /// Only the descendants of the run's job.
     Descendants,
 }
 
-/// Where a request comes from.
+/// Per-request information that does not depend on authentication.
 #[derive(Debug, Clone)]
 pub(crate) struct Whence {
-    /// The address of the client, or of what stands before it.
+    /// The address of the client or its proxy.
     pub(crate) remote: SocketAddr,
-    /// The id of the request.
     pub(crate) request_id: String,
-    /// The job that it is about, once that is known.
+    /// The job that the request refers to, once known.
     pub(crate) subject: Arc<OnceLock<JobId>>,
-    /// The places of those who follow or watch by its connection.
+    /// The connection's permits for log streams and watches.
     pub(crate) followers: Arc<Semaphore>,
 }
 
-/// Somebody who calls, as far as the cluster knows.
+/// An authenticated caller.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     whence: Whence,
     proof: Proof,
 }
 
-/// The authenticated caller.
+/// The caller's identity, as `GET /caller` reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct WhoCalls {
     /// Empty in an open cluster.
     pub(crate) user: String,
-    /// What the caller may do; a run has no role.
+    /// `None` for a run token.
     pub(crate) role: Option<Role>,
     /// `None` in an open cluster.
     pub(crate) token: Option<TokenId>,
-    /// When the token ends.
+    /// When the token expires.
     pub(crate) expires_at: Option<Timestamp>,
 }
 
-/// What lets a caller in.
+/// How a caller was authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Proof {
-    /// None is needed.
+    /// The cluster is open and needs no token.
     Open,
     /// A user's token.
     User(Arc<Token>),
-    /// The token of a run of a job.
+    /// A run token, which a job's process holds.
     Run(Run),
-    /// The URL of a check, which is good for one report. It is called `check:` and its name.
+    /// A check URL, valid for one report. Holds the user name `check:NAME`.
     Check(String),
 }
 
-/// A run of a job that calls.
+/// The identity behind a run token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Run {
     parent: Parent,
     token: TokenId,
-    /// What it is called where a user has a name. No user's name has a colon.
+    /// `job:ID`, used in place of a user name. It cannot collide, because user names have no colon.
     name: String,
 }
 
 impl Caller {
-    /// Who has shown the secret of this check.
+    /// Creates the caller for a request that presented this check's secret.
     pub(super) fn of_check(whence: Whence, name: &str) -> Self {
         Self { whence, proof: Proof::Check(format!("check:{name}")) }
     }
 
-    /// Notes which job the request is about, for the log and for its trace. The first one counts.
+    /// Records the request's job for the log and the trace. Only the first call has an effect.
     pub(super) fn asks_about(&self, job: JobId) {
         if self.whence.subject.set(job).is_ok() {
             tracing::Span::current().record("job", tracing::field::display(job));
         }
     }
 
-    /// A place among those who follow or watch by the caller's connection.
+    /// Takes one of the connection's permits for log streams and watches.
     pub(super) fn place_on_connection(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         Arc::clone(&self.whence.followers).try_acquire_owned().map_err(|_| {
             ApiError::TooManyRequests(format!(
-                "{} requests follow jobs or watch the log on this connection, which is all that one \
-                 may carry; end some, or open another connection",
+                "{} log streams and watches are open on this connection, which is the limit; close \
+                 some, or open another connection",
                 limits::FOLLOWERS_PER_CONNECTION_MAX
             ))
         })
     }
 
-    /// What the audit log keeps.
+    /// Returns the origin that the audit log records.
     pub(crate) fn origin(&self) -> Origin {
         Origin {
             user: self.user().unwrap_or_default().to_owned(),
@@ -123,7 +121,7 @@ impl Caller {
         }
     }
 
-    /// Whose token was sent: a user's name, which is never empty, or `job:` and the id of a job.
+    /// Returns the user name, which is never empty. For a run token it is `job:ID`.
     pub(crate) fn user(&self) -> Option<&str> {
         match &self.proof {
             Proof::Open => None,
@@ -133,12 +131,11 @@ impl Caller {
         }
     }
 
-    /// The role of the token, if one was sent that has one.
+    /// Returns the role if the caller has a user token.
     pub(crate) fn role(&self) -> Option<Role> {
         if let Proof::User(token) = &self.proof { Some(token.role) } else { None }
     }
 
-    /// Who this caller is authenticated as.
     pub(crate) fn who(&self) -> WhoCalls {
         match &self.proof {
             Proof::User(token) => WhoCalls {
@@ -155,17 +152,17 @@ impl Caller {
         }
     }
 
-    /// With whose requests this one is counted.
+    /// Returns the identity that rate limits apply to.
     pub(crate) fn client(&self) -> Client {
         Client::new(self.user(), self.whence.remote.ip())
     }
 
-    /// The run of a job whose process calls, if one does: what it submits are its children.
+    /// Returns the calling run, if any. Jobs that it submits become its children.
     pub(crate) fn parent(&self) -> Option<Parent> {
         if let Proof::Run(run) = &self.proof { Some(run.parent) } else { None }
     }
 
-    /// Refuses what the role does not allow, or what is not a run's to do.
+    /// Checks that the caller's role or run token allows the operation.
     pub(crate) fn may(&self, operation: Operation) -> Result<(), ApiError> {
         let needed = operation.role();
         let why = match &self.proof {
@@ -175,13 +172,12 @@ impl Caller {
             Proof::User(token) => {
                 let (user, role) = (&token.user, token.role);
                 format!(
-                    "user {user}: this takes the role {needed}, and the token has the role {role}"
+                    "user {user}: this operation requires the role {needed}, but the token has {role}"
                 )
             }
-            Proof::Check(name) => format!("{name}: its URL takes reports, and nothing else"),
+            Proof::Check(name) => format!("{name}: a check URL can only be used to send reports"),
             Proof::Run(run) => format!(
-                "{}: the token of a run may submit jobs, and look at and cancel those that descend \
-                 from it, and nothing else",
+                "{}: a run token can only submit jobs, and read or cancel the job's descendants",
                 run.name
             ),
         };
@@ -190,19 +186,19 @@ impl Caller {
 }
 
 impl Api {
-    /// Whether callers need no token.
+    /// Returns whether requests are accepted without a token.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open && !self.replica.with_state(State::is_closed)
     }
 
-    /// The caller, as far as this replica knows without asking the others.
+    /// Authenticates from local state only, which may be stale.
     pub(crate) fn recognize(
         &self,
         whence: &Whence,
         credentials: Option<&Credentials>,
     ) -> Option<Caller> {
         let by = |proof| Caller { whence: whence.clone(), proof };
-        // The process of a job says who it is in an open cluster, too: its jobs are its children.
+        // Run tokens count in an open cluster too, so that submitted jobs become children.
         if let Some(Credentials { token: Sent::Run(hash), .. }) = credentials {
             return self.run_of(*hash).map(Proof::Run).map(by);
         }
@@ -219,13 +215,13 @@ impl Api {
         Some(by(Proof::User(token)))
     }
 
-    /// The token with this hash.
+    /// Looks up a user token by hash.
     fn token_of(&self, hash: TokenHash) -> Option<Arc<Token>> {
-        // The id has said as much already, with 122 bits of another hash; this is all of it.
+        // The id covers only 122 bits derived from the hash, so compare the full hash as well.
         self.token(TokenId::of(hash)).filter(|token| bool::from(token.hash.0.ct_eq(&hash.0)))
     }
 
-    /// The run whose token has this hash, if it goes on.
+    /// Looks up a run by its token hash, if the run still holds its lease.
     fn run_of(&self, hash: TokenHash) -> Option<Run> {
         let token = TokenId::of(hash);
         let job = self.replica.with_state(|state| state.job_of_token(token).map(Arc::clone))?;
@@ -234,7 +230,7 @@ impl Api {
         Some(Run { parent: Parent { job: job.id, lease }, token, name: format!("job:{}", job.id) })
     }
 
-    /// Finds out who calls. What is said to those who are refused does not tell them why.
+    /// Authenticates a request. The error deliberately does not reveal why a token is invalid.
     pub(crate) async fn authenticate(
         &self,
         whence: Whence,
@@ -247,24 +243,24 @@ impl Api {
             Sent::Run(hash) => self.run_of(hash).is_none(),
         });
         if is_unknown {
-            // It may just have been created elsewhere.
+            // The token may have just been created through another replica.
             self.catch_up().await?;
         }
         let why = match &credentials {
             None => {
-                "a token is needed: send it as \"Authorization: Bearer stint_...\", or with its \
-                 user by Basic"
+                "a token is needed: send \"Authorization: Bearer stint_...\", or use HTTP Basic \
+                 with the user name and the token"
             }
             Some(Credentials { token: Sent::User(..), .. }) => {
-                "the token is not valid: it is not known, has been revoked, has expired, or is \
-                 another user's"
+                "the token is not valid: it is unknown, revoked or expired, or belongs to another \
+                 user"
             }
             Some(Credentials { token: Sent::Run(_), .. }) => RUN_IS_OVER,
         };
         self.recognize(&whence, credentials.as_ref()).ok_or(ApiError::NotAuthenticated(why))
     }
 
-    /// Refuses a run what does not descend from its job. Its own record it may see.
+    /// Restricts a run token to its job's descendants and, if the scope allows, the job itself.
     pub(super) async fn within_reach(
         &self,
         caller: &Caller,
@@ -274,14 +270,14 @@ impl Api {
         let Some(Parent { job: own, .. }) = caller.parent() else { return Ok(()) };
         if id == HIDDEN_ID {
             return Err(ApiError::NotAuthorized(format!(
-                "the job with this unique key does not descend from job {own}, whose token this is"
+                "the job with this unique key is not a descendant of job {own}, which owns this token"
             )));
         }
         let is_live = |state: &State| state.ancestors(id).any(|job| job.id == own);
         if reach == Reach::Itself && id == own || self.replica.with_state(is_live) {
             return Ok(());
         }
-        // What is over may have parents that are over; no line is longer than this.
+        // A finished job's ancestors may be in history. `GENERATIONS_MAX` bounds the chain.
         let mut parent = self.existing(id).await?.parent;
         for _ in 0..GENERATIONS_MAX {
             let Some(id) = parent.filter(|id| *id != own) else { break };
@@ -290,26 +286,26 @@ impl Api {
         if parent == Some(own) {
             return Ok(());
         }
-        let message = format!("job {id}: it does not descend from job {own}, whose token this is");
+        let message = format!("job {id} is not a descendant of job {own}, which owns this token");
         Err(ApiError::NotAuthorized(message))
     }
 
-    /// The token of this id, if this replica knows it.
+    /// Looks up a token in the local state.
     fn token(&self, id: TokenId) -> Option<Arc<Token>> {
         self.replica.with_state(|state| state.token(id).map(Arc::clone))
     }
 
-    /// Learns what others have applied, for as long as a caller may be kept waiting for that.
+    /// Runs a read barrier with a short timeout.
     async fn catch_up(&self) -> Result<(), ApiError> {
         let outcome = tokio::time::timeout(limits::UNKNOWN_TOKEN_WAIT, self.barrier()).await;
         outcome.unwrap_or_else(|_| {
             Err(ApiError::NoLeader(
-                "this replica is behind, and cannot tell whether the token is valid".to_owned(),
+                "this replica is behind and cannot verify the token yet".to_owned(),
             ))
         })
     }
 
-    /// What comes next for a caller, if that comes while the caller may still have it.
+    /// Awaits `next`, but fails as soon as the caller's credentials are no longer valid.
     pub(crate) async fn while_authorized<T>(
         &self,
         caller: &Caller,
@@ -319,8 +315,8 @@ impl Api {
         loop {
             if !self.is_welcome(caller) {
                 return Err(ApiError::NotAuthenticated(
-                    "the answer ends here: the token with which it was asked for has been revoked \
-                     or has expired, or one is needed now",
+                    "the stream was closed because its token was revoked or has expired, or \
+                     because the cluster now requires a token",
                 ));
             }
             if let Ok(outcome) = tokio::time::timeout(TOKEN_LOOK_INTERVAL, next.as_mut()).await {
@@ -329,7 +325,7 @@ impl Api {
         }
     }
 
-    /// Whether what let a caller in would still do so.
+    /// Returns whether the caller's credentials are still valid.
     fn is_welcome(&self, caller: &Caller) -> bool {
         match &caller.proof {
             Proof::Open => self.is_open(),

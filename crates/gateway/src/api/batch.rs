@@ -1,7 +1,7 @@
-//! Many jobs in one request and one entry: all or none.
+//! Atomic submission of many jobs in one request and one log entry.
 //!
-//! What a single submission pays for each job is paid once: the turn, the barrier, the look into history, the
-//! call for random numbers, the compiling of patterns. The answer has ids and no records.
+//! The per-job costs of a single submission are paid once per batch: the slot, the read barrier, the history
+//! lookup, the call for random bytes and compiling patterns. The response has only ids.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,16 +17,16 @@ use super::patterns::Patterns;
 use super::{Api, ApiError, Caller, IdempotencyKey, Submission};
 use crate::limits::SMALL_BATCH_MAX;
 
-/// Jobs that a client wants to run, 1 to [`BATCH_MAX`].
+/// A batch of 1 to [`BATCH_MAX`] submissions.
 #[derive(Debug)]
 pub(crate) struct Batch {
     jobs: Vec<Submission>,
-    /// For the jobs that have no key of their own.
+    /// The idempotency key for jobs that have none of their own.
     key: Option<IdempotencyKey>,
 }
 
 impl Batch {
-    /// Reads jobs as they came by HTTP or gRPC. An error names the job.
+    /// Parses HTTP or gRPC submissions with `read`. Errors name the job's index.
     pub(crate) fn read<T>(
         jobs: Vec<T>,
         read: impl Fn(T) -> Result<Submission, ApiError>,
@@ -50,12 +50,12 @@ impl Batch {
         Self { key, ..self }
     }
 
-    /// Whether sending it twice creates no job twice.
+    /// Returns whether every job has an idempotency key, which makes a retry safe.
     pub(crate) fn is_repeatable(&self) -> bool {
         self.keyed().count() == self.jobs.len()
     }
 
-    /// The places of the jobs that have a key, their own or the batch's.
+    /// Returns the indexes of the jobs that have their own key or the batch's.
     fn keyed(&self) -> impl Iterator<Item = usize> {
         let all = self.jobs.iter().enumerate();
         all.filter(|(_, job)| self.key.is_some() || job.key.is_some()).map(|(index, _)| index)
@@ -63,7 +63,7 @@ impl Batch {
 }
 
 impl Api {
-    /// Schedules all jobs that their keys have not scheduled before, or none. The answer is in their order.
+    /// Atomically submits the jobs that do not exist yet. Returns one result per job, in order.
     pub(crate) async fn submit_jobs(
         &self,
         caller: &Caller,
@@ -79,12 +79,13 @@ impl Api {
         let mut all: Vec<_> =
             jobs.iter().map(|job| Accepted { id: job.id, is_new: true }).collect();
         for index in self.submitted_before(caller, &jobs, keyed).await? {
-            all.get_mut(index).expect("it is a place in the batch").is_new = false;
+            all.get_mut(index).expect("the index is within the batch").is_new = false;
         }
         let jobs = Arc::unwrap_or_clone(jobs).into_iter().enumerate().zip(&all);
         let (places, jobs): (Vec<usize>, Vec<NewJob>) =
             jobs.filter_map(|(job, accepted)| accepted.is_new.then_some(job)).unzip();
-        // Who finds one of them knows that all are there, unless its unique key stood in its way.
+        // After an unknown outcome, finding this job proves that the whole batch was committed. Prefer one
+        // without a unique key, because such a job may not be created.
         let witness = jobs.iter().find(|job| job.policy.unique_key.is_none()).or(jobs.first());
         let Some(witness) = witness.map(|job| job.id) else { return Ok(all) };
         let reply = self.propose(caller, Command::SubmitAll(jobs)).await;
@@ -97,7 +98,7 @@ impl Api {
         Ok(all)
     }
 
-    /// The jobs with their ids. They are drawn before history is looked into: see `submit_once`.
+    /// Validates the jobs and assigns their ids. This must precede the history lookup; see `submit_once`.
     fn checked(&self, caller: &Caller, batch: Batch) -> Result<Vec<NewJob>, ApiError> {
         let drawn = self.replica.with_state(State::sequence);
         let user = caller.user().unwrap_or_default();
@@ -116,7 +117,7 @@ impl Api {
             let first = own.and_then(|id| all.get(*first_with.entry(id).or_insert(index)));
             if first.is_some_and(|first| *first != job) {
                 let why =
-                    "an earlier job has the same idempotency key and differs; give each its own";
+                    "an earlier job in the batch has the same idempotency key but different fields";
                 return Err(ApiError::Conflict(why.to_owned()).in_batch(index));
             }
             all.push(job);
@@ -124,11 +125,12 @@ impl Api {
         Ok(all)
     }
 
-    /// New ids of version 7, ascending: lists show the jobs of one instant in the order of their ids.
+    /// Generates ascending version 7 UUIDs, because lists order jobs with the same time by id.
     fn fresh_ids(&self, count: usize) -> Result<std::vec::IntoIter<JobId>, ApiError> {
         let mut random = vec![[0_u8; 10]; count];
-        getrandom::fill(random.as_flattened_mut())
-            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        getrandom::fill(random.as_flattened_mut()).map_err(|error| {
+            ApiError::internal(&format!("failed to generate random bytes: {error}"))
+        })?;
         let now = self.replica.now().as_ms();
         let id = |random| Builder::from_unix_timestamp_millis(now, random).into_uuid().into_bytes();
         let mut ids: Vec<_> = random.iter().map(id).map(JobId::from_bytes).collect();
@@ -136,7 +138,7 @@ impl Api {
         Ok(ids.into_iter())
     }
 
-    /// Which of the jobs at these places are there already, live or in history.
+    /// Returns those of the given indexes whose job already exists, in the state or in history.
     async fn submitted_before(
         &self,
         caller: &Caller,
@@ -151,14 +153,14 @@ impl Api {
         let ids = places.into_iter().filter_map(|at| Some((at, jobs.get(at)?.id))).collect();
         let jobs = Arc::clone(jobs);
         let found = self.replica.look_at_jobs(ids, move |index, job| {
-            let new = jobs.get(index).expect("it is a place in the batch");
+            let new = jobs.get(index).expect("the index is within the batch");
             check_repeated(job, new).map(|()| index).map_err(|error| error.in_batch(index))
         });
         found.await.map_err(ApiError::of_read)?.into_iter().collect()
     }
 }
 
-/// The log counts the jobs that were proposed, and the client those that it has sent.
+/// Converts a refusal, mapping its index among the proposed jobs back to the index in the client's batch.
 fn refused(refusal: Refusal, places: &[usize]) -> ApiError {
     let Refusal::InBatch { index, refusal } = refusal else { return of_child(refusal) };
     let error = if let Refusal::IdTaken(id) = *refusal { other(id) } else { of_child(*refusal) };

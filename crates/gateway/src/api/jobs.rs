@@ -1,4 +1,4 @@
-//! The operations on jobs, but for their output.
+//! Operations on jobs. Job output is in `logs`.
 
 use std::sync::Arc;
 
@@ -19,53 +19,46 @@ use crate::parse::{self, quoted, shown};
 /// A job as clients see it.
 #[derive(Debug, Clone)]
 pub(crate) struct JobView {
-    /// The record.
     pub(crate) job: Arc<Job>,
-    /// Why it waits, if it does.
     pub(crate) wait_reason: Option<WaitReason>,
-    /// Whether it answers a submission that it has stood in the way of, by its unique key.
+    /// Whether a submission returned this job because it has the same unique key.
     pub(crate) is_existing: bool,
 }
 
 impl JobView {
-    /// The record alone.
+    /// Creates a view without a wait reason.
     pub(crate) fn of(job: Arc<Job>) -> Self {
         Self { job, wait_reason: None, is_existing: false }
     }
 }
 
-/// Which jobs a list shows.
+/// The filter, order and page of a job list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JobsQuery {
-    /// The jobs that it has.
     pub(crate) selection: Selection,
-    /// Which come first.
     pub(crate) order: Order,
-    /// Where an earlier page says that it goes on; empty is the beginning.
+    /// The cursor from the previous page, or empty for the first.
     pub(crate) after: String,
-    /// So many are left out first.
+    /// The number of jobs to skip.
     pub(crate) start: u64,
-    /// How many are shown; `None` is [`limits::PAGE_DEFAULT`], 0 is [`limits::PAGE_MAX`].
+    /// The page size. `None` means [`limits::PAGE_DEFAULT`], and 0 means [`limits::PAGE_MAX`].
     pub(crate) limit: Option<u64>,
 }
 
-/// What a client wants to run.
+/// A request to run a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Submission {
-    /// What is to be run.
     pub(crate) spec: JobSpec,
-    /// How often it is run again after a failure; `None` is as often as its action says.
+    /// `None` selects the action's default.
     pub(crate) retries: Option<u32>,
-    /// From when on it can be claimed; `None` is now.
+    /// The earliest start time. `None` means now.
     pub(crate) scheduled_at: Option<Timestamp>,
-    /// How it is treated while it waits.
     pub(crate) policy: Policy,
-    /// By what the client tells a repetition from another submission, if it does.
     pub(crate) key: Option<IdempotencyKey>,
 }
 
 impl Submission {
-    /// As it is proposed, with an id that was drawn at this entry.
+    /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
     pub(super) fn into_job(self, caller: &Caller, id: JobId, drawn: u64) -> NewJob {
         let Self { spec, retries, scheduled_at, policy, key: _ } = self;
         let (retry_from, former, parent) = (None, None, caller.parent());
@@ -73,23 +66,21 @@ impl Submission {
     }
 }
 
-/// A page of jobs, of which a bounded part is in memory.
+/// Reads a page of jobs in chunks, so that memory use is bounded.
 pub(crate) struct JobsReader {
     api: Arc<Api>,
-    /// Who reads.
     caller: Caller,
-    /// `None` is a page without jobs.
+    /// `None` if the filter cannot match any job.
     page: Option<JobPage>,
 }
 
 impl JobsReader {
-    /// Whether all of it has been read.
     pub(crate) fn is_at_end(&self) -> bool {
         self.page.as_ref().is_none_or(JobPage::is_at_end)
     }
 
-    /// What is made of the next of them, of which there are none at the end. That is done where
-    /// nobody waits for it, and in the caller's turn.
+    /// Renders the next chunk of jobs on a blocking thread, in a page slot. The chunk is empty at the end of
+    /// the page.
     pub(crate) async fn next<T: Send + 'static>(
         &mut self,
         make: impl FnOnce(&[JobView]) -> T + Send + 'static,
@@ -109,14 +100,14 @@ impl JobsReader {
         step.await.map_err(ApiError::of_read)
     }
 
-    /// Where the list goes on, as clients hand it back; `None` if nothing is left.
+    /// Returns the cursor for the next page, or `None` if this is the last.
     pub(crate) fn rest(&self) -> Option<String> {
         self.page.as_ref()?.rest().map(place)
     }
 }
 
 impl Api {
-    /// Jobs that match, in the order of the query, to be read step by step.
+    /// Opens a page of matching jobs.
     pub(crate) async fn list_jobs(
         self: &Arc<Self>,
         caller: &Caller,
@@ -139,7 +130,7 @@ impl Api {
         Ok(JobsReader { api, caller, page: Some(page.map_err(ApiError::of_read)?) })
     }
 
-    /// Schedules a job under a new id, or finds the one that its key has scheduled.
+    /// Submits a job. With an idempotency key, a repeat returns the existing job.
     pub(crate) async fn submit_job(
         &self,
         caller: &Caller,
@@ -149,7 +140,7 @@ impl Api {
         Patterns::default().check(&self.replica, &new.spec)?;
         let drawn = self.replica.with_state(stint_core::State::sequence);
         let has_key = new.key.is_some();
-        // Version 7 (RFC 9562): ids that are drawn one after the other stand together on disk.
+        // Consecutive version 7 UUIDs (RFC 9562) are adjacent on disk.
         let id = new.key.as_ref().map_or_else(
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(caller.user().unwrap_or_default()),
@@ -159,7 +150,7 @@ impl Api {
         Ok(self.without_foreign(caller, view).await)
     }
 
-    /// Proposes a submission, once if it has a key.
+    /// Proposes a submission, deduplicated if it has an idempotency key.
     pub(super) async fn submit_new(
         &self,
         caller: &Caller,
@@ -174,7 +165,7 @@ impl Api {
         self.created(caller, Command::Submit(new), id).await
     }
 
-    /// Has a job created that was drawn for this, and finds it.
+    /// Proposes a command that creates the job `id`, and returns the job.
     pub(super) async fn created(
         &self,
         caller: &Caller,
@@ -190,14 +181,14 @@ impl Api {
         } else if let Reply::SubmittedBefore(id) = reply {
             self.get_job(caller, id).await.map_err(|error| ApiError::SubmissionUnknown {
                 job: id,
-                why: format!("it was submitted, and is over, but cannot be read: {error}"),
+                why: format!("the job was submitted and has finished, but cannot be read: {error}"),
             })
         } else {
             Err(impossible(&reply))
         }
     }
 
-    /// The id of the job that is called so: by the whole of it, or by a beginning that no other job has.
+    /// Resolves a full job id or a unique prefix.
     pub(crate) async fn job_called(&self, caller: &Caller, text: &str) -> Result<JobId, ApiError> {
         let ids = parse::job_ids(text)?;
         if ids.start() == ids.end() {
@@ -213,13 +204,13 @@ impl Api {
             (None, _) => Err(ApiError::NoSuchJob(shown(text).to_owned())),
             (Some(id), None) => Ok(id),
             (Some(one), Some(other)) => {
-                let got = format!("{}, with which {one} and {other} begin", quoted(text));
-                Err(ApiError::field("id", "an id, or a beginning that one job alone has", got))
+                let got = format!("{}, which matches both {one} and {other}", quoted(text));
+                Err(ApiError::field("id", "a job id or a unique prefix of one", got))
             }
         }
     }
 
-    /// The job, live or over; a deleted one as its tombstone.
+    /// Returns a job from the state or from history. A deleted job is returned as its tombstone.
     pub(crate) async fn get_job(&self, caller: &Caller, id: JobId) -> Result<JobView, ApiError> {
         caller.asks_about(id);
         self.within_reach(caller, id, Reach::Itself).await?;
@@ -228,7 +219,7 @@ impl Api {
         Ok(self.without_foreign(caller, view).await)
     }
 
-    /// Cancels a job that is not over. Asking twice is asking once.
+    /// Cancels an unfinished job. Repeating the call has no further effect.
     pub(crate) async fn cancel_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
         caller.asks_about(id);
         self.within_reach(caller, id, Reach::Descendants).await?;
@@ -237,14 +228,14 @@ impl Api {
             Err(Refusal::NoSuchJob(_)) => {
                 let status = self.existing(id).await?.status;
                 Err(ApiError::Conflict(format!(
-                    "job {id}: it is over already, its status is {status}"
+                    "job {id} has already finished; its status is {status}"
                 )))
             }
             Err(refusal) => Err(refusal.into()),
         }
     }
 
-    /// Cancels a job if need be, and removes it with its output. Asking twice is asking once.
+    /// Deletes a job and its output, canceling it first if necessary. Idempotent.
     pub(crate) async fn delete_job(&self, caller: &Caller, id: JobId) -> Result<(), ApiError> {
         caller.asks_about(id);
         if self.existing(id).await?.status == Status::Deleted {
@@ -253,7 +244,7 @@ impl Api {
         self.order(caller, Command::Delete { job: id }).await
     }
 
-    /// The job's record, which may be a tombstone.
+    /// Returns the job's record, which may be a tombstone.
     pub(super) async fn existing(&self, id: JobId) -> Result<Arc<Job>, ApiError> {
         let found = self.replica.job(id).await.map_err(ApiError::of_read)?;
         found.ok_or_else(|| ApiError::NoSuchJob(id.to_string()))
@@ -269,13 +260,13 @@ impl Api {
     }
 }
 
-/// The latest attempts of a job, as many as its own record shows: there may be many jobs in a list.
+/// Returns the last few attempts. A job's JSON includes only these, to keep lists small.
 pub(crate) fn latest(job: &Job) -> &[Attempt] {
     let surplus = job.attempts.len().saturating_sub(limits::ATTEMPTS_SHOWN);
     job.attempts.get(surplus..).unwrap_or_default()
 }
 
-/// Why a submission was refused. That of a run may come too late for its lease.
+/// Converts the refusal of a submission. A stale lease means that the submitting run has ended.
 pub(super) fn of_child(refusal: Refusal) -> ApiError {
     if let Refusal::StaleLease { .. } = refusal {
         ApiError::NotAuthenticated(RUN_IS_OVER)
@@ -284,7 +275,7 @@ pub(super) fn of_child(refusal: Refusal) -> ApiError {
     }
 }
 
-/// How many a page shows: 10 by default, and as many as it may for 0.
+/// Resolves a page size: 10 by default, and the maximum for 0.
 pub(super) fn page_limit(limit: Option<u64>) -> usize {
     let limit = match limit.unwrap_or(limits::PAGE_DEFAULT) {
         0 => limits::PAGE_MAX,
@@ -293,24 +284,24 @@ pub(super) fn page_limit(limit: Option<u64>) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
 
-/// The one reply of commands that have nothing to say.
+/// Expects the reply of a command that returns no data.
 pub(super) fn done(reply: &Reply) -> Result<(), ApiError> {
     if *reply == Reply::Ok { Ok(()) } else { Err(impossible(reply)) }
 }
 
-/// A reply to another command than the one that was proposed.
+/// Builds the internal error for a reply that does not match the proposed command.
 pub(super) fn impossible(reply: &Reply) -> ApiError {
-    ApiError::internal(&format!("it was answered with {reply:?}"))
+    ApiError::internal(&format!("unexpected reply from the state machine: {reply:?}"))
 }
 
-/// What is certain to be refused is not written to the log of every replica first.
+/// Rejects a spec that the state machine is certain to refuse, before it is replicated.
 pub(super) fn within_reason(what: &str, spec: &JobSpec) -> Result<(), ApiError> {
     action_is_named(&spec.action)?;
     let bytes = spec.action.len()
         + bytes_of_parameters(spec.parameters.as_ref())
         + spec.capacity_map.as_ref().map_or(0, bytes_of);
     at_most(what, bytes)?;
-    // Thousands of small ones have few bytes, and reads wait while the log works through them.
+    // Thousands of tiny parameters pass the size check, but block reads while they are applied.
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let got = count(spec.parameters.as_ref().map_or(0, Parameters::len));
     let limit = count(stint_core::limits::PARAMETERS_MAX);
@@ -320,7 +311,7 @@ pub(super) fn within_reason(what: &str, spec: &JobSpec) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// Whether anything is in the place of the one field that has no default.
+/// Rejects an empty action, the only field without a default.
 pub(super) fn action_is_named(action: &str) -> Result<(), ApiError> {
     if action.is_empty() {
         return Err(ApiError::field("action", "the name of an action", "nothing"));
@@ -328,17 +319,17 @@ pub(super) fn action_is_named(action: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Bytes of all names and values.
+/// Returns the total size of all names and values.
 pub(super) fn bytes_of_parameters(parameters: Option<&Parameters>) -> usize {
     parameters.into_iter().flatten().map(|(name, value)| name.len() + value.len()).sum()
 }
 
-/// Bytes of all names of the map.
+/// Returns the total size of all capacity names.
 pub(super) fn bytes_of(map: &CapacityMap) -> usize {
     map.iter().map(|(name, _)| name.len()).sum()
 }
 
-/// See [`limits::SUBMISSION_BYTES_MAX`].
+/// Enforces [`limits::SUBMISSION_BYTES_MAX`].
 pub(super) fn at_most(what: &str, bytes: usize) -> Result<(), ApiError> {
     let limit = limits::SUBMISSION_BYTES_MAX;
     if bytes <= limit {

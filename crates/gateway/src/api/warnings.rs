@@ -1,7 +1,7 @@
-//! What is to be said of a cluster before somebody has to find it out, in words.
+//! Human-readable warnings about the cluster.
 //!
-//! What is wrong with one replica's own disk, certificates or clock it says of itself; this is what one
-//! replica knows of all of them, and of the work. Who follows knows less than who leads.
+//! Each replica reports on its own disk, certificates and clock. This module covers what one replica can
+//! observe about all members and about the jobs. The leader observes more than a follower.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,11 +16,10 @@ use crate::offers::Offers;
 
 pub(super) mod workers;
 
-/// What is said of a cluster of one.
-pub(super) const ALONE: &str =
-    "one replica votes: without it nothing works, and what is on its disk is nowhere else. Add two";
+/// The warning for a cluster with a single voter.
+pub(super) const ALONE: &str = "the cluster has only one voter, so it tolerates no failure and its data has no copy; add two replicas";
 
-/// All of it, the worst first.
+/// Returns all warnings, most severe first.
 pub(crate) fn of(status: &ClusterStatus, state: &State, offers: &Offers) -> Vec<String> {
     let mut all = of_replicas(status);
     all.extend(workers::of(status, state));
@@ -47,13 +46,13 @@ pub(super) fn calendars(state: &State) -> impl Iterator<Item = String> {
     })
 }
 
-/// What is not about the work.
+/// Returns the warnings about replicas, as opposed to workers and jobs.
 pub(super) fn of_replicas(status: &ClusterStatus) -> Vec<String> {
     let mut all = Vec::new();
     if let Some(no_leader) = health::no_leader(status) {
         all.push(format!(
-            "{no_leader}: nothing is accepted or read here. If that lasts, bring back replicas, and \
-             the network between them, until most of those that vote hear of each other"
+            "{no_leader}: this replica cannot serve reads or writes. If this persists, restart \
+             replicas or repair the network until a majority of voters can reach each other"
         ));
     }
     all.extend(margin(status));
@@ -68,16 +67,16 @@ pub(super) fn of_replicas(status: &ClusterStatus) -> Vec<String> {
     all
 }
 
-/// The first few of one kind, and how many others there are.
+/// Appends the first few warnings of one kind, and a count of the rest.
 fn some(all: &mut Vec<String>, mut found: impl Iterator<Item = String>) {
     all.extend(found.by_ref().take(WARNINGS_EACH_MAX));
     let others = found.count();
     if others > 0 {
-        all.push(format!("and {others} more of these"));
+        all.push(format!("and {others} more like this"));
     }
 }
 
-/// That one loss more is one too many.
+/// Warns if losing one more voter would lose the quorum.
 fn margin(status: &ClusterStatus) -> Option<String> {
     let voters: Vec<_> = status.members.iter().filter(|member| member.is_voter).collect();
     let heard = voters.iter().filter(|member| member.is_reachable == Some(true)).count();
@@ -89,8 +88,8 @@ fn margin(status: &ClusterStatus) -> Option<String> {
         return Some(ALONE.to_owned());
     }
     Some(format!(
-        "of {} replicas that vote {heard} are heard of, and {needed} are needed: one more loss stops \
-         all writes",
+        "only {heard} of {} voters are reachable and {needed} are needed: one more loss stops all \
+         writes",
         voters.len()
     ))
 }
@@ -98,9 +97,12 @@ fn margin(status: &ClusterStatus) -> Option<String> {
 pub(super) fn silence(status: &ClusterStatus, member: &MemberStatus) -> Option<String> {
     let is_silent = member.id != status.id && member.is_reachable == Some(false);
     is_silent.then(|| match member.heard_ago {
-        Some(ago) => format!("replica {} has not been heard of for {}", member.id, span(ago)),
+        Some(ago) => format!("replica {} has been unreachable for {}", member.id, span(ago)),
         None => {
-            format!("replica {} has not been heard of since replica {} leads", member.id, status.id)
+            format!(
+                "replica {} has been unreachable since replica {} became leader",
+                member.id, status.id
+            )
         }
     })
 }
@@ -109,11 +111,11 @@ fn slowness(member: &MemberStatus) -> Option<String> {
     let behind = |lag| format!("it is {lag} entries behind");
     match (member.lag, member.learner_for) {
         (lag, Some(since)) if since >= LEARNER_PATIENCE => Some(format!(
-            "replica {} follows without a vote for {} and has not caught up: {}. A large snapshot \
-             may be on its way; otherwise its log says what keeps it",
+            "replica {} has been a learner for {} and has not caught up: {}. It may be receiving \
+             a large snapshot; otherwise check its log",
             member.id,
             span(since),
-            lag.map_or_else(|| "it has not answered yet".to_owned(), behind)
+            lag.map_or_else(|| "it has not responded yet".to_owned(), behind)
         )),
         (Some(lag), None) if lag > LAG_WARNED && member.is_reachable != Some(false) => {
             Some(format!("replica {} lags: {}", member.id, behind(lag)))
@@ -127,16 +129,16 @@ fn versions(status: &ClusterStatus) -> Option<String> {
     Some(format!("replicas run different versions: {each}; finish the upgrade"))
 }
 
-/// That replicas do not agree on when a schedule of some zones is due.
+/// Warns if replicas have different time zone databases and could disagree on when a cron is due.
 fn time_zones(status: &ClusterStatus) -> Option<String> {
     let each = different(status, "has", MemberStatus::time_zone_rules)?;
     Some(format!(
-        "replicas have different rules of time zones: {each}; those of whoever leads decide when a cron is \
-         due. Update `tzdata` on the machines that are behind, or stint itself"
+        "replicas have different time zone databases: {each}; the leader's decides when a cron is \
+         due. Update `tzdata` or stint on the outdated hosts"
     ))
 }
 
-/// What each replica has, if it is not the same.
+/// Lists each replica's value if they are not all equal.
 fn different(
     status: &ClusterStatus,
     verb: &str,
@@ -155,16 +157,16 @@ fn clock(member: &MemberStatus) -> Option<String> {
     let off = span(Duration::from_millis(ahead.unsigned_abs()));
     let how = if ahead > 0 { "ahead of" } else { "behind" };
     Some(format!(
-        "the clock of replica {} is {off} {how} that of the cluster; look after its NTP",
+        "the clock of replica {} is {off} {how} cluster time; check its NTP setup",
         member.id
     ))
 }
 
-/// That whatever waits for a time waits.
+/// Warns that cluster time is stalled because the wall clocks were set back.
 fn standstill(ahead: Duration) -> String {
     format!(
-        "the clocks of most replicas were set back: crons, and jobs for later, stand still for {}, until \
-         the clocks show again what they showed before; look after their NTP",
+        "the clocks of most replicas were set back: crons and scheduled jobs stand still for {}, until \
+         the clocks catch up; check their NTP setup",
         span(ahead)
     )
 }
@@ -180,18 +182,22 @@ fn queues(state: &State) -> impl Iterator<Item = String> {
 pub(super) fn paused(action: &str, pause: &QueuePause) -> String {
     let by = if pause.by.is_empty() { String::new() } else { format!(" by {}", pause.by) };
     let why = if pause.reason.is_empty() { String::new() } else { format!(" ({})", pause.reason) };
-    format!("the queue of the action \"{action}\" is paused{by}{why}: none of its jobs is claimed")
+    format!("the queue of the action \"{action}\" is paused{by}{why}: no new jobs start")
 }
 
 fn stuck(state: &State) -> impl Iterator<Item = String> {
     state.stuck(SHAPES_LOOKED_AT).into_iter().map(|stuck| {
         let (count, action) = (stuck.count, stuck.action);
-        let (jobs, fit) = if count == 1 { ("job", "fits") } else { ("jobs", "fit") };
-        format!("{count} {jobs} of the action \"{action}\" {fit} nowhere: {}", stuck.reason)
+        let jobs = if count == 1 { "job" } else { "jobs" };
+        format!(
+            "{count} {jobs} of the action \"{action}\" cannot run on any worker: {}",
+            stuck.reason
+        )
     })
 }
 
-/// The `where` of an action that no live worker runs, if that is what keeps one of them from it.
+/// Returns the action's `where` if a live worker offers the action but fails that condition. Call it only for
+/// actions that no live worker can run.
 pub(super) fn unmet<'a>(state: &'a State, action: &str) -> Option<&'a Selector> {
     let mut live = state.workers().filter(|worker| worker.is_ready());
     live.find_map(|worker| state.offer_by(worker, action)?.placement.as_ref()?.selector.as_ref())
@@ -208,17 +214,17 @@ fn unoffered(state: &State, action: &str) -> String {
     } else if !state.workers().any(|worker| worker.is_ready()) {
         "Start a worker"
     } else if state.declared_action(action).is_some() {
-        "Let workers run declared actions (declared_actions)"
+        "Enable declared_actions on a worker"
     } else {
         "Add it to the configuration of a worker"
     };
     format!(
-        "no live worker offers the action \"{action}\", which has a cron: the jobs of its ticks wait. {advice}, \
+        "no live worker offers the action \"{action}\", so the jobs of its cron cannot start. {advice}, \
          or delete the cron"
     )
 }
 
-/// A length of time as people say it.
+/// Formats a duration in one rounded unit.
 fn span(of: Duration) -> String {
     match of.as_secs() {
         0 => format!("{} ms", of.as_millis()),

@@ -1,4 +1,4 @@
-//! The operations on workers.
+//! Operations on workers.
 
 use std::sync::Arc;
 
@@ -12,41 +12,41 @@ use super::{Api, ApiError, Caller, Invited, issues};
 use crate::offers::DeclaredActions;
 use crate::{limits, parse};
 
-/// Which workers are to be listed. What is empty is no filter.
+/// The filter for listing workers. Empty fields match everything.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WorkersQuery<'a> {
     pub(crate) selector: &'a str,
     pub(crate) status: &'a str,
     pub(crate) id: &'a str,
-    /// Those behind this id.
+    /// Only ids that sort after this one.
     pub(crate) after: &'a str,
-    /// No more than these; 0 is all.
+    /// The maximum number of results, or 0 for all.
     pub(crate) limit: u64,
 }
 
-/// Workers in the order of their ids.
+/// A page of workers, sorted by id.
 pub(crate) struct WorkersPage {
     pub(crate) workers: Vec<Arc<Worker>>,
     pub(crate) declared: DeclaredActions,
-    /// The last of them, if more follow.
+    /// The last id on the page, if more follow.
     pub(crate) next: Option<WorkerId>,
-    /// How many match on all pages, and how many of those live; only where there is a limit.
+    /// The number of matching and of live workers on all pages. Set only if the query has a limit.
     pub(crate) counts: Option<(usize, usize)>,
-    /// Why replicas have turned machines away lately.
+    /// Notices about remote workers that replicas have recently rejected.
     pub(crate) refused: Vec<String>,
 }
 
-/// Which machines may join.
+/// A request to invite remote workers.
 #[derive(Debug)]
 pub(crate) struct InvitationForm {
     pub(crate) labels: Labels,
-    /// `None` is one.
+    /// `None` means 1.
     pub(crate) uses: Option<u32>,
     pub(crate) expires_in: Option<Timeout>,
 }
 
 impl Api {
-    /// The workers that are asked for, of all that the cluster remembers.
+    /// Lists the matching workers, including dead ones that are still registered.
     pub(crate) async fn list_workers(
         &self,
         caller: &Caller,
@@ -67,7 +67,7 @@ impl Api {
         });
         let live = workers.iter().filter(|worker| worker.status == WorkerStatus::Running).count();
         let counts = (limit > 0).then_some((workers.len(), live));
-        // Ids are of one length, so their texts are in their order.
+        // Ids have a fixed length, so their text sorts like their value.
         workers.drain(..workers.partition_point(|worker| *worker.id.to_string() <= *after));
         let is_cut = workers.len() > limits::listed(limit);
         workers.truncate(limits::listed(limit));
@@ -75,7 +75,7 @@ impl Api {
         Ok(WorkersPage { workers, declared, next, counts, refused: self.refused_workers() })
     }
 
-    /// A machine that tries one replica after the other is told of once.
+    /// Collects the rejection notices, without duplicates from a worker that tried several replicas.
     fn refused_workers(&self) -> Vec<String> {
         let status = self.replica.status();
         let notices = issues::of_replicas(&status).map(|(_, notice)| notice);
@@ -86,7 +86,7 @@ impl Api {
         refused
     }
 
-    /// Makes an invitation for machines, and says for how many.
+    /// Creates an invitation for remote workers, and returns it with its number of uses.
     pub(crate) async fn invite_worker(
         &self,
         caller: &Caller,
@@ -102,7 +102,7 @@ impl Api {
         Ok((invited, uses))
     }
 
-    /// Shuts a machine out.
+    /// Permanently revokes a remote worker's access.
     pub(crate) async fn revoke_worker(
         &self,
         caller: &Caller,
@@ -120,7 +120,7 @@ impl Api {
         self.order(caller, Command::Disconnect(Disconnect::ConfirmOff { worker })).await
     }
 
-    /// Changes what a worker has; it stays so when the worker starts anew.
+    /// Replaces a worker's capacity. The change persists across restarts.
     pub(crate) async fn set_worker_capacity(
         &self,
         caller: &Caller,
@@ -131,8 +131,8 @@ impl Api {
         self.order(caller, Command::SetCapacity { worker, capacity }).await
     }
 
-    /// Has a worker take no more jobs, also when it has started anew. What it runs goes on, for as
-    /// long as `limit` says. Asking again sets another limit, from now on.
+    /// Stops assigning jobs to a worker, even across restarts. Running jobs continue for up to `limit`.
+    /// Draining again replaces the limit, counted from now.
     pub(crate) async fn drain_worker(
         &self,
         caller: &Caller,
@@ -143,7 +143,7 @@ impl Api {
         self.order(caller, Command::Drain { worker, limit }).await
     }
 
-    /// Has a worker take jobs again. Asking twice is asking once.
+    /// Ends a drain. Idempotent.
     pub(crate) async fn resume_worker(
         &self,
         caller: &Caller,

@@ -1,4 +1,4 @@
-//! Workers and what they have.
+//! The `Workers` service.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What is not part of the v0 API: whether this process lives, whether it can serve, and what it is.
+//! Endpoints outside the v0 API: liveness, readiness, version and metrics.
 
 use std::sync::Arc;
 
@@ -15,25 +15,25 @@ use crate::api::{Api, Caller};
 use crate::metrics::CONTENT_TYPE;
 use crate::operation::Operation;
 
-/// Where the process says that it lives: answered however busy it is.
+/// The liveness probe, which is served even under overload.
 pub(crate) const ALIVE_PATH: &str = "/healthz";
 
-/// What this replica counts, for Prometheus. It needs the same role as the statistics.
+/// The Prometheus endpoint. It needs the same role as the statistics.
 const METRICS_PATH: &str = "/metrics";
 
 const READY_PATH: &str = "/readyz";
 const VERSION_PATH: &str = "/version";
 
-/// Where load balancers that were set up for v0 ask whether a replica can serve.
+/// The readiness paths that load balancers for v0 are configured with.
 const HEALTH_PATHS: [&str; 2] = ["/health", "/_ping"];
 
-/// Whether this asks how the process is, which is answered however much else is asked.
+/// Returns whether the path is a health probe, which per-client limits do not apply to.
 pub(crate) fn is_probe(path: &str) -> bool {
     let path = path.strip_suffix('/').unwrap_or(path);
     [ALIVE_PATH, READY_PATH].contains(&path) || HEALTH_PATHS.contains(&path)
 }
 
-/// Whether anybody may ask this.
+/// Returns whether the path needs no authentication.
 pub(crate) fn is_public(path: &str) -> bool {
     is_probe(path) || [VERSION_PATH, docs::PATH].contains(&path.strip_suffix('/').unwrap_or(path))
 }

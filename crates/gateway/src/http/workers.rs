@@ -1,4 +1,4 @@
-//! Workers and what they have.
+//! Handlers for `/workers`.
 
 use axum::extract::Request;
 use axum::response::Response;
@@ -37,7 +37,7 @@ pub(super) async fn set_capacity(
 ) -> Result<Response, ApiError> {
     let worker = parse::worker_id(id)?;
     let capacity = body::form(api, caller, request, form::capacity).await?;
-    // A map that is missing has its default like any field, and is the empty one.
+    // Like any missing field, a missing map takes its default, which is empty.
     api.set_worker_capacity(caller, worker, capacity.unwrap_or_default()).await?;
     Ok(answer::empty(StatusCode::ACCEPTED))
 }

@@ -116,7 +116,10 @@ fn running_attempt_has_no_end_time() {
 fn every_attempt_end_has_a_description() {
     for (end, expected) in [
         (AttemptEnd::Exited(3), r#""end":"exited","exitCode":3,"reason":"it exited with code 3""#),
-        (AttemptEnd::Signaled(9), r#""end":"signaled","signal":9,"reason":"signal 9 ended it""#),
+        (
+            AttemptEnd::Signaled(9),
+            r#""end":"signaled","signal":9,"reason":"it was killed by signal 9""#,
+        ),
         (
             AttemptEnd::DeadlineExceeded,
             r#""end":"deadline","reason":"it ran longer than its deadline""#,

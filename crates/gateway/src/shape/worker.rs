@@ -1,4 +1,4 @@
-//! Workers, their list and their invitations.
+//! Converts workers, worker lists and invitations to messages.
 
 use stint_core::Worker;
 use stint_proto::v0;
@@ -42,7 +42,7 @@ pub(crate) fn listed_worker(listed: &Worker, declared: &DeclaredActions) -> v0::
     v0::Worker { declared_actions, has_more_declared_actions, ..worker(listed) }
 }
 
-/// A list without its workers, which each protocol adds as far as it has room.
+/// Builds the response without its workers, which each protocol adds within its own size limit.
 pub(crate) fn beside_workers(page: &WorkersPage) -> v0::ListWorkersResponse {
     let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     let (total, live) = page.counts.unzip();
@@ -55,7 +55,7 @@ pub(crate) fn beside_workers(page: &WorkersPage) -> v0::ListWorkersResponse {
     }
 }
 
-/// An invitation, which is told this once.
+/// Includes the invitation's secret, which is returned only once.
 pub(crate) fn worker_invited(invited: &Invited, uses: u32) -> v0::InviteWorkerResponse {
     let invitation = invited.invitation.reveal();
     v0::InviteWorkerResponse { invitation, expires_at: Some(timestamp(invited.expires_at)), uses }

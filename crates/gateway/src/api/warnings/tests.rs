@@ -93,11 +93,12 @@ fn warns_about_an_unreachable_member() {
     let all = said(&cluster);
     assert_eq!(
         all[0],
-        "of 3 replicas that vote 2 are heard of, and 2 are needed: one more loss stops all writes"
+        "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes"
     );
-    assert_eq!(all[1], "replica 000000000003 has not been heard of for 5 min");
+    assert_eq!(all[1], "replica 000000000003 has been unreachable for 5 min");
     cluster.members[2].heard_ago = None;
-    let never = "replica 000000000003 has not been heard of since replica 000000000001 leads";
+    let never =
+        "replica 000000000003 has been unreachable since replica 000000000001 became leader";
     assert_eq!(said(&cluster)[1], never);
 }
 
@@ -117,9 +118,9 @@ fn includes_warnings_reported_by_members() {
     let words = once(|cluster| cluster.members[1].lag = Some(10_001));
     assert_eq!(words, "replica 000000000002 lags: it is 10001 entries behind");
     let words = once(|cluster| cluster.members[1].clock_ahead_ms = Some(-3_600_000 * 25));
-    assert!(words.contains("000000000002 is 25 h behind that of the cluster"), "{words}");
+    assert!(words.contains("000000000002 is 25 h behind cluster time"), "{words}");
     let words = once(|cluster| cluster.members[1].clock_ahead_ms = Some(1_500));
-    assert!(words.contains("is 1 s ahead of that of the cluster"), "{words}");
+    assert!(words.contains("is 1 s ahead of cluster time"), "{words}");
     let words = once(|cluster| cluster.members[2].build = Some(build("0.2.0")));
     assert!(words.contains("000000000003 runs 0.2.0"), "{words}");
 }
@@ -133,7 +134,11 @@ fn warns_when_cluster_time_is_frozen() {
 #[test]
 fn warns_about_an_even_or_single_voter_count() {
     assert!(said(&cluster(4))[0].starts_with("4 replicas vote"), "{:?}", said(&cluster(4)));
-    assert!(said(&cluster(1))[0].starts_with("one replica votes"), "{:?}", said(&cluster(1)));
+    assert!(
+        said(&cluster(1))[0].starts_with("the cluster has only one voter"),
+        "{:?}",
+        said(&cluster(1))
+    );
 }
 
 #[test]
@@ -149,7 +154,7 @@ fn warns_about_a_learner_after_a_minute() {
     assert_eq!(said(&cluster), NOTHING);
     cluster.members[3].learner_for = since(180);
     let all = said(&cluster);
-    let words = "replica 000000000004 follows without a vote for 3 min and has not caught up: it is \
+    let words = "replica 000000000004 has been a learner for 3 min and has not caught up: it is \
                  1000000 entries behind";
     assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
 }
@@ -208,7 +213,8 @@ fn warns_only_about_jobs_no_worker_can_run() {
     submit(&mut state, 4, ("gpu", 1));
     submit(&mut state, 5, ("gpu", 1));
     submit(&mut state, 6, ("gpu", 2));
-    let words = "3 jobs of the action \"scan\" fit nowhere: no live worker has the capacity";
+    let words =
+        "3 jobs of the action \"scan\" cannot run on any worker: no live worker has the capacity";
     let all = of(&cluster(3), &state);
     assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
     // The pause warning replaces the one about stuck jobs.
@@ -218,8 +224,7 @@ fn warns_only_about_jobs_no_worker_can_run() {
         reason: reason.to_owned(),
     };
     apply(&mut state, pause("disk"));
-    let words =
-        "the queue of the action \"scan\" is paused by ann (disk): none of its jobs is claimed";
+    let words = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
     assert_eq!(of(&cluster(3), &state), [words]);
 }
 
@@ -246,7 +251,7 @@ fn many_similar_warnings_are_summarized() {
         member.clock_ahead_ms = Some(2_000);
     }
     let all = said(&cluster);
-    assert_eq!((all.len(), all[8].as_str()), (9, "and 13 more of these"));
+    assert_eq!((all.len(), all[8].as_str()), (9, "and 13 more like this"));
 }
 
 #[test]
