@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::scripts::{begin, over, run};
 use super::wait_for_newest_level;
+use crate::harness::cluster::path;
 use crate::harness::{Cluster, Options};
 use crate::upgrade::installation::{Installation, upgrade};
 
@@ -69,4 +70,20 @@ fn a_secret_split_by_an_upgrade_is_masked() {
     assert_eq!(upgraded.code, Some(0), "{upgraded:?}");
     installation.touch("go");
     assert_eq!(over(&cluster, &id).out, [r"postgres://app:\x..", "***@db"]);
+}
+
+#[test]
+fn apply_warns_of_placeholders_in_shell() {
+    let cluster = Cluster::start(&Options { replicas: 1, ..Options::default() });
+    wait_for_newest_level(&cluster);
+    let file = cluster.dir().join("jobs.toml");
+    let text = "[actions]\na.shell = 'login {secret:db}'\nb.shell = 'scan {param:image}'\n\
+                c.shell = 'echo ${secret:-none} ${param:1}'\nd.command = ['sh', '-c', '{secret:db}']";
+    fs::write(&file, text).unwrap();
+    let applied = cluster.stint(&["apply", "--yes", path(&file)]);
+    assert_eq!(applied.code, Some(0), "{applied:?}");
+    let warnings: Vec<_> = applied.err.lines().filter(|line| line.contains("literal")).collect();
+    assert_eq!(warnings.len(), 2, "{applied:?}");
+    assert!(warnings[0].contains("action a: {secret:db} stays literal"), "{applied:?}");
+    assert!(warnings[1].contains("action b: {param:image} stays literal"), "{applied:?}");
 }

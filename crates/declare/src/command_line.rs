@@ -121,6 +121,19 @@ impl CommandLine {
         }
     }
 
+    /// Returns the first `{secret:NAME}` or `{param:NAME}` in a script, where it stays literal text.
+    pub fn unfilled_placeholder(&self) -> Option<&str> {
+        let (_, script) = self.as_script()?;
+        script.match_indices('{').find_map(|(start, _)| {
+            let (before, rest) = script.split_at(start);
+            let name = rest.strip_prefix("{secret:").or_else(|| rest.strip_prefix("{param:"))?;
+            let after = name.trim_start_matches(|c: char| c.is_alphanumeric() || "._-".contains(c));
+            // `${secret:-default}` is shell syntax.
+            let is_placeholder = after.starts_with('}') && !before.ends_with('$');
+            rest.get(..=rest.len() - after.len()).filter(|_| is_placeholder)
+        })
+    }
+
     /// The parameters that it cannot do without.
     pub fn parameters(&self) -> impl Iterator<Item = &str> {
         self.arguments.iter().flat_map(|element| &element.0).filter_map(|part| match part {

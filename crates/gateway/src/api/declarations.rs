@@ -14,6 +14,7 @@ mod affected;
 mod collisions;
 mod fit;
 mod guard;
+mod placeholders;
 mod plan;
 mod refusals;
 mod there;
@@ -132,7 +133,8 @@ impl Api {
             let (now, file, source, prune) =
                 (self.replica.now(), Arc::clone(&wanted), Arc::clone(&source), Arc::clone(&prune));
             let plan = move || {
-                let checked = collisions::check(&there, &file, (&prune, take_over), &source)?;
+                let mut checked = collisions::check(&there, &file, (&prune, take_over), &source)?;
+                checked.warnings.extend(placeholders::warnings(&file));
                 Ok((Plan::new(&there, &checked.wanted, &prune, now, &source)?, checked.warnings))
             };
             let (Plan { set, revision, differences, left_out, fingerprint, changes }, warnings) =
