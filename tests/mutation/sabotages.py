@@ -36,7 +36,7 @@ SABOTAGES = [
      "if worker.is_alive_in(worker.epoch) {\n            Ok(worker)",
      HISTORY),
     ("a lease never ends", "crates/core/src/change/lease.rs",
-     "    end_life(state, events, id, WorkerStatus::Dead);\n    Ok(Reply::Ok)\n}\n\n/// Handles a worker",
+     "    end_epoch(state, events, id, WorkerStatus::Dead);\n    Ok(Reply::Ok)\n}\n\n/// Handles a worker",
      "    Ok(Reply::Ok)\n}\n\n/// Handles a worker",
      HISTORY),
     ("a renewal in the log does not void an expiry", "crates/core/src/change/lease.rs",

@@ -8,7 +8,7 @@ pub fn in_words(error: &Error, replica: WorkerId) -> String {
     if !error.is_damage() {
         return error.to_string();
     }
-    if error.is_of_state() {
+    if error.matches_only_live() {
         return format!(
             "{error}. The other replicas keep running and have this data. Stop replica {replica} if it is \
              running, run `stint repair --from-peers --config FILE`, then start it again"

@@ -211,7 +211,7 @@ impl State {
         let job = Arc::new(job);
         assert!(job.status == Status::Waiting, "new job {} has status {}", job.id, job.status);
         self.index.insert(&job);
-        self.alarms.follow(Alarm::Off, &job);
+        self.alarms.update(Alarm::Off, &job);
         self.parameter_bytes += job.parameter_bytes();
         let former = self.jobs.insert(job.id, Arc::clone(&job));
         assert!(former.is_none(), "job {}: created twice", job.id);
@@ -241,8 +241,8 @@ impl State {
         self.index.set_running(&job.spec.action, status.is_running(), job.status.is_running());
         self.index.set_status(Some(status), Some(job.status));
         self.index.set_worker(ListKey::of(&job), worker, job.worker);
-        self.family.follow(before, &job);
-        self.alarms.follow(alarm, &job);
+        self.family.update(before, &job);
+        self.alarms.update(alarm, &job);
         if had_run != job.run().is_some() {
             self.gates.count_run(&job.spec.action, !had_run);
             if had_run {
@@ -269,10 +269,10 @@ impl State {
         let job = self.change(id, |job| {
             (job.ending, job.alarm) = (None, Alarm::Off);
             if job.status != status {
-                job.become_status(status, now);
+                job.set_status(status, now);
             }
             if job.delete_requested && job.status != Status::Deleted {
-                job.become_status(Status::Deleted, now);
+                job.set_status(Status::Deleted, now);
             }
         });
         if job.is_claimable() {

@@ -15,29 +15,29 @@ mod history {
 use std::path::PathBuf;
 use std::{env, fs};
 
-use history::story::told;
+use history::story::actual;
 
 #[test]
 fn scenarios_produce_their_expected_output() {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
-    let mut stories: Vec<_> = fs::read_dir(&dir)
+    let mut scenarios: Vec<_> = fs::read_dir(&dir)
         .expect("the scenario directory exists")
         .map(|entry| entry.expect("a directory entry").path())
         .collect();
-    stories.sort();
-    assert!(stories.len() >= 10, "only {} scenarios in {}", stories.len(), dir.display());
+    scenarios.sort();
+    assert!(scenarios.len() >= 10, "only {} scenarios in {}", scenarios.len(), dir.display());
     let mut wrong = Vec::new();
-    for path in stories {
+    for path in scenarios {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let written = fs::read_to_string(&path).expect("the scenario is readable");
-        let told = told(&written).unwrap_or_else(|error| panic!("{name}: {error}"));
-        if told == written {
+        let actual = actual(&written).unwrap_or_else(|error| panic!("{name}: {error}"));
+        if actual == written {
             continue;
         }
         if env::var_os("UPDATE").is_some() {
-            fs::write(&path, told).expect("the scenario is writable");
+            fs::write(&path, actual).expect("the scenario is writable");
         } else {
-            wrong.push(difference(&name, &written, &told));
+            wrong.push(difference(&name, &written, &actual));
         }
     }
     assert!(
@@ -48,10 +48,10 @@ fn scenarios_produce_their_expected_output() {
 }
 
 /// Shows the first lines in which two texts differ.
-fn difference(name: &str, written: &str, told: &str) -> String {
+fn difference(name: &str, written: &str, actual: &str) -> String {
     let is_same = |(line, other): &(&str, &str)| line == other;
-    let same = written.lines().zip(told.lines()).take_while(is_same).count();
+    let same = written.lines().zip(actual.lines()).take_while(is_same).count();
     let rest = |text: &str| text.lines().skip(same).take(8).collect::<Vec<_>>().join("\n");
     let line = same + 1;
-    format!("{name}:{line}: expected:\n{}\n{name}:{line}: actual:\n{}", rest(written), rest(told))
+    format!("{name}:{line}: expected:\n{}\n{name}:{line}: actual:\n{}", rest(written), rest(actual))
 }

@@ -37,7 +37,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use simulation::coverage::Coverage;
-use simulation::play::{Beginning, play};
+use simulation::play::{Start, play};
 use simulation::script::history;
 use simulation::shrink::shrink;
 use stint_core::Status;
@@ -66,13 +66,13 @@ fn from_env(name: &str, default: u64) -> u64 {
 }
 
 /// Runs a history. On failure, shrinks it and panics with the result.
-fn play_or_explain(beginning: Beginning, seed: u64, steps: u64) -> Coverage {
+fn play_or_explain(start: Start, seed: u64, steps: u64) -> Coverage {
     let steps = history(seed, usize::try_from(steps).expect("a number of steps"));
-    play(beginning, &steps).unwrap_or_else(|failure| {
-        let (steps, failure) = shrink(beginning, steps, failure);
+    play(start, &steps).unwrap_or_else(|failure| {
+        let (steps, failure) = shrink(start, steps, failure);
         let step = steps.last();
         panic!(
-            "seed {seed} from {beginning:?} fails; shrunk to {} steps:\n\n{}\n\n{}\n\n\
+            "seed {seed} from {start:?} fails; shrunk to {} steps:\n\n{}\n\n{}\n\n\
              its last step is {step:?}\n",
             steps.len(),
             failure.commands.join("\n"),
@@ -91,10 +91,10 @@ fn the_state_matches_the_model_and_keeps_its_promises() {
         let mut coverage = Coverage::default();
         let seeds_from = |count| (first..first.saturating_add(count)).filter(|n| n % 2 == half);
         for seed in seeds_from(seeds) {
-            coverage.add(&play_or_explain(Beginning::Empty, seed, steps));
+            coverage.add(&play_or_explain(Start::Empty, seed, steps));
         }
         for seed in seeds_from(seeds.min(AGED_SEEDS)) {
-            coverage.add(&play_or_explain(Beginning::Aged, seed, steps));
+            coverage.add(&play_or_explain(Start::Aged, seed, steps));
         }
         coverage
     };

@@ -87,7 +87,7 @@ impl Action {
             environment: BTreeMap::new(),
             defaults: Defaults::default(),
             declarations: Declarations::default(),
-            traits: ActionTraits { backoff: Backoff::UNLESS_SAID, ..ActionTraits::default() },
+            traits: ActionTraits { backoff: Backoff::DEFAULT, ..ActionTraits::default() },
             output: OutputLimits::default(),
             merges_stderr: false,
             waits_for_background: false,

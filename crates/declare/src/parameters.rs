@@ -13,10 +13,9 @@ use crate::limits::{PATTERN_BYTES_MAX, PATTERN_PROGRAM_BYTES_MAX};
 
 /// Checks that the declarations are valid and consistent.
 pub(crate) fn check(declarations: &Declarations) -> Result<(), String> {
-    declarations
-        .parameters
-        .iter()
-        .try_for_each(|(name, declared)| one(declared).map_err(|why| said(name, &why)))
+    declarations.parameters.iter().try_for_each(|(name, declared)| {
+        check_declaration(declared).map_err(|why| format_problem(name, &why))
+    })
 }
 
 /// Validates a job's parameters against the declarations, including patterns.
@@ -45,31 +44,33 @@ impl Rules {
     /// Validates one job's parameters.
     pub(crate) fn check(&mut self, given: &Parameters) -> Result<(), String> {
         let Self { declarations, patterns } = self;
-        declarations.check(given).map_err(|wrong| said(&wrong.parameter, &wrong.problem))?;
+        declarations
+            .check(given)
+            .map_err(|wrong| format_problem(&wrong.parameter, &wrong.problem))?;
         for (name, pattern, value) in declarations.patterns(given) {
             let read = match patterns.entry(pattern.to_owned()) {
                 Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(whole(pattern)?),
+                Entry::Vacant(entry) => entry.insert(compile_anchored(pattern)?),
             };
             if !read.is_match(value) {
-                return Err(said(name, &format!("does not match {pattern}")));
+                return Err(format_problem(name, &format!("does not match {pattern}")));
             }
         }
         Ok(())
     }
 }
 
-fn said(name: &str, problem: &str) -> String {
+fn format_problem(name: &str, problem: &str) -> String {
     format!("the parameter \"{name}\" {problem}")
 }
 
-fn one(declared: &Declaration) -> Result<(), String> {
+fn check_declaration(declared: &Declaration) -> Result<(), String> {
     if let (Some(minimum), Some(maximum)) = (declared.minimum, declared.maximum)
         && minimum > maximum
     {
         return Err(format!("has a minimum ({minimum}) above its maximum ({maximum})"));
     }
-    let pattern = declared.pattern.as_deref().map(whole).transpose()?;
+    let pattern = declared.pattern.as_deref().map(compile_anchored).transpose()?;
     let Some(default) = &declared.default else { return Ok(()) };
     if declared.is_required {
         return Err("is required and has a default: remove one of the two".to_owned());
@@ -84,7 +85,7 @@ fn one(declared: &Declaration) -> Result<(), String> {
 }
 
 /// Compiles `pattern`, anchored so that it must match the entire value.
-fn whole(pattern: &str) -> Result<Regex, String> {
+fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     let wrong = |why: &dyn std::fmt::Display| {
         let shown: String = pattern.chars().take(64).collect();
         format!("has an invalid pattern {shown}: {why}")

@@ -34,7 +34,8 @@ impl Source {
         let root = self.root();
         let roots: Vec<_> = sources.iter().map(|source| (source, source.root())).collect();
         for problem in problems {
-            let keys = self.offset(problem).and_then(|at| keys_to(&root, at)).unwrap_or_default();
+            let keys =
+                self.offset(problem).and_then(|at| key_path_at(&root, at)).unwrap_or_default();
             let found = roots.iter().map(|(source, root)| (source, places(root, &keys)));
             let nearest = found.max_by_key(|(_, places)| places.len());
             *problem = match nearest.and_then(|(source, mut places)| Some((source, places.pop()?)))
@@ -73,12 +74,13 @@ fn places(root: &DeValue<'_>, keys: &[&str]) -> Vec<Range<usize>> {
 }
 
 /// Returns the key path of the item that starts at this byte offset.
-fn keys_to<'a>(value: &'a DeValue<'_>, at: usize) -> Option<Vec<&'a str>> {
+fn key_path_at<'a>(value: &'a DeValue<'_>, at: usize) -> Option<Vec<&'a str>> {
     let keys = value.as_table().into_iter().flatten();
     let keys = keys.map(|(key, inner)| (&**key.get_ref(), key.span(), inner));
     let tables = value.as_array().into_iter().flatten().map(|one| (name(one), one.span(), one));
     keys.chain(tables).find_map(|(key, place, inner)| {
-        let mut keys = if place.start == at { Vec::new() } else { keys_to(inner.get_ref(), at)? };
+        let mut keys =
+            if place.start == at { Vec::new() } else { key_path_at(inner.get_ref(), at)? };
         keys.insert(0, key);
         Some(keys)
     })

@@ -20,7 +20,7 @@ pub struct Source {
 }
 
 /// The extension of jobs files.
-const ENDING: &str = "toml";
+const EXTENSION: &str = "toml";
 
 impl Source {
     /// Creates a source that may not refer to other files.
@@ -35,12 +35,12 @@ impl Source {
     pub fn load(path: &Path) -> Result<Vec<Self>, Vec<Problem>> {
         if path == Path::new("-") {
             let read = stint_text::read_from(io::stdin());
-            let one = Self::of_read("standard input", Path::new("."), read);
+            let one = Self::from_read("standard input", Path::new("."), read);
             return one.map(|one| vec![one]).map_err(|problem| vec![problem]);
         }
         let name = path.display().to_string();
         let files = if path.is_dir() {
-            let files = files_of(path);
+            let files = list_files(path);
             files.map_err(|error| {
                 vec![Problem::of_file(&name, format!("cannot be read: {error}"))]
             })?
@@ -48,13 +48,13 @@ impl Source {
             vec![path.to_owned()]
         };
         if files.is_empty() {
-            let what = format!("this directory has no .{ENDING} files");
+            let what = format!("this directory has no .{EXTENSION} files");
             return Err(vec![Problem::of_file(&name, what)]);
         }
         let (mut sources, mut problems) = (Vec::new(), Vec::new());
         for file in files {
             let dir = file.parent().unwrap_or(Path::new("."));
-            match Self::of_read(&file.display().to_string(), dir, stint_text::read(&file)) {
+            match Self::from_read(&file.display().to_string(), dir, stint_text::read(&file)) {
                 Ok(source) => sources.push(source),
                 Err(problem) => problems.push(problem),
             }
@@ -62,7 +62,7 @@ impl Source {
         if problems.is_empty() { Ok(sources) } else { Err(problems) }
     }
 
-    fn of_read(
+    fn from_read(
         name: &str,
         dir: &Path,
         read: Result<String, stint_text::Error>,
@@ -84,13 +84,16 @@ impl Source {
     }
 }
 
-fn files_of(dir: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
         let file = entry?.path();
         let is_hidden =
             file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
-        if !is_hidden && file.extension().is_some_and(|ending| ending == ENDING) && file.is_file() {
+        if !is_hidden
+            && file.extension().is_some_and(|ending| ending == EXTENSION)
+            && file.is_file()
+        {
             files.push(file);
         }
     }

@@ -25,7 +25,7 @@ impl Wrong {
     /// Converts a TOML error in the table at `path`.
     pub(crate) fn within(path: &str, error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
-        let (key, message) = in_our_words(error);
+        let (key, message) = reword_parser_error(error);
         let message = match key {
             Some(key) => format!("{path}.{key}: {message}"),
             None => format!("{path}: {message}"),
@@ -38,14 +38,14 @@ impl Wrong {
 impl From<toml::de::Error> for Wrong {
     fn from(error: toml::de::Error) -> Self {
         let place = error.span().unwrap_or(0..0);
-        let (key, message) = in_our_words(error);
+        let (key, message) = reword_parser_error(error);
         Self::new(&place, &key.map_or(message.clone(), |key| format!("{key}: {message}")))
     }
 }
 
 /// Rewords a serde error for configuration files. Also returns the affected key, if the message does not name
 /// it.
-fn in_our_words(mut error: toml::de::Error) -> (Option<String>, String) {
+fn reword_parser_error(mut error: toml::de::Error) -> (Option<String>, String) {
     let message = error.message().trim().replace('`', "\"").replace('\n', ", ");
     for (theirs, ours) in [
         ("unknown field ", "unknown key "),

@@ -92,7 +92,7 @@ fn backoff() -> impl Strategy<Value = Backoff> {
             jitter_percent: jitter,
         });
     let constant = (0_u64..99_999).prop_map(|ms| Backoff::constant(Span::from_ms(ms)));
-    prop_oneof![Just(Backoff::UNLESS_SAID), growing, constant]
+    prop_oneof![Just(Backoff::DEFAULT), growing, constant]
 }
 
 fn action() -> impl Strategy<Value = Action> {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::limits::ENVIRONMENT_BYTES_MAX;
 use crate::names::{self, Names};
 use crate::options::{Cron, Options, Source};
-use crate::plan::{Action, Keys, Part, Plan, Schedule, Value};
+use crate::plan::{Action, Item, Keys, Plan, Schedule, Value};
 use crate::timing::{self, Dialect, Timing};
 
 mod command;
@@ -45,7 +45,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         cron: options.cron.unwrap_or(if is_cronie { Cron::Cronie } else { Cron::Debian }),
         shared_locks: prefix::shared_locks(tables.iter().flat_map(Table::commands)),
         plan: Plan::default(),
-        names: Names::of_actions(options),
+        names: Names::for_actions(options),
         actions: BTreeMap::new(),
         environment_bytes: 0,
         problems,
@@ -87,7 +87,7 @@ struct Job<'a> {
 impl Reader<'_> {
     fn table(&mut self, table: &Table<'_>) {
         let Table { source, lines, .. } = table;
-        self.plan.parts.extend(table.remarks.iter().cloned().map(Part::Remark));
+        self.plan.parts.extend(table.remarks.iter().cloned().map(Item::Remark));
         self.names.set_scope(table.scope.as_deref());
         self.actions.clear();
         let mut variables = Variables::new(self.cron, &self.options.host_variables);
@@ -107,10 +107,10 @@ impl Reader<'_> {
                 Parsed::Comment(text) => comments.push((at + 1, (*text).to_owned())),
                 Parsed::Variable(name, value) => {
                     self.comments(source, &mut comments);
-                    let remarks = variables.set(name, value, &place).into_iter().map(Part::Remark);
+                    let remarks = variables.set(name, value, &place).into_iter().map(Item::Remark);
                     self.plan.parts.extend(remarks);
                 }
-                Parsed::Wrong(what) => self.problems.push(format!("{place}: {what}")),
+                Parsed::Invalid(what) => self.problems.push(format!("{place}: {what}")),
                 Parsed::Entry(Entry { schedule, rest }) => {
                     // A comment above a block of entries belongs to the block, not to its first entry.
                     if matches!(lines.get(at + 1), Some(Parsed::Entry(_))) {
@@ -130,14 +130,14 @@ impl Reader<'_> {
             }
         }
         self.comments(source, &mut comments);
-        self.plan.parts.extend(variables.unused().map(Part::Remark));
+        self.plan.parts.extend(variables.unused().map(Item::Remark));
     }
 
     /// Adds the pending comments to the plan as a standalone comment.
     fn comments(&mut self, source: &Source, comments: &mut Vec<(usize, String)>) {
         let texts = self.without_templates(source, std::mem::take(comments));
         if texts.iter().any(|text| !text.trim_matches(['#', ' ']).is_empty()) {
-            self.plan.parts.push(Part::Comment(texts));
+            self.plan.parts.push(Item::Comment(texts));
         }
     }
 
@@ -152,7 +152,7 @@ impl Reader<'_> {
         if let (Some((first, _)), Some((last, _))) = (theirs.first(), theirs.last()) {
             let lines = source.lines(*first, *last);
             let text = format!("# {lines}: the comments on crontab syntax are left out.");
-            self.plan.parts.push(Part::Comment(vec![text]));
+            self.plan.parts.push(Item::Comment(vec![text]));
         }
         own.into_iter().map(|(_, text)| text).collect()
     }
@@ -161,9 +161,9 @@ impl Reader<'_> {
         let Job { schedule, place, comment, user, command } = job;
         if schedule == "@reboot" {
             if !comment.is_empty() {
-                self.plan.parts.push(Part::Comment(comment));
+                self.plan.parts.push(Item::Comment(comment));
             }
-            self.plan.parts.push(Part::Remark(format!(
+            self.plan.parts.push(Item::Remark(format!(
                 "{place}: @reboot {command}: not imported, because a schedule cannot start at boot; leave \
                  it to cron or systemd."
             )));
@@ -215,12 +215,12 @@ impl Reader<'_> {
         let identity: Vec<_> =
             action.keys.0.iter().map(|key| (key.name, key.value.clone())).collect();
         if let Some((at, names)) = self.actions.get_mut(&identity)
-            && let Some(Part::Action(earlier)) = self.plan.parts.get_mut(*at)
+            && let Some(Item::Action(earlier)) = self.plan.parts.get_mut(*at)
         {
             let text = schedule.keys.text("schedule").unwrap_or_default();
             let name = line::schedule_name(text)
                 .unwrap_or_else(|| format!("schedule-{}", earlier.schedules.len() + 1));
-            schedule.keys.set("name", names.keep(&name));
+            schedule.keys.set("name", names.allocate(&name));
             schedule.above = action.above;
             if earlier.keys.get("max_running").is_some() {
                 schedule.remarks.push(
@@ -231,16 +231,16 @@ impl Reader<'_> {
             earlier.schedules.push(schedule);
             return;
         }
-        let mut words = names::of_command(command);
+        let mut words = names::command_words(command);
         if let Some(text) = comment::description(&action.above) {
             action.above.clear();
             words.splice(0..0, comment::short_name(&text));
             action.keys.set("description", text);
         }
-        action.name = self.names.of_words(&words);
+        action.name = self.names.allocate_from_words(&words);
         action.schedules.push(schedule);
         self.actions.insert(identity, (self.plan.parts.len(), Names::default()));
-        self.plan.parts.push(Part::Action(Box::new(action)));
+        self.plan.parts.push(Item::Action(Box::new(action)));
     }
 
     fn finish(mut self) -> Result<Plan, Vec<String>> {

@@ -3,7 +3,7 @@
 use crate::names::Names;
 use crate::node::{self, Node};
 use crate::options::{Options, Source};
-use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
+use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::selector;
 use crate::shared::Mail;
 use crate::timing::{self, Dialect};
@@ -25,7 +25,7 @@ struct ServerZone {
 /// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
+    let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     let mut jobs = Vec::new();
     for source in sources {
         match node::documents(&source.text) {
@@ -42,12 +42,12 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
     let name = options.time_zone.clone().or_else(|| zone::infer(jobs.iter().map(|(job, _)| job)));
     let server = ServerZone { is_inferred: name != options.time_zone, name };
     for (job, source) in jobs {
-        if let Some(remark) = without_equal(&job, source) {
-            plan.parts.push(Part::Remark(remark));
+        if let Some(remark) = unsupported_executor(&job, source) {
+            plan.parts.push(Item::Remark(remark));
             continue;
         }
         match action(job, source, &server, &mut names) {
-            Ok(action) => plan.parts.push(Part::Action(Box::new(action))),
+            Ok(action) => plan.parts.push(Item::Action(Box::new(action))),
             Err(problem) => problems.push(problem),
         }
     }
@@ -65,12 +65,12 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
 }
 
 /// Returns a warning if the job uses an executor plugin that stint does not support.
-fn without_equal(job: &Node, source: &Source) -> Option<String> {
-    let executor = job.text_of("executor")?;
+fn unsupported_executor(job: &Node, source: &Source) -> Option<String> {
+    let executor = job.get_text("executor")?;
     if ["", "shell", "http"].contains(&executor) {
         return None;
     }
-    let name = job.text_of("name").unwrap_or_default();
+    let name = job.get_text("name").unwrap_or_default();
     let place = source.lines(job.first, job.last);
     Some(format!(
         "{place}: the job {name} has the executor {executor}, which is not supported; rewrite it as a command."
@@ -87,12 +87,12 @@ fn action(
     let sample = zone::Sample::of(&job);
     let (id, _) =
         job.take_text("name").ok_or_else(|| format!("{place}: the job has no \"name\""))?;
-    let mut action = Action { name: names.keep(&id), ..Action::default() };
-    let mut left = LeftOut::default();
+    let mut action = Action { name: names.allocate(&id), ..Action::default() };
+    let mut unsupported = Unsupported::default();
     if let Some((text, _)) = job.take_text("displayname").filter(|(text, _)| !text.is_empty()) {
         action.keys.set("description", text);
     }
-    executor::run((&mut job, &id), &mut action, &mut left, source)
+    executor::run((&mut job, &id), &mut action, &mut unsupported, source)
         .map_err(|what| format!("{place}: the job {id} {what}"))?;
     if let Some((retries, _)) = job.take_text("retries")
         && let Ok(retries @ 1..) = retries.parse::<i64>()
@@ -106,21 +106,29 @@ fn action(
                 .to_owned(),
         );
     }
-    restrain(&mut job, &mut action, source);
+    concurrency_and_pause(&mut job, &mut action, source);
     tags(&mut job, &mut action);
     for (name, value) in job.into_pairs() {
         let owner = value.as_text().filter(|_| name.text == "owner_email");
         match owner.and_then(|to| Mail::new(to, None)) {
             Some(mail) => action.keys.set("notify", Value::Mail(mail)),
-            None => left_out(&name.text, name.line, &value, source, &mut left),
+            None => {
+                report_unsupported_field(&name.text, name.line, &value, source, &mut unsupported)
+            }
         }
     }
-    action.remarks.extend(left.into_remarks());
+    action.remarks.extend(unsupported.into_remarks());
     Ok(action)
 }
 
 /// Records a field that was not imported, with the reason.
-fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut LeftOut) {
+fn report_unsupported_field(
+    name: &str,
+    line: usize,
+    value: &Node,
+    source: &Source,
+    unsupported: &mut Unsupported,
+) {
     let why = match name {
         "id" | "status" | "next" | "success_count" | "error_count" | "last_success"
         | "last_error" => {
@@ -138,9 +146,9 @@ fn left_out(name: &str, line: usize, value: &Node, source: &Source, left: &mut L
         _ => "not supported; the job runs without it",
     };
     let is_false = value.as_text().is_some_and(|text| matches!(text, "false" | "0"));
-    if value.is_something() && !is_false {
-        let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
-        left.add(format!("{name}{shown} ({})", source.lines(line, value.last)), why);
+    if value.has_content() && !is_false {
+        let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
+        unsupported.add(format!("{name}{shown} ({})", source.lines(line, value.last)), why);
     }
 }
 
@@ -199,10 +207,10 @@ fn schedule(
 /// Translates the job's tags. Dkron runs it on all nodes that match, or on `COUNT` of them with
 /// `VALUE:COUNT`. A job without tags matches every node.
 fn tags(job: &mut Node, action: &mut Action) {
-    let has_tags = job.get_mut("tags").is_some_and(|tags| tags.is_something());
+    let has_tags = job.get_mut("tags").is_some_and(|tags| tags.has_content());
     let mut counts = Vec::new();
     if has_tags {
-        let Some(mut labels) = job.texts_of("tags") else { return };
+        let Some(mut labels) = job.get_text_map("tags") else { return };
         for (_, value) in &mut labels {
             if let Some((plain, count)) = value.split_once(':') {
                 // Dkron reads a count that is not a number as 0.
@@ -232,7 +240,7 @@ fn tags(job: &mut Node, action: &mut Action) {
 }
 
 /// Translates `concurrency` and `disabled`.
-fn restrain(job: &mut Node, action: &mut Action, source: &Source) {
+fn concurrency_and_pause(job: &mut Node, action: &mut Action, source: &Source) {
     if job.take_text("concurrency").is_some_and(|(text, _)| text == "forbid") {
         match action.schedules.first_mut() {
             Some(schedule) => schedule.keys.set("overlap", "skip"),

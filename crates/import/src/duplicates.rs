@@ -61,8 +61,8 @@ fn jobs(file: &File) -> BTreeMap<&str, Job<'_>> {
             let selector = action.placement.as_ref().and_then(|place| place.selector.as_ref());
             Job {
                 command: match words.as_slice() {
-                    [_, flag, script] if flag == "-c" => names::of_command(script),
-                    _ => names::of_command(&shell::joined(&words)),
+                    [_, flag, script] if flag == "-c" => names::command_words(script),
+                    _ => names::command_words(&shell::joined(&words)),
                 },
                 schedules: BTreeSet::new(),
                 selector: selector.map(stint_core::Selector::text),

@@ -4,7 +4,7 @@
 const UNITS: [(u64, &str); 3] = [(3_600, "h"), (60, "m"), (1, "s")];
 
 /// Formats a duration like `1h30m`.
-pub(crate) fn written(seconds: u64) -> String {
+pub(crate) fn format(seconds: u64) -> String {
     let mut rest = seconds;
     let mut text = String::new();
     for (unit, name) in UNITS {
@@ -17,7 +17,7 @@ pub(crate) fn written(seconds: u64) -> String {
 }
 
 /// Parses a duration of `timeout` or `sleep`: a number with an optional suffix `s`, `m`, `h` or `d`.
-pub(crate) fn of_coreutils(text: &str) -> Option<u64> {
+pub(crate) fn parse_coreutils(text: &str) -> Option<u64> {
     let (number, unit) = match text.char_indices().last()? {
         (_, c) if c.is_ascii_digit() => (text, 1),
         (at, 's') => (text.get(..at)?, 1),
@@ -31,7 +31,7 @@ pub(crate) fn of_coreutils(text: &str) -> Option<u64> {
 
 /// Parses a systemd time span such as `1h 30min` or `90` into seconds, rounding up. Returns `None` for
 /// `infinity`.
-pub(crate) fn of_systemd(text: &str) -> Option<u64> {
+pub(crate) fn parse_systemd(text: &str) -> Option<u64> {
     let mut micros: u64 = 0;
     let mut rest = text.trim();
     if rest.is_empty() {
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn converts_systemd_and_coreutils_durations() {
-        for (text, written_ours) in [
+        for (text, expected) in [
             ("90", Some("1m30s")),
             ("1h 30min", Some("1h30m")),
             ("5min 20s", Some("5m20s")),
@@ -93,12 +93,12 @@ mod tests {
             ("", None),
             ("5 parsecs", None),
         ] {
-            assert_eq!(of_systemd(text).map(written).as_deref(), written_ours, "{text}");
+            assert_eq!(parse_systemd(text).map(format).as_deref(), expected, "{text}");
         }
         for (text, seconds) in
             [("5m", Some(300)), ("1d", Some(86_400)), ("30", Some(30)), ("5x", None)]
         {
-            assert_eq!(of_coreutils(text), seconds, "{text}");
+            assert_eq!(parse_coreutils(text), seconds, "{text}");
         }
     }
 }

@@ -17,5 +17,5 @@ pub enum Error {
     },
     /// The input is invalid. Each message names a line and suggests a fix.
     #[error("{}", .0.join("\n"))]
-    Wrong(Vec<String>),
+    Invalid(Vec<String>),
 }

@@ -2,7 +2,7 @@
 
 use crate::node::{self, Comments, Node};
 use crate::options::{Options, Source};
-use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
+use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::timing::{self, Dialect};
 use crate::{duration, names::Names};
 
@@ -25,7 +25,7 @@ const WINDOW_MAX: u64 = 24 * 60 * 60;
 /// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
+    let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     for source in sources {
         let (documents, comments) = match node::documents(&source.text) {
             Ok(read) => read,
@@ -56,7 +56,7 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         }
         let rest = reader.comments.take(1, usize::MAX);
         if !rest.is_empty() {
-            reader.plan.parts.push(Part::Comment(rest));
+            reader.plan.parts.push(Item::Comment(rest));
         }
     }
     if plan.actions().next().is_some() {
@@ -83,7 +83,7 @@ impl Reader<'_> {
     /// Imports one object. Comments from line `from` onwards belong to it.
     fn object(&mut self, mut object: Node, from: usize) {
         let (first, last) = (object.first, object.last);
-        if !object.is_something() {
+        if !object.has_content() {
             return;
         }
         let place = self.source.lines(first, last);
@@ -102,70 +102,74 @@ impl Reader<'_> {
         }
         if kind == "CronJob" {
             match self.cron_job(object, from) {
-                Ok(action) => self.plan.parts.push(Part::Action(Box::new(action))),
+                Ok(action) => self.plan.parts.push(Item::Action(Box::new(action))),
                 Err(problem) => self.problems.push(problem),
             }
             return;
         }
         let above = self.comments.take(from, last);
         if !above.is_empty() {
-            self.plan.parts.push(Part::Comment(above));
+            self.plan.parts.push(Item::Comment(above));
         }
         let name = object.take("metadata").and_then(|mut data| data.take_text("name"));
         let name = name.map(|(name, _)| format!(" {name}")).unwrap_or_default();
         let what = format!("{kind}{name} ({place}): not imported, because it is not a CronJob.");
-        self.plan.parts.push(Part::Remark(what));
+        self.plan.parts.push(Item::Remark(what));
     }
 
     fn cron_job(&mut self, mut object: Node, from: usize) -> Result<Action, String> {
         let (first, last) = (object.first, object.last);
-        let mut left = LeftOut::default();
+        let mut unsupported = Unsupported::default();
         let mut action = Action {
             above: self.comments.take(from, first.saturating_sub(1)),
             ..Action::default()
         };
         object.take("apiVersion");
         object.take("status");
-        let mut metadata =
-            object.take("metadata").ok_or_else(|| self.lacks(first, last, "metadata.name"))?;
+        let mut metadata = object
+            .take("metadata")
+            .ok_or_else(|| self.missing_field(first, last, "metadata.name"))?;
         let name = metadata.take_text("name").or_else(|| metadata.take_text("generateName"));
-        let (name, _) = name.ok_or_else(|| self.lacks(first, last, "metadata.name"))?;
-        action.name = self.names.keep(name.trim_end_matches('-'));
+        let (name, _) = name.ok_or_else(|| self.missing_field(first, last, "metadata.name"))?;
+        action.name = self.names.allocate(name.trim_end_matches('-'));
         // The first namespace becomes part of the name of the set.
         if self.plan.scope.is_none() {
-            self.plan.scope = metadata.text_of("namespace").map(str::to_owned);
+            self.plan.scope = metadata.get_text("namespace").map(str::to_owned);
         }
-        let mut spec = object.take("spec").ok_or_else(|| self.lacks(first, last, "spec"))?;
+        let mut spec =
+            object.take("spec").ok_or_else(|| self.missing_field(first, last, "spec"))?;
         let mut schedule = self.schedule(&mut spec, first, last)?;
-        let mut template =
-            spec.take("jobTemplate").ok_or_else(|| self.lacks(first, last, "spec.jobTemplate"))?;
+        let mut template = spec
+            .take("jobTemplate")
+            .ok_or_else(|| self.missing_field(first, last, "spec.jobTemplate"))?;
         let mut job = template
             .take("spec")
-            .ok_or_else(|| self.lacks(first, last, "spec.jobTemplate.spec"))?;
+            .ok_or_else(|| self.missing_field(first, last, "spec.jobTemplate.spec"))?;
         self.limits(&mut job, &mut action)?;
         let mut pod =
-            job.take("template").ok_or_else(|| self.lacks(first, last, "pod template"))?;
+            job.take("template").ok_or_else(|| self.missing_field(first, last, "pod template"))?;
         let mut pod_spec =
-            pod.take("spec").ok_or_else(|| self.lacks(first, last, "pod template"))?;
-        self.pod(&mut pod_spec, &mut action, &mut left)?;
+            pod.take("spec").ok_or_else(|| self.missing_field(first, last, "pod template"))?;
+        self.pod(&mut pod_spec, &mut action, &mut unsupported)?;
         for rest in [object, metadata, spec, template, job, pod, pod_spec] {
-            self.left_out(rest, &mut left);
+            self.report_unsupported_field(rest, &mut unsupported);
         }
         schedule.above.extend(self.comments.take(first, last));
         action.above.append(&mut schedule.above);
-        action.remarks.extend(left.into_remarks());
+        action.remarks.extend(unsupported.into_remarks());
         action.schedules.push(schedule);
         Ok(action)
     }
 
-    fn lacks(&self, first: usize, last: usize, what: &str) -> String {
+    fn missing_field(&self, first: usize, last: usize, what: &str) -> String {
         format!("{}: the cron job has no {what}", self.source.lines(first, last))
     }
 
     fn schedule(&mut self, spec: &mut Node, first: usize, last: usize) -> Result<Schedule, String> {
         let mut schedule = Schedule::default();
-        let (text, line) =
-            spec.take_text("schedule").ok_or_else(|| self.lacks(first, last, "spec.schedule"))?;
+        let (text, line) = spec
+            .take_text("schedule")
+            .ok_or_else(|| self.missing_field(first, last, "spec.schedule"))?;
         let zone = spec.take_text("timeZone");
         let default = self.options.time_zone.as_deref();
         let time_zone = zone.as_ref().map(|(zone, _)| zone.as_str()).or(default);
@@ -194,7 +198,7 @@ impl Reader<'_> {
                 format!("{place}: startingDeadlineSeconds: \"{seconds}\" is not a number")
             })?;
             keys.set("missed", "skip");
-            keys.set("missed_window", duration::written(seconds.min(WINDOW_MAX)));
+            keys.set("missed_window", duration::format(seconds.min(WINDOW_MAX)));
             self.comments.move_to(keys, "missed_window", line);
             if seconds > WINDOW_MAX {
                 let what = format!(
@@ -235,7 +239,7 @@ impl Reader<'_> {
         let deadline =
             deadline.map(|text| number(self.source, "activeDeadlineSeconds", text)).transpose()?;
         if let Some((seconds, line)) = deadline {
-            action.keys.set("deadline", duration::written(seconds));
+            action.keys.set("deadline", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "deadline", line);
             if let Some(&Value::Number(retries @ 1..)) = action.keys.get("retries") {
                 action.remarks.push(format!(
@@ -251,18 +255,18 @@ impl Reader<'_> {
     }
 
     /// Records the fields that were not imported, each with the reason.
-    fn left_out(&mut self, rest: Node, left: &mut LeftOut) {
+    fn report_unsupported_field(&mut self, rest: Node, unsupported: &mut Unsupported) {
         for (name, value) in rest.into_pairs() {
-            if !value.is_something() {
+            if !value.has_content() {
                 continue;
             }
             let place = self.source.lines(name.line, value.last);
-            let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
+            let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
             // Drop the comments inside a multi-line value along with it.
             if value.last > name.line {
                 self.comments.take(name.line, value.last);
             }
-            left.add(format!("{}{shown} ({place})", name.text), reason(&name.text));
+            unsupported.add(format!("{}{shown} ({place})", name.text), reason(&name.text));
         }
     }
 }

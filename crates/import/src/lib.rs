@@ -71,7 +71,7 @@ pub struct Warning {
 /// Fails if the input belongs to a different scheduler or is invalid. The error lists every problem with its
 /// line.
 pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Imported, Error> {
-    let sources: Vec<_> = sources.iter().map(Source::with_plain_blanks).collect();
+    let sources: Vec<_> = sources.iter().map(Source::with_normalized_spaces).collect();
     let read = match tool {
         Tool::Crontab => crontab::read(&sources, options),
         Tool::Systemd => systemd::read(&sources, options),
@@ -79,12 +79,12 @@ pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Impor
         Tool::Dkron => dkron::read(&sources, options),
     };
     // Input for the wrong tool causes many errors. Report only the cause.
-    let found = sources.iter().find_map(|source| detect::other_than(tool, &source.text));
+    let found = sources.iter().find_map(|source| detect::wrong_tool(tool, &source.text));
     let is_empty = |plan: &plan::Plan| plan.actions().next().is_none();
     match (read, found) {
         (Err(_), Some(found)) => Err(Error::Other { tool, found }),
         (Ok(plan), Some(found)) if is_empty(&plan) => Err(Error::Other { tool, found }),
-        (Err(problems), None) => Err(Error::Wrong(problems)),
+        (Err(problems), None) => Err(Error::Invalid(problems)),
         (Ok(plan), _) => finish(tool, plan, options),
     }
 }
@@ -92,7 +92,7 @@ pub fn import(tool: Tool, sources: &[Source], options: &Options) -> Result<Impor
 /// Runs the steps that all tools share, and formats the file.
 fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Imported, Error> {
     if let Some(host) = &options.host {
-        let invalid = || Error::Wrong(vec![format!("{host:?} is not a valid host name")]);
+        let invalid = || Error::Invalid(vec![format!("{host:?} is not a valid host name")]);
         let on_host = selector::all_of(&[("host", host)]).ok_or_else(invalid)?;
         plan.notes
             .insert(0, format!("These jobs run only on a worker with the label host = {host}."));
@@ -102,8 +102,8 @@ fn finish(tool: Tool, mut plan: plan::Plan, options: &Options) -> Result<Importe
         }
     }
     plan.actions_mut().for_each(literal::protect);
-    plan.parts.splice(0..0, options.skipped.iter().cloned().map(plan::Part::Remark));
-    let set = names::of_set(tool, plan.scope.as_deref(), options);
+    plan.parts.splice(0..0, options.skipped.iter().cloned().map(plan::Item::Remark));
+    let set = names::set_name(tool, plan.scope.as_deref(), options);
     Ok(write::imported(&plan, &set, options))
 }
 

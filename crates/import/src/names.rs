@@ -67,18 +67,18 @@ const WRAPPERS: &[&str] = &[
 ];
 
 /// Setup commands that make poor names.
-const PREPARATIONS: &[&str] = &[
+const SETUP_COMMANDS: &[&str] = &[
     "cd", "test", "[", "[[", "sleep", ".", "source", "export", "set", "umask", "echo", "mkdir",
     "exit", "true", ":", "which", "type", "fi", "for", "done", "case", "esac", "}",
 ];
 
 /// File extensions that are dropped from names.
-const ENDINGS: &[&str] =
+const EXTENSIONS: &[&str] =
     &["sh", "bash", "py", "pl", "rb", "php", "js", "ts", "jar", "bat", "exe", "timer", "service"];
 
 impl Names {
     /// Returns names that begin with the host, if the jobs are tied to one.
-    pub(crate) fn of_actions(options: &Options) -> Self {
+    pub(crate) fn for_actions(options: &Options) -> Self {
         Self { host: options.host.as_deref().map(label), ..Self::default() }
     }
 
@@ -88,19 +88,21 @@ impl Names {
     }
 
     /// Allocates `name`, with a number appended if it is taken.
-    pub(crate) fn keep(&mut self, name: &str) -> String {
-        let is_odd = |c: char| c.is_whitespace() || c.is_control();
-        let name =
-            if name.is_empty() || name.len() > limits::NAME_BYTES_MAX || name.contains(is_odd) {
-                slug(name)
-            } else {
-                name.to_owned()
-            };
+    pub(crate) fn allocate(&mut self, name: &str) -> String {
+        let is_invalid = |c: char| c.is_whitespace() || c.is_control();
+        let name = if name.is_empty()
+            || name.len() > limits::NAME_BYTES_MAX
+            || name.contains(is_invalid)
+        {
+            slug(name)
+        } else {
+            name.to_owned()
+        };
         self.numbered(self.qualified(if name.is_empty() { "job" } else { &name }))
     }
 
     /// Allocates a name made of the shortest prefix of `words` that is still free.
-    pub(crate) fn of_words(&mut self, words: &[String]) -> String {
+    pub(crate) fn allocate_from_words(&mut self, words: &[String]) -> String {
         let words: Vec<_> =
             words.iter().map(|word| slug(word)).filter(|word| !word.is_empty()).collect();
         for count in 1..=words.len() {
@@ -145,7 +147,7 @@ impl Names {
 }
 
 /// Returns the name of the set: the host, the tool, and the reader's `scope` or else the name of the input.
-pub(crate) fn of_set(tool: Tool, scope: Option<&str>, options: &Options) -> String {
+pub(crate) fn set_name(tool: Tool, scope: Option<&str>, options: &Options) -> String {
     let input = options.input_name.as_deref().filter(|name| *name != tool.name());
     let parts = [options.host.as_deref(), Some(tool.name()), scope.or(input)];
     label(&parts.into_iter().flatten().collect::<Vec<_>>().join("-"))
@@ -153,7 +155,7 @@ pub(crate) fn of_set(tool: Tool, scope: Option<&str>, options: &Options) -> Stri
 
 /// Returns text as the name of a set or limit. Long texts that differ only at the end get different names.
 pub(crate) fn label(text: &str) -> String {
-    shortened(&whole_slug(text), LABEL_BYTES_MAX - NUMBER_BYTES)
+    shortened(&full_slug(text), LABEL_BYTES_MAX - NUMBER_BYTES)
 }
 
 /// Replaces the end of a name that is longer than `bytes_max` with a hash.
@@ -173,11 +175,11 @@ pub(crate) fn hash(text: &str) -> u32 {
 
 /// Converts text to a name of lowercase ASCII letters and digits separated by hyphens.
 pub(crate) fn slug(text: &str) -> String {
-    let cut: String = whole_slug(text).chars().take(CHARS_MAX).collect();
+    let cut: String = full_slug(text).chars().take(CHARS_MAX).collect();
     cut.trim_matches(['-', '_']).to_owned()
 }
 
-fn whole_slug(text: &str) -> String {
+fn full_slug(text: &str) -> String {
     let mut slug = String::new();
     for c in deunicode::deunicode(text).chars() {
         if c.is_ascii_alphanumeric() || c == '_' {
@@ -190,18 +192,18 @@ fn whole_slug(text: &str) -> String {
 }
 
 /// Returns the words to name a command by: the program with its subcommand, followed by the arguments.
-pub(crate) fn of_command(line: &str) -> Vec<String> {
-    let mut words = of_line(line, true).unwrap_or_default();
+pub(crate) fn command_words(line: &str) -> Vec<String> {
+    let mut words = first_command_words(line, true).unwrap_or_default();
     words.truncate(WORDS_MAX);
     // `certbot renew` is one name, as is `artisan schedule:run`.
-    let is_deed = |word: &String| {
+    let is_subcommand = |word: &String| {
         word.starts_with(|c: char| c.is_ascii_alphabetic())
             && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_:".contains(c))
     };
-    if words.get(1).is_some_and(is_deed) {
-        let deed = words.remove(1);
+    if words.get(1).is_some_and(is_subcommand) {
+        let subcommand = words.remove(1);
         if let Some(program) = words.first_mut() {
-            *program = format!("{program}-{deed}");
+            *program = format!("{program}-{subcommand}");
         }
     }
     words
@@ -209,14 +211,14 @@ pub(crate) fn of_command(line: &str) -> Vec<String> {
 
 /// Returns the words of the first command in `line` that does more than prepare another. With `is_outer`, a quoted
 /// script such as that of `sh -c` is searched too.
-fn of_line(line: &str, is_outer: bool) -> Option<Vec<String>> {
+fn first_command_words(line: &str, is_outer: bool) -> Option<Vec<String>> {
     let tokens = shell::tokens(line);
     let mut commands = tokens.split(|token| token.is_operator && !token.text.contains(['<', '>']));
-    commands.find_map(|command| of_one(command, is_outer))
+    commands.find_map(|command| single_command_words(command, is_outer))
 }
 
 /// Returns the words of one command, starting with the program, or `None` for a setup command.
-fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
+fn single_command_words(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut wrapper = None;
     // Whether the next word is the lock file of `flock` or the user of `sudo -u`.
@@ -242,11 +244,12 @@ fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
             if is_outer && wrapper.is_some() && text.contains(' ') {
                 let is_shell = matches!(wrapper, Some("sh" | "bash" | "dash" | "zsh" | "flock"));
                 if is_shell || text.starts_with("sleep ") {
-                    return of_line(&shell::unquoted(token.text), false).filter(|_| is_shell);
+                    return first_command_words(&shell::unquoted(token.text), false)
+                        .filter(|_| is_shell);
                 }
                 continue;
             }
-            if PREPARATIONS.contains(&base) {
+            if SETUP_COMMANDS.contains(&base) {
                 return None;
             }
             if WRAPPERS.contains(&base) {
@@ -254,7 +257,7 @@ fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
                 continue;
             }
         }
-        words.push(without_ending(base).to_owned());
+        words.push(without_extension(base).to_owned());
     }
     if words.is_empty() {
         words.extend(wrapper.filter(|wrapper| *wrapper != "exec").map(str::to_owned));
@@ -262,9 +265,9 @@ fn of_one(command: &[Token<'_>], is_outer: bool) -> Option<Vec<String>> {
     (!words.is_empty()).then_some(words)
 }
 
-fn without_ending(name: &str) -> &str {
+fn without_extension(name: &str) -> &str {
     match name.rsplit_once('.') {
-        Some((stem, ending)) if !stem.is_empty() && ENDINGS.contains(&ending) => stem,
+        Some((stem, ending)) if !stem.is_empty() && EXTENSIONS.contains(&ending) => stem,
         Some(_) | None => name,
     }
 }
@@ -294,20 +297,20 @@ mod tests {
             ("flock -n /tmp/a.lock -c 'cd /a && ./b.sh'", "b"),
             ("sudo -u shop nice -n 5 /opt/dump", "dump"),
         ] {
-            assert_eq!(Names::default().of_words(&of_command(line)), name, "{line}");
+            assert_eq!(Names::default().allocate_from_words(&command_words(line)), name, "{line}");
         }
     }
 
     #[test]
     fn names_are_unique_and_avoid_built_in_actions() {
         let mut names = Names::default();
-        let mut name = |line: &str| names.of_words(&of_command(line));
+        let mut name = |line: &str| names.allocate_from_words(&command_words(line));
         assert_eq!(name("run-parts /etc/cron.daily"), "run-parts");
         assert_eq!(name("run-parts /etc/cron.weekly"), "run-parts-cron-weekly");
         assert_eq!(name("run-parts /etc/cron.weekly"), "run-parts-2");
         assert_eq!(name("/opt/noop.sh"), "noop-2");
-        assert_eq!(names.keep("a.b"), "a.b");
-        assert_eq!(names.keep("a.b"), "a.b-2");
-        assert_eq!(names.keep("Fichier propriétés"), "fichier-proprietes");
+        assert_eq!(names.allocate("a.b"), "a.b");
+        assert_eq!(names.allocate("a.b"), "a.b-2");
+        assert_eq!(names.allocate("Fichier propriétés"), "fichier-proprietes");
     }
 }

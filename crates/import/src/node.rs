@@ -58,7 +58,7 @@ impl Node {
     }
 
     /// Returns a scalar field without removing it.
-    pub(crate) fn text_of(&self, name: &str) -> Option<&str> {
+    pub(crate) fn get_text(&self, name: &str) -> Option<&str> {
         let Content::Map(all) = &self.content else { return None };
         all.iter().find(|(found, _)| found.text == name)?.1.as_text()
     }
@@ -70,7 +70,7 @@ impl Node {
     }
 
     /// Returns the entries of a map field without removing it, if all its values are scalars.
-    pub(crate) fn texts_of(&self, name: &str) -> Option<Vec<(&str, &str)>> {
+    pub(crate) fn get_text_map(&self, name: &str) -> Option<Vec<(&str, &str)>> {
         let Content::Map(all) = &self.content else { return None };
         let (_, table) = all.iter().find(|(found, _)| found.text == name)?;
         let Content::Map(pairs) = &table.content else { return None };
@@ -112,7 +112,7 @@ impl Node {
     }
 
     /// Returns whether the value is neither `null` nor empty.
-    pub(crate) fn is_something(&self) -> bool {
+    pub(crate) fn has_content(&self) -> bool {
         match &self.content {
             Content::None => false,
             Content::Text(text) => !text.is_empty(),
@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Returns the value for use in a warning, if it fits on one short line.
-    pub(crate) fn shown(&self) -> Option<String> {
+    pub(crate) fn display(&self) -> Option<String> {
         const CHARS_MAX: usize = 60;
         let text = self.as_text()?;
         let is_short = text.chars().count() <= CHARS_MAX && !text.contains('\n');
@@ -159,7 +159,7 @@ struct Open {
 
 /// The parser state.
 #[derive(Default)]
-struct Reading {
+struct ParserState {
     documents: Vec<Node>,
     open: Vec<Open>,
     anchors: BTreeMap<usize, Node>,
@@ -178,8 +178,8 @@ struct Reading {
 /// Returns the line and the error message.
 pub(crate) fn documents(text: &str) -> Result<(Vec<Node>, Comments), (usize, String)> {
     let is_json = text.trim_start().starts_with(['{', '[']);
-    let plain = if is_json { whole_characters(text) } else { Cow::Borrowed(text) };
-    let mut reading = Reading::default();
+    let plain = if is_json { decode_surrogate_pairs(text) } else { Cow::Borrowed(text) };
+    let mut reading = ParserState::default();
     let mut rest: &str = &plain;
     while let Err((at, error)) = reading.read(rest) {
         let next = rest.char_indices().nth(at).and_then(|(at, _)| rest.split_at_checked(at));
@@ -200,7 +200,7 @@ pub(crate) fn documents(text: &str) -> Result<(Vec<Node>, Comments), (usize, Str
     Ok((reading.documents, comments))
 }
 
-impl Reading {
+impl ParserState {
     /// Parses `text`. An error holds the character offset, the line and the message.
     fn read(&mut self, text: &str) -> Result<(), (usize, (usize, String))> {
         let mut parser = Parser::new_from_str(text);
@@ -345,7 +345,7 @@ fn merge(node: &mut Node) {
 }
 
 /// Decodes JSON surrogate pairs, which YAML does not support.
-fn whole_characters(json: &str) -> Cow<'_, str> {
+fn decode_surrogate_pairs(json: &str) -> Cow<'_, str> {
     if !json.contains("\\ud") && !json.contains("\\uD") {
         return Cow::Borrowed(json);
     }
@@ -354,9 +354,9 @@ fn whole_characters(json: &str) -> Cow<'_, str> {
     while let Some(at) = rest.find('\\') {
         let (before, escape) = rest.split_at(at);
         whole.push_str(before);
-        let halves = escape.split_at_checked(12);
+        let pair_text = escape.split_at_checked(12);
         if let Some((character, after)) =
-            halves.and_then(|(two, after)| Some((of_halves(two)?, after)))
+            pair_text.and_then(|(two, after)| Some((decode_surrogate_pair(two)?, after)))
         {
             whole.push(character);
             rest = after;
@@ -371,9 +371,9 @@ fn whole_characters(json: &str) -> Cow<'_, str> {
     Cow::Owned(whole)
 }
 
-fn of_halves(halves: &str) -> Option<char> {
+fn decode_surrogate_pair(pair_text: &str) -> Option<char> {
     let unit = |text: &str| u16::from_str_radix(text.strip_prefix("\\u")?, 16).ok();
-    let (first, second) = halves.split_at_checked(6)?;
+    let (first, second) = pair_text.split_at_checked(6)?;
     let first = unit(first).filter(|first| (0xd800..0xdc00).contains(first))?;
     char::decode_utf16([first, unit(second)?]).next()?.ok()
 }

@@ -47,8 +47,8 @@ pub struct Source {
 impl Source {
     /// Replaces Unicode lookalikes of spaces with plain spaces. Works line by line, because an apostrophe
     /// would otherwise quote the lines below it.
-    pub(crate) fn with_plain_blanks(&self) -> Self {
-        if stint_text::odd_blank(&self.text).is_none() {
+    pub(crate) fn with_normalized_spaces(&self) -> Self {
+        if stint_text::find_lookalike_space(&self.text).is_none() {
             return self.clone();
         }
         let lines: Vec<_> =

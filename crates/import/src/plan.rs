@@ -10,14 +10,14 @@ use crate::shell;
 pub(crate) struct Plan {
     /// Notes about the whole file, as full sentences.
     pub(crate) notes: Vec<String>,
-    pub(crate) parts: Vec<Part>,
+    pub(crate) parts: Vec<Item>,
     /// What distinguishes this input from others of the same tool and host: a user, namespace or job.
     pub(crate) scope: Option<String>,
 }
 
 /// A top-level item of the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum Item {
     /// A standalone comment, copied from the input.
     Comment(Vec<String>),
     /// A warning about input that was not imported.
@@ -117,7 +117,7 @@ impl Keys {
             && let Some(interpreter) = interpreter(shell)
         {
             self.set("shell", script.as_str());
-            if interpreter != USUAL_SHELL {
+            if interpreter != DEFAULT_SHELL {
                 self.set("interpreter", interpreter);
             }
         } else if words.iter().any(|word| word.contains(['\n', '{', '}'])) {
@@ -142,12 +142,12 @@ impl Keys {
 }
 
 /// The default interpreter of `shell`.
-pub(crate) const USUAL_SHELL: &str = "/bin/sh";
+pub(crate) const DEFAULT_SHELL: &str = "/bin/sh";
 
 /// Returns the `interpreter` value for a program if it is a known shell.
 pub(crate) fn interpreter(shell: &str) -> Option<&str> {
     match (shell, shell::base_name(shell)) {
-        (_, "sh") => Some(USUAL_SHELL),
+        (_, "sh") => Some(DEFAULT_SHELL),
         ("bash", _) => Some("/bin/bash"),
         (_, "bash" | "dash" | "zsh" | "ksh" | "ash") if shell.starts_with('/') => Some(shell),
         _ => None,
@@ -156,14 +156,14 @@ pub(crate) fn interpreter(shell: &str) -> Option<&str> {
 
 /// The settings that were not imported, grouped by reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LeftOut {
+pub(crate) struct Unsupported {
     /// For each reason, the position of its first occurrence and its settings.
     reasons: BTreeMap<String, (usize, Vec<String>)>,
     /// Whether the job must not run before the user has edited it.
     pub(crate) needs_pause: bool,
 }
 
-impl LeftOut {
+impl Unsupported {
     pub(crate) fn add(&mut self, what: impl Into<String>, why: &str) {
         let position = self.reasons.len();
         let (_, all) = self.reasons.entry(why.to_owned()).or_insert((position, Vec::new()));
@@ -196,15 +196,15 @@ impl Plan {
 
     pub(crate) fn actions(&self) -> impl Iterator<Item = &Action> {
         self.parts.iter().filter_map(|part| match part {
-            Part::Action(action) => Some(&**action),
-            Part::Comment(_) | Part::Remark(_) => None,
+            Item::Action(action) => Some(&**action),
+            Item::Comment(_) | Item::Remark(_) => None,
         })
     }
 
     pub(crate) fn actions_mut(&mut self) -> impl Iterator<Item = &mut Action> {
         self.parts.iter_mut().filter_map(|part| match part {
-            Part::Action(action) => Some(&mut **action),
-            Part::Comment(_) | Part::Remark(_) => None,
+            Item::Action(action) => Some(&mut **action),
+            Item::Comment(_) | Item::Remark(_) => None,
         })
     }
 }

@@ -58,10 +58,11 @@ impl Shared {
         let (mut shared, mut names) = (Self::default(), Names::default());
         for key in plan.actions().flat_map(|action| &action.keys.0) {
             if let Value::Mail(mail) = &key.value {
-                let name = || names.keep(&slug(&mail.to.join("-")));
+                let name = || names.allocate(&slug(&mail.to.join("-")));
                 shared.notifiers.entry(mail.clone()).or_insert_with(name);
             } else if let Value::Lock(file) = &key.value {
-                let name = || names.keep(&label(&format!("{}-{file}", host.unwrap_or_default())));
+                let name =
+                    || names.allocate(&label(&format!("{}-{file}", host.unwrap_or_default())));
                 shared.limits.entry(file.clone()).or_insert_with(name);
             }
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::duration;
 use crate::names::{self, Names};
 use crate::options::{Options, Source};
-use crate::plan::{Action, LeftOut, Part, Plan, Schedule, Value};
+use crate::plan::{Action, Item, Plan, Schedule, Unsupported, Value};
 use crate::timing::{self, Dialect};
 
 mod calendar;
@@ -25,7 +25,7 @@ use unit::{Entry, Unit};
 /// Returns every problem found.
 pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<String>> {
     let mut plan = Plan::default();
-    let (mut names, mut problems) = (Names::of_actions(options), Vec::new());
+    let (mut names, mut problems) = (Names::for_actions(options), Vec::new());
     let mut units: Vec<_> =
         sources.iter().flat_map(|source| unit::units(source, &mut problems)).collect();
     let mut drop_ins = DropIns::take(&mut units);
@@ -38,16 +38,16 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         drop_ins.apply(&mut timer);
         let wanted = service_name(&mut timer, options);
         if let Some(&(at, needs_pause)) = wanted.as_ref().and_then(|name| actions.get(name))
-            && let Some(Part::Action(action)) = plan.parts.get_mut(at)
+            && let Some(Item::Action(action)) = plan.parts.get_mut(at)
         {
-            let mut left = LeftOut::default();
-            left.needs_pause = needs_pause;
-            add_timer(timer, action, left, options);
+            let mut unsupported = Unsupported::default();
+            unsupported.needs_pause = needs_pause;
+            add_timer(timer, action, unsupported, options);
             continue;
         }
         let Some(mut service) = services.start(wanted.as_deref()) else {
             let name = timer.name.as_deref().unwrap_or("a timer");
-            plan.parts.push(Part::Remark(format!(
+            plan.parts.push(Item::Remark(format!(
                 "{name} ({}): not imported, because its service is not in the input; `systemctl cat {name} \
                  SERVICE` prints both.",
                 timer.place
@@ -57,19 +57,20 @@ pub(crate) fn read(sources: &[Source], options: &Options) -> Result<Plan, Vec<St
         drop_ins.apply(&mut service);
         let path = timer.user_path.as_deref().or(service.user_path.as_deref());
         let manager = Manager::of(path, options);
-        let user = manager.user.clone().filter(|_| manager.is_of_user);
+        let user = manager.user.clone().filter(|_| manager.is_user_instance);
         names.set_scope(user.as_deref());
         match action(&mut timer, &mut service, (&manager, options), &mut names) {
-            Ok((mut action, left)) => {
-                actions.extend(wanted.map(|name| (name, (plan.parts.len(), left.needs_pause))));
+            Ok((mut action, unsupported)) => {
+                actions
+                    .extend(wanted.map(|name| (name, (plan.parts.len(), unsupported.needs_pause))));
                 scopes.push([user, stem(&timer, &service)]);
-                add_timer(timer, &mut action, left, options);
-                plan.parts.push(Part::Action(Box::new(action)));
+                add_timer(timer, &mut action, unsupported, options);
+                plan.parts.push(Item::Action(Box::new(action)));
             }
             Err(what) => problems.push(what),
         }
     }
-    plan.parts.extend(services.unused().chain(drop_ins.unused()).map(Part::Remark));
+    plan.parts.extend(services.unused().chain(drop_ins.unused()).map(Item::Remark));
     if plan.actions().next().is_none() && problems.is_empty() {
         problems.push(
             "the input has no timer with a matching service; `systemctl cat NAME.timer NAME.service` prints both"
@@ -168,14 +169,19 @@ fn stem(timer: &Unit, service: &Unit) -> Option<String> {
 }
 
 /// Adds the schedules of a timer to the action of its service.
-fn add_timer(mut timer: Unit, action: &mut Action, mut left: LeftOut, options: &Options) {
+fn add_timer(
+    mut timer: Unit,
+    action: &mut Action,
+    mut unsupported: Unsupported,
+    options: &Options,
+) {
     action.above.append(&mut timer.comments);
     if let Some(name) = timer.name.as_deref().filter(|name| name.ends_with("@.timer")) {
         let why = "a template runs only as an instance; import a copy named NAME@INSTANCE.timer";
-        left.add_and_pause(name, why);
+        unsupported.add_and_pause(name, why);
     }
     timer.reset_triggers();
-    schedules(&mut timer, action, &mut left, options);
+    schedules(&mut timer, action, &mut unsupported, options);
     if action.schedules.is_empty() {
         action.remarks.push(format!(
             "The timer ({}) has no schedule that could be imported, so it starts no jobs.",
@@ -186,8 +192,8 @@ fn add_timer(mut timer: Unit, action: &mut Action, mut left: LeftOut, options: &
         // systemd does not start a running service again, whichever schedule fires.
         action.keys.set("max_running", 1);
     }
-    leave_rest(&timer, &mut left);
-    action.remarks.extend(left.into_remarks());
+    report_unsupported(&timer, &mut unsupported);
+    action.remarks.extend(unsupported.into_remarks());
 }
 
 /// Returns the action for a service, without schedules, and the settings that were not imported.
@@ -196,37 +202,40 @@ fn action(
     service: &mut Unit,
     (manager, options): (&Manager, &Options),
     names: &mut Names,
-) -> Result<(Action, LeftOut), String> {
+) -> Result<(Action, Unsupported), String> {
     let mut action = Action::default();
     action.above.append(&mut timer.comments);
     action.above.append(&mut service.comments);
-    let mut left = LeftOut::default();
+    let mut unsupported = Unsupported::default();
     let (own, other) = (service.last("Unit", "Description"), timer.last("Unit", "Description"));
     let description = own.or(other).map(|entry| {
         manager.expand(&entry.value, service.name.as_deref(), None).unwrap_or_else(|partly| partly)
     });
-    command::run(service, (manager, options), &mut action.keys, &mut left)?;
+    command::run(service, (manager, options), &mut action.keys, &mut unsupported)?;
     action.name = match (stem(timer, service), &description) {
-        (Some(stem), _) => names.keep(&stem),
-        (None, Some(text)) => names.of_words(&[names::slug(text)]),
-        (None, None) => names.keep("timer"),
+        (Some(stem), _) => names.allocate(&stem),
+        (None, Some(text)) => names.allocate_from_words(&[names::slug(text)]),
+        (None, None) => names.allocate("timer"),
     };
     if let Some(text) = description {
         action.keys.set("description", text);
     }
-    limits(service, &mut action, &mut left);
-    lifetime(service, &mut action, &mut left);
-    leave_rest(service, &mut left);
-    Ok((action, left))
+    limits(service, &mut action, &mut unsupported);
+    lifetime(service, &mut action, &mut unsupported);
+    report_unsupported(service, &mut unsupported);
+    Ok((action, unsupported))
 }
 
 /// Records the remaining settings of a unit as not imported.
-fn leave_rest(unit: &Unit, left: &mut LeftOut) {
-    for entry in unit.entries.iter().filter(|entry| !entry.is_understood()) {
+fn report_unsupported(unit: &Unit, unsupported: &mut Unsupported) {
+    for entry in unit.entries.iter().filter(|entry| !entry.is_ignorable()) {
         if ["RootDirectory", "RootImage"].contains(&entry.key.as_str()) && !entry.value.is_empty() {
-            left.add_and_pause(entry.shown(), "not supported; the job would see the host's files");
+            unsupported.add_and_pause(
+                entry.display(),
+                "not supported; the job would see the host's files",
+            );
         } else {
-            left.add(entry.shown(), reason(entry));
+            unsupported.add(entry.display(), reason(entry));
         }
     }
 }
@@ -252,7 +261,7 @@ fn reason(entry: &Entry) -> &'static str {
 }
 
 /// Sets the resource limits of a run.
-fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
+fn limits(service: &mut Unit, action: &mut Action, unsupported: &mut Unsupported) {
     let keys = &mut action.keys;
     keys.set("umask", service.last("Service", "UMask").map_or("022".into(), |entry| entry.value));
     keys.set("private_pids", Value::False);
@@ -260,7 +269,7 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
         if let Some(entry) = service.last("Service", theirs) {
             match entry.value.parse() {
                 Ok(number) => keys.set(ours, Value::Number(number)),
-                Err(_) => left.add(entry.shown(), "not a plain number"),
+                Err(_) => unsupported.add(entry.display(), "not a plain number"),
             }
         }
     }
@@ -269,40 +278,42 @@ fn limits(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
             Some(number) if number.parse::<u64>().is_ok() => {
                 keys.set("memory", format!("{}iB", entry.value));
             }
-            Some(_) | None => left.add(entry.shown(), "`memory` is an amount such as 512MiB"),
+            Some(_) | None => {
+                unsupported.add(entry.display(), "`memory` is an amount such as 512MiB")
+            }
         }
     }
 }
 
 /// Sets the keys that control when a run ends.
-fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
+fn lifetime(service: &mut Unit, action: &mut Action, unsupported: &mut Unsupported) {
     let keys = &mut action.keys;
     // For a oneshot service, the start timeout covers the whole run.
     let kind = service.last("Service", "Type");
-    let is_once = kind.as_ref().is_some_and(|entry| entry.value == "oneshot");
-    let spares_others = |entry: Entry| entry.value == "process" || entry.value == "none";
+    let is_oneshot = kind.as_ref().is_some_and(|entry| entry.value == "oneshot");
+    let keeps_processes = |entry: Entry| entry.value == "process" || entry.value == "none";
     let is_forking = kind.as_ref().is_some_and(|entry| entry.value == "forking");
-    if service.last("Service", "KillMode").is_some_and(spares_others) || is_forking {
+    if service.last("Service", "KillMode").is_some_and(keeps_processes) || is_forking {
         keys.set("wait_for_background", Value::True);
     }
     let is_plain =
         |entry: &Entry| ["oneshot", "simple", "exec", "idle"].contains(&entry.value.as_str());
     if let Some(entry) = kind.filter(|entry| !is_plain(entry)) {
-        left.add(entry.shown(), "the job has the exit code of its first process");
+        unsupported.add(entry.display(), "the job has the exit code of its first process");
     }
     let mut spans = vec![("RuntimeMaxSec", "deadline"), ("TimeoutStopSec", "stop_timeout")];
-    if is_once {
+    if is_oneshot {
         spans.extend([("TimeoutSec", "deadline"), ("TimeoutStartSec", "deadline")]);
     }
     for (theirs, ours) in spans {
         if let Some(entry) = service.last("Service", theirs) {
-            match duration::of_systemd(&entry.value) {
+            match duration::parse_systemd(&entry.value) {
                 Some(1..) if ours == "deadline" && keys.get(ours).is_some() => {
-                    left.add(entry.shown(), "another timeout already sets `deadline`");
+                    unsupported.add(entry.display(), "another timeout already sets `deadline`");
                 }
-                Some(seconds @ 1..) => keys.set(ours, duration::written(seconds)),
+                Some(seconds @ 1..) => keys.set(ours, duration::format(seconds)),
                 None if entry.value != "infinity" => {
-                    left.add(entry.shown(), "not a valid duration");
+                    unsupported.add(entry.display(), "not a valid duration");
                 }
                 Some(0) | None => {}
             }
@@ -311,24 +322,29 @@ fn lifetime(service: &mut Unit, action: &mut Action, left: &mut LeftOut) {
 }
 
 /// Translates the timer's triggers. Ticks are skipped while a job runs, as under systemd.
-fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options: &Options) {
+fn schedules(
+    timer: &mut Unit,
+    action: &mut Action,
+    unsupported: &mut Unsupported,
+    options: &Options,
+) {
     let is_persistent = timer.last("Timer", "Persistent").is_some_and(|entry| entry.is_true());
     let delay = timer.last("Timer", "RandomizedDelaySec");
     let jitter = delay
         .as_ref()
-        .and_then(|entry| duration::of_systemd(&entry.value))
+        .and_then(|entry| duration::parse_systemd(&entry.value))
         .filter(|seconds| *seconds > 0);
     let jitter_max = stint_core::limits::JITTER_MAX.as_ms() / 1_000;
     match delay {
         Some(entry) if jitter > Some(jitter_max) => {
-            left.add(entry.shown(), "`jitter` is at most a day");
+            unsupported.add(entry.display(), "`jitter` is at most a day");
         }
-        Some(entry) if duration::of_systemd(&entry.value).is_none() => {
-            left.add(entry.shown(), "not a valid duration");
+        Some(entry) if duration::parse_systemd(&entry.value).is_none() => {
+            unsupported.add(entry.display(), "not a valid duration");
         }
         Some(_) | None => {}
     }
-    let needs_pause = left.needs_pause;
+    let needs_pause = unsupported.needs_pause;
     let mut add = |text: String, zone: Option<String>| {
         let mut schedule = Schedule::default();
         let count = action.schedules.len();
@@ -344,7 +360,7 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
             schedule.keys.set("missed", "skip");
         }
         if let Some(seconds) = jitter {
-            schedule.keys.set("jitter", duration::written(seconds.min(jitter_max)));
+            schedule.keys.set("jitter", duration::format(seconds.min(jitter_max)));
         }
         if needs_pause {
             schedule.keys.set("paused", Value::True);
@@ -352,37 +368,37 @@ fn schedules(timer: &mut Unit, action: &mut Action, left: &mut LeftOut, options:
         action.schedules.push(schedule);
     };
     for entry in timer.all("Timer", "OnCalendar") {
-        let read = calendar::cron_of(&entry.value).and_then(|(text, zone)| {
+        let read = calendar::to_cron(&entry.value).and_then(|(text, zone)| {
             timing::of(&text, Dialect::Cron, zone.or(options.time_zone.clone()).as_deref())
         });
         match read {
             Ok(timing) => add(timing.text, timing.time_zone),
-            Err(why) => left.add(entry.shown(), &why),
+            Err(why) => unsupported.add(entry.display(), &why),
         }
     }
-    intervals(timer, left, |text| add(text, None));
+    intervals(timer, unsupported, |text| add(text, None));
 }
 
 /// Calls `add` with a schedule for each interval of the timer.
-fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) {
+fn intervals(timer: &mut Unit, unsupported: &mut Unsupported, mut add: impl FnMut(String)) {
     let mut is_repeated = false;
     for (key, why) in [
         ("OnUnitActiveSec", ""),
         ("OnUnitInactiveSec", "the interval is now measured from start to start"),
     ] {
         for entry in timer.all("Timer", key) {
-            let every = duration::of_systemd(&entry.value).filter(|seconds| *seconds > 0);
-            let text = every.map(|seconds| format!("@every {}", duration::written(seconds)));
+            let every = duration::parse_systemd(&entry.value).filter(|seconds| *seconds > 0);
+            let text = every.map(|seconds| format!("@every {}", duration::format(seconds)));
             match text.map(|text| timing::of(&text, Dialect::Cron, None)) {
                 Some(Ok(timing)) => {
                     add(timing.text);
                     is_repeated = true;
                     if !why.is_empty() {
-                        left.add(entry.shown(), why);
+                        unsupported.add(entry.display(), why);
                     }
                 }
-                Some(Err(why)) => left.add(entry.shown(), &why),
-                None => left.add(entry.shown(), "not a valid duration"),
+                Some(Err(why)) => unsupported.add(entry.display(), &why),
+                None => unsupported.add(entry.display(), "not a valid duration"),
             }
         }
     }
@@ -393,7 +409,7 @@ fn intervals(timer: &mut Unit, left: &mut LeftOut, mut add: impl FnMut(String)) 
             } else {
                 "a cluster has no boot or activation time to count from"
             };
-            left.add(entry.shown(), why);
+            unsupported.add(entry.display(), why);
         }
     }
 }

@@ -15,7 +15,7 @@ fn imported(tool: Tool, text: &str) -> Imported {
     import(tool, &[source], &Options::default()).unwrap_or_else(|error| panic!("{error}\n{text}"))
 }
 
-fn refused(tool: Tool, text: &str) -> String {
+fn import_error(tool: Tool, text: &str) -> String {
     let source = Source { text: text.to_owned(), ..Source::default() };
     import(tool, &[source], &Options::default()).expect_err("the import should fail").to_string()
 }
@@ -104,27 +104,29 @@ fn input_for_another_tool_names_the_right_command() {
         (Tool::Dkron, manifest, "stint import kubernetes"),
         (Tool::Crontab, "[actions.a]\ncommand = [\"a\"]\n", "already a stint"),
     ] {
-        let error = refused(tool, text);
+        let error = import_error(tool, text);
         assert!(error.contains(words), "{error}");
     }
 }
 
 #[test]
 fn reports_all_errors_with_their_lines() {
-    let error = refused(Tool::Crontab, "61 * * * * /bin/a\n\n0 0 * * * /bin/b\nhello\n");
+    let error = import_error(Tool::Crontab, "61 * * * * /bin/a\n\n0 0 * * * /bin/b\nhello\n");
     assert!(
         error.contains("line 1: the minutes field") && error.contains("line 4: `hello`"),
         "{error}"
     );
-    let error = refused(Tool::Dkron, "{\"name\": \"a\",\n\"schedule\": ]}");
+    let error = import_error(Tool::Dkron, "{\"name\": \"a\",\n\"schedule\": ]}");
     assert!(error.contains("line 2"), "{error}");
-    let error =
-        refused(Tool::Kubernetes, "kind: CronJob\nmetadata: {name: a}\nspec:\n  suspend: true\n");
+    let error = import_error(
+        Tool::Kubernetes,
+        "kind: CronJob\nmetadata: {name: a}\nspec:\n  suspend: true\n",
+    );
     assert!(error.contains("spec.schedule"), "{error}");
-    let error = refused(Tool::Systemd, "[Timer]\nOnCalendar\n");
+    let error = import_error(Tool::Systemd, "[Timer]\nOnCalendar\n");
     assert!(error.contains("line 2") && error.contains("KEY=VALUE"), "{error}");
     for tool in [Tool::Crontab, Tool::Systemd, Tool::Kubernetes, Tool::Dkron] {
-        assert!(!refused(tool, "").is_empty(), "{tool}");
+        assert!(!import_error(tool, "").is_empty(), "{tool}");
     }
 }
 

@@ -51,7 +51,7 @@ pub(crate) fn of(text: &str, dialect: Dialect, time_zone: Option<&str>) -> Resul
         "* * * * *".clone_into(&mut timing.text);
     }
     let schedule = Schedule::parse(&timing.text, time_zone).map_err(|error| error.to_string())?;
-    timing.time_zone = schedule.time_zone().and_then(zone_to_write).map(str::to_owned);
+    timing.time_zone = schedule.time_zone().and_then(non_default_zone).map(str::to_owned);
     Ok(timing)
 }
 
@@ -66,7 +66,7 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
     let shift = BOUNDS.len() - words.len();
     let mut fields: Vec<String> = Vec::new();
     for (word, bounds) in words.iter().zip(BOUNDS.iter().skip(shift)) {
-        let items: Vec<_> = word.split(',').map(|item| short_step(item, *bounds)).collect();
+        let items: Vec<_> = word.split(',').map(|item| simplify_long_step(item, *bounds)).collect();
         if dialect == Dialect::Cron && items.iter().any(|item| is_open_step(item)) {
             timing.remark = Some(format!(
                 "`{word}` has a step but no end. Some crons reject this and some use only the first \
@@ -76,7 +76,7 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
         fields.push(items.join(","));
     }
     if dialect == Dialect::Go {
-        as_go_reads(&mut fields);
+        apply_go_day_rule(&mut fields);
     }
     if shift == 0 && fields.first().is_some_and(|seconds| seconds == "0") {
         fields.remove(0);
@@ -87,7 +87,7 @@ fn fields(words: &[&str], dialect: Dialect) -> Timing {
 
 /// Reduces an item to its first value if its step exceeds the field's range, as the other parsers silently
 /// do.
-fn short_step(item: &str, (first, last): (u32, u32)) -> String {
+fn simplify_long_step(item: &str, (first, last): (u32, u32)) -> String {
     let Some((range, step)) = item.split_once('/') else { return item.to_owned() };
     let is_longer = step.parse::<u32>().is_ok_and(|step| step > last - first + 1);
     let start = match range.split_once('-') {
@@ -105,7 +105,7 @@ fn is_open_step(item: &str) -> bool {
 
 /// Rewrites the day fields for Go's rule, where either day may match unless one is a plain `*`. Cron and
 /// stint check only the first character, so they treat `*/2` like `*`.
-fn as_go_reads(fields: &mut [String]) {
+fn apply_go_day_rule(fields: &mut [String]) {
     let count = fields.len();
     let is_all = |item: &str| matches!(item, "*" | "?" | "*/1" | "?/1");
     for (at, field) in fields.iter_mut().enumerate() {
@@ -139,7 +139,7 @@ fn as_go_reads(fields: &mut [String]) {
 }
 
 /// Returns the value for `time_zone`, or `None` for UTC, which is the default.
-fn zone_to_write(name: &str) -> Option<&str> {
+fn non_default_zone(name: &str) -> Option<&str> {
     let is_utc = [
         "",
         "UTC",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use stint_declare::{Source, read, toml_key, toml_string};
 
 use crate::options::Options;
-use crate::plan::{Action, Key, Keys, Part, Plan, Schedule, Value};
+use crate::plan::{Action, Item, Key, Keys, Plan, Schedule, Value};
 use crate::shared::Shared;
 use crate::{Imported, Warning};
 
@@ -52,26 +52,26 @@ pub(crate) fn imported(plan: &Plan, set: &str, options: &Options) -> Imported {
     let mail_server = options.mail_server.as_deref();
     let mut file = File { sends_mail: mail_server.is_some(), ..File::default() };
     for note in &plan.notes {
-        file.sentence(note);
+        file.wrapped_comment(note);
     }
-    file.gap();
+    file.blank_line();
     file.line(&format!("set = {}\nexclusive = true", toml_string(set)));
     file.share(Shared::of(plan, options.host.as_deref()), mail_server);
     for part in &plan.parts {
         match part {
-            Part::Comment(lines) => {
-                file.gap();
+            Item::Comment(lines) => {
+                file.blank_line();
                 file.comment(lines);
             }
-            Part::Remark(remark) => {
-                file.gap();
+            Item::Remark(remark) => {
+                file.blank_line();
                 file.remark(None, remark);
             }
-            Part::Action(action) => file.action(action),
+            Item::Action(action) => file.action(action),
         }
     }
     if plan.actions().next().is_some() {
-        file.refused();
+        file.warn_if_invalid();
     }
     let schedules = plan.actions().map(|action| action.schedules.len()).sum();
     let File { text, warnings, .. } = file;
@@ -99,7 +99,7 @@ impl File {
     /// Writes the notifiers and limits that actions refer to.
     fn share(&mut self, shared: Shared, mail_server: Option<&str>) {
         if !shared.notifiers.is_empty() {
-            self.gap();
+            self.blank_line();
             self.remark(None, if self.sends_mail {
                 "Mail is sent for failures and recoveries, not for every run with output; add `success` to \
                  `notify` for more. A server with a login needs `mail.password`."
@@ -108,22 +108,22 @@ impl File {
                  or set it below and uncomment the notifier and each `notify`."
             });
         }
-        let mark = if self.sends_mail { "" } else { "# " };
+        let prefix = if self.sends_mail { "" } else { "# " };
         for (mail, name) in &shared.notifiers {
             for line in mail.table(name, mail_server.unwrap_or("smtp.example.org:587")) {
-                self.line(&format!("{mark}{line}"));
+                self.line(&format!("{prefix}{line}"));
             }
         }
         for (file, name) in &shared.limits {
-            self.gap();
-            self.sentence(&format!("Actions that lock {file} run one at a time."));
+            self.blank_line();
+            self.wrapped_comment(&format!("Actions that lock {file} run one at a time."));
             self.line(&format!("[limits.{name}]\nmax_running = 1"));
         }
         self.shared = shared;
     }
 
     /// Writes an empty line, except at the start of the file.
-    fn gap(&mut self) {
+    fn blank_line(&mut self) {
         if !self.text.is_empty() {
             self.text.push('\n');
         }
@@ -135,10 +135,10 @@ impl File {
     }
 
     /// Warns about settings that the other scheduler allows but `stint apply` would reject.
-    fn refused(&mut self) {
+    fn warn_if_invalid(&mut self) {
         let problems = read(&[Source::of_text("", &self.text)]).err().unwrap_or_default();
         if !problems.is_empty() {
-            self.gap();
+            self.blank_line();
         }
         for problem in problems {
             let (line, message) = (problem.line, problem.message);
@@ -168,11 +168,11 @@ impl File {
         {
             warning.actions.extend(action.map(str::to_owned));
         }
-        self.sentence(remark);
+        self.wrapped_comment(remark);
     }
 
     /// Writes generated text as a wrapped comment.
-    fn sentence(&mut self, words: &str) {
+    fn wrapped_comment(&mut self, words: &str) {
         let mut line = String::from("#");
         for word in words.split_whitespace() {
             let word: String = word.chars().filter(|c| !c.is_control()).collect();
@@ -187,7 +187,7 @@ impl File {
     }
 
     fn action(&mut self, action: &Action) {
-        self.gap();
+        self.blank_line();
         self.comment(&action.above);
         let name = toml_key(&action.name);
         self.line(&format!("[actions.{name}]"));
@@ -215,7 +215,7 @@ impl File {
         all.sort_by_key(place);
         for key in all {
             self.comment(&key.above);
-            let lines = lines_of(key, &self.shared, self.sends_mail);
+            let lines = format_key(key, &self.shared, self.sends_mail);
             let count = lines.len();
             for (i, line) in lines.into_iter().enumerate() {
                 match &key.beside {
@@ -231,7 +231,7 @@ impl File {
 }
 
 /// Formats a key and its value. A table that does not fit on one line gets one dotted key per line.
-fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
+fn format_key(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
     let name = key.name;
     let value = match &key.value {
         Value::Text(text) => toml_string(text),
@@ -245,10 +245,10 @@ fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
         Value::Mail(mail) => {
             let to =
                 shared.notifiers.get(mail).expect("`Shared::of` names every lock and notifier");
-            let mark = if sends_mail { "" } else { "# " };
-            return vec![format!("{mark}{name} = {{ failure = \"{to}\", recovery = \"{to}\" }}")];
+            let prefix = if sends_mail { "" } else { "# " };
+            return vec![format!("{prefix}{name} = {{ failure = \"{to}\", recovery = \"{to}\" }}")];
         }
-        Value::Words(words) => return vec![words_text(name, words)],
+        Value::Words(words) => return vec![format_words(name, words)],
         Value::Pairs(pairs) => {
             let each = |(name, value): &(String, String)| {
                 format!("{} = {}", toml_key(name), toml_string(value))
@@ -265,7 +265,7 @@ fn lines_of(key: &Key, shared: &Shared, sends_mail: bool) -> Vec<String> {
 }
 
 /// Formats an array of strings, wrapped if it does not fit on one line.
-fn words_text(name: &str, words: &[String]) -> String {
+fn format_words(name: &str, words: &[String]) -> String {
     let words: Vec<_> = words.iter().map(|word| toml_string(word)).collect();
     let short = format!("{name} = [{}]", words.join(", "));
     if short.chars().count() <= WIDTH && !short.contains('\n') {

@@ -5,20 +5,20 @@ use std::str::FromStr as _;
 use chrono::{Datelike as _, NaiveDate, NaiveDateTime};
 
 use crate::error::{ScheduleError, shown};
-use crate::field::{Field, Reading, Values};
+use crate::field::{Dialect, Field, Values};
 
 /// The wall-clock times that a cron expression matches, without a time zone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Calendar {
     /// A time matches if any of these alternatives matches.
-    arms: Vec<Arm>,
+    branches: Vec<Branch>,
     is_interval: bool,
-    is_new: bool,
+    needs_newer_level: bool,
 }
 
 /// One expression for the `cron` crate, in which all fields must match.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Arm {
+struct Branch {
     times: cron::Schedule,
     /// An extra date filter for month-relative days, which the `cron` crate does not support. `times` then
     /// matches a superset.
@@ -37,17 +37,17 @@ const CYCLE_DAYS: usize = 28 * 366;
 
 impl Calendar {
     /// Parses six fields, seconds first.
-    pub(crate) fn parse(texts: [&str; 6], reading: Reading) -> Result<Self, ScheduleError> {
+    pub(crate) fn parse(texts: [&str; 6], dialect: Dialect) -> Result<Self, ScheduleError> {
         let [second, minute, hour, day_of_month, month, day_of_week] = texts;
-        let seconds = Values::parse(Field::Second, second, reading)?;
-        let minutes = Values::parse(Field::Minute, minute, reading)?;
-        let hours = Values::parse(Field::Hour, hour, reading)?;
-        let days = Values::parse(Field::DayOfMonth, day_of_month, reading)?;
-        let months = Values::parse(Field::Month, month, reading)?;
-        let weekdays = Values::parse(Field::DayOfWeek, day_of_week, reading)?;
-        let is_new = [&seconds, &minutes, &hours, &days, &months, &weekdays]
+        let seconds = Values::parse(Field::Second, second, dialect)?;
+        let minutes = Values::parse(Field::Minute, minute, dialect)?;
+        let hours = Values::parse(Field::Hour, hour, dialect)?;
+        let days = Values::parse(Field::DayOfMonth, day_of_month, dialect)?;
+        let months = Values::parse(Field::Month, month, dialect)?;
+        let weekdays = Values::parse(Field::DayOfWeek, day_of_week, dialect)?;
+        let needs_newer_level = [&seconds, &minutes, &hours, &days, &months, &weekdays]
             .into_iter()
-            .any(|values| values.is_new);
+            .any(|values| values.needs_newer_level);
         let is_interval = [&seconds, &minutes, &hours]
             .into_iter()
             .any(|values| values.is_starred && values.count() > 1);
@@ -57,7 +57,7 @@ impl Calendar {
             list(Field::Hour, &hours),
         ]
         .join(" ");
-        let any = |field| Values::parse(field, "*", reading);
+        let any = |field| Values::parse(field, "*", dialect);
         let is_either = !days.is_starred && !weekdays.is_starred;
         let all = if is_either {
             let (any_day, any_weekday) = (any(Field::DayOfMonth)?, any(Field::DayOfWeek)?);
@@ -65,16 +65,16 @@ impl Calendar {
         } else {
             vec![Dates { days, weekdays }]
         };
-        let all = all.into_iter().filter(|dates| dates.exist_in(&months));
-        let arms =
-            all.map(|dates| Arm::new(&time, &months, dates)).collect::<Result<Vec<_>, _>>()?;
-        if arms.is_empty() {
+        let all = all.into_iter().filter(|dates| dates.exists_in(&months));
+        let branches =
+            all.map(|dates| Branch::new(&time, &months, dates)).collect::<Result<Vec<_>, _>>()?;
+        if branches.is_empty() {
             let is_any = matches!(day_of_week, "*" | "?");
             let weekdays = if is_any { String::new() } else { format!(" {}", shown(day_of_week)) };
             let (days, months) = (shown(day_of_month) + &weekdays, shown(month));
             return Err(ScheduleError::NeverFires { days, months });
         }
-        Ok(Self { arms, is_interval, is_new })
+        Ok(Self { branches, is_interval, needs_newer_level })
     }
 
     /// Checks whether the expression is an interval and not a fixed time: its seconds, minutes or hours start
@@ -84,21 +84,21 @@ impl Calendar {
     }
 
     /// Checks whether it uses syntax that the first release does not support.
-    pub(crate) const fn is_new(&self) -> bool {
-        self.is_new
+    pub(crate) const fn needs_newer_level(&self) -> bool {
+        self.needs_newer_level
     }
 
     /// Returns the first matching time after `after`, or `None` if there is none before the calendar ends.
     pub(crate) fn next(&self, after: NaiveDateTime) -> Option<NaiveDateTime> {
-        self.arms.iter().filter_map(|arm| arm.next(after)).min()
+        self.branches.iter().filter_map(|branch| branch.next(after)).min()
     }
 
     pub(crate) fn contains(&self, time: NaiveDateTime) -> bool {
-        self.arms.iter().any(|arm| arm.contains(time))
+        self.branches.iter().any(|branch| branch.contains(time))
     }
 }
 
-impl Arm {
+impl Branch {
     fn new(time: &str, months: &Values, dates: Dates) -> Result<Self, ScheduleError> {
         let Dates { days, weekdays } = &dates;
         let days_list =
@@ -116,7 +116,7 @@ impl Arm {
         // `parse` has checked that some date matches, so this rejects at most the days of a few months.
         loop {
             let time = self.times.after(&after.and_utc()).next()?.naive_utc();
-            if self.takes(time.date()) {
+            if self.matches_date(time.date()) {
                 return Some(time);
             }
             after = time.date().and_hms_opt(23, 59, 59)?;
@@ -124,28 +124,28 @@ impl Arm {
     }
 
     fn contains(&self, time: NaiveDateTime) -> bool {
-        self.times.includes(time.and_utc()) && self.takes(time.date())
+        self.times.includes(time.and_utc()) && self.matches_date(time.date())
     }
 
-    fn takes(&self, date: NaiveDate) -> bool {
-        self.dates.as_ref().is_none_or(|dates| dates.contain(date))
+    fn matches_date(&self, date: NaiveDate) -> bool {
+        self.dates.as_ref().is_none_or(|dates| dates.matches(date))
     }
 }
 
 impl Dates {
-    fn contain(&self, date: NaiveDate) -> bool {
+    fn matches(&self, date: NaiveDate) -> bool {
         let has = |values: &Values, value: u32| {
             u8::try_from(value).is_ok_and(|value| values.contains(value))
-                || values.places.iter().any(|place| place.is(date))
+                || values.places.iter().any(|place| place.falls_on(date))
         };
         has(&self.days, date.day()) && has(&self.weekdays, date.weekday().num_days_from_sunday())
     }
 
     /// Checks whether a matching date exists in one of `months` in any year.
-    fn exist_in(&self, months: &Values) -> bool {
+    fn exists_in(&self, months: &Values) -> bool {
         let is_in = |date: &NaiveDate| u8::try_from(date.month()).is_ok_and(|m| months.contains(m));
         let mut all = NaiveDate::default().iter_days().take(CYCLE_DAYS);
-        all.any(|date| is_in(&date) && self.contain(date))
+        all.any(|date| is_in(&date) && self.matches(date))
     }
 }
 

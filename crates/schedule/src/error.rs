@@ -112,7 +112,7 @@ pub enum FieldProblem {
     Empty,
     /// The item is not a number, a name or a range.
     #[error("\"{item}\" is not valid here: expected {expected}")]
-    Meaningless {
+    Invalid {
         /// The list item, or one end of a range.
         item: String,
         /// A description of the valid syntax.
@@ -125,7 +125,7 @@ pub enum FieldProblem {
     #[error(
         "? is only valid in the day fields: use * instead; in an AWS expression, remove the trailing year"
     )]
-    NoDay,
+    MisplacedQuestionMark,
     /// A weekday is given by number in a Quartz expression, where the numbering differs.
     #[error(
         "weekday numbers are ambiguous in a schedule with a year (1 is Sunday in Quartz, and Monday \
@@ -137,7 +137,7 @@ pub enum FieldProblem {
         "{item} is a random value, which is not supported: use a number, and set the cron's jitter to \
          spread out its start time"
     )]
-    Drawn { item: String },
+    RandomValue { item: String },
     /// A step is zero, not a number, or larger than the field's range.
     #[error("\"/{item}\" is not a valid step: use a number from 1 to {max}")]
     Step {
@@ -149,7 +149,7 @@ pub enum FieldProblem {
 }
 
 /// Truncates client text and escapes its unprintable characters, for use in a message.
-pub(super) fn shown(text: &str) -> String {
+pub(super) fn truncated(text: &str) -> String {
     const CHARS_MAX: usize = 64;
     text.chars().take(CHARS_MAX).flat_map(char::escape_debug).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::error::{FieldProblem, ScheduleError, shown};
+use crate::error::{FieldProblem, ScheduleError, truncated};
 use crate::place::MonthDay;
 
 /// A field of a cron expression.
@@ -24,13 +24,13 @@ pub enum Field {
 
 /// The dialect in which an expression is parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reading {
+pub(crate) enum Dialect {
     /// Crontab syntax, with or without seconds.
     Crontab,
     /// Quartz syntax, which ends with a year.
     Quartz,
     /// The lenient syntax for stored crons, which accepts everything that earlier releases did.
-    Kept,
+    Stored,
 }
 
 /// The values that one field allows.
@@ -43,7 +43,7 @@ pub(crate) struct Values {
     /// The month-relative days, such as `L` or `MON#1`.
     pub(crate) places: Vec<MonthDay>,
     /// Whether it uses syntax that the first release does not support.
-    pub(crate) is_new: bool,
+    pub(crate) needs_newer_level: bool,
 }
 
 const MONTHS: &[&str] =
@@ -51,7 +51,7 @@ const MONTHS: &[&str] =
 const DAYS: &[&str] = &["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 /// The alternative number for Sunday, as the last day of the week.
-pub(crate) const SUNDAY_AT_THE_END: u8 = 7;
+pub(crate) const SUNDAY_AS_SEVEN: u8 = 7;
 
 impl Field {
     /// Returns the smallest and largest value that `*` covers.
@@ -74,7 +74,7 @@ impl Field {
     /// Returns the largest number that may be written, which is 7 for Sunday.
     const fn written_max(self) -> u8 {
         match self {
-            Self::DayOfWeek => SUNDAY_AT_THE_END,
+            Self::DayOfWeek => SUNDAY_AS_SEVEN,
             Self::Second | Self::Minute | Self::Hour | Self::DayOfMonth | Self::Month => {
                 self.bounds().1
             }
@@ -120,32 +120,32 @@ impl fmt::Display for Field {
 
 impl Values {
     /// Parses a field's comma-separated items.
-    pub(crate) fn parse(field: Field, text: &str, reading: Reading) -> Result<Self, ScheduleError> {
+    pub(crate) fn parse(field: Field, text: &str, dialect: Dialect) -> Result<Self, ScheduleError> {
         let mut values = Self { is_starred: text.starts_with(['*', '?']), ..Self::default() };
         for item in text.split(',') {
-            values.add(field, item, reading).map_err(|problem| ScheduleError::Field {
+            values.add(field, item, dialect).map_err(|problem| ScheduleError::Field {
                 field,
-                text: shown(text),
+                text: truncated(text),
                 problem,
             })?;
         }
         Ok(values)
     }
 
-    fn add(&mut self, field: Field, item: &str, reading: Reading) -> Result<(), FieldProblem> {
-        if let Some(place) = MonthDay::parse(field, item, reading) {
+    fn add(&mut self, field: Field, item: &str, dialect: Dialect) -> Result<(), FieldProblem> {
+        if let Some(place) = MonthDay::parse(field, item, dialect) {
             self.places.push(place?);
-            self.is_new |= !item.eq_ignore_ascii_case("L");
+            self.needs_newer_level |= !item.eq_ignore_ascii_case("L");
             return Ok(());
         }
         let hashed = item.strip_prefix(['H', 'h']);
         let is_hashed = hashed.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '(']));
         if is_hashed || item.contains('~') {
-            return Err(FieldProblem::Drawn { item: shown(item) });
+            return Err(FieldProblem::RandomValue { item: truncated(item) });
         }
-        let (bits, goes_round) = item_bits(field, item, reading)?;
+        let (bits, wraps) = item_bits(field, item, dialect)?;
         self.bits |= bits;
-        self.is_new |= goes_round;
+        self.needs_newer_level |= wraps;
         Ok(())
     }
 
@@ -161,7 +161,7 @@ impl Values {
 
 /// Parses a value, a range or `*` with an optional step. Returns its bits, and whether the range wraps
 /// around.
-fn item_bits(field: Field, item: &str, reading: Reading) -> Result<(u64, bool), FieldProblem> {
+fn item_bits(field: Field, item: &str, dialect: Dialect) -> Result<(u64, bool), FieldProblem> {
     if item.is_empty() {
         return Err(FieldProblem::Empty);
     }
@@ -170,49 +170,49 @@ fn item_bits(field: Field, item: &str, reading: Reading) -> Result<(u64, bool), 
         None => (item, None),
     };
     let is_day = matches!(field, Field::DayOfMonth | Field::DayOfWeek);
-    if range == "?" && !is_day && reading != Reading::Kept {
-        return Err(FieldProblem::NoDay);
+    if range == "?" && !is_day && dialect != Dialect::Stored {
+        return Err(FieldProblem::MisplacedQuestionMark);
     }
     let (min, max) = field.bounds();
     let count = field.count();
-    let mut goes_round = false;
+    let mut wraps = false;
     let (start, end) = if range == "*" || range == "?" {
         (min, max)
     } else if let Some((first, last)) = range.split_once('-') {
-        let (start, end) = (value(field, first, reading)?, value(field, last, reading)?);
+        let (start, end) = (value(field, first, dialect)?, value(field, last, dialect)?);
         // Sunday can be either end of a week, so such a range does not count as wrapping.
         let is_a_week = field == Field::DayOfWeek
-            && (start == SUNDAY_AT_THE_END || last.eq_ignore_ascii_case("SUN"));
-        goes_round = start > end && !is_a_week;
+            && (start == SUNDAY_AS_SEVEN || last.eq_ignore_ascii_case("SUN"));
+        wraps = start > end && !is_a_week;
         (start, end)
     } else {
-        let start = value(field, range, reading)?;
+        let start = value(field, range, dialect)?;
         (start, if step.is_some() { max } else { start })
     };
     // A range that passes the field's end continues from its start.
     let length = if end < start { end + count - start } else { end - start };
     let bit = |steps: u8| 1_u64 << (min + (start - min + steps) % count);
     let bits = (0..=length).step_by(step.unwrap_or(1)).map(bit).fold(0, |bits, bit| bits | bit);
-    Ok((bits, goes_round))
+    Ok((bits, wraps))
 }
 
 /// Parses a number or a name.
-pub(crate) fn value(field: Field, text: &str, reading: Reading) -> Result<u8, FieldProblem> {
+pub(crate) fn value(field: Field, text: &str, dialect: Dialect) -> Result<u8, FieldProblem> {
     let (min, _) = field.bounds();
     if let Some(name) = field.names().iter().position(|name| text.eq_ignore_ascii_case(name)) {
         return Ok(u8::try_from(name).unwrap_or(u8::MAX).saturating_add(min));
     }
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
         let expected = field.expected();
-        return Err(FieldProblem::Meaningless { item: shown(text), expected });
+        return Err(FieldProblem::Invalid { item: truncated(text), expected });
     }
-    if field == Field::DayOfWeek && reading == Reading::Quartz {
-        return Err(FieldProblem::NumberedDay { item: shown(text) });
+    if field == Field::DayOfWeek && dialect == Dialect::Quartz {
+        return Err(FieldProblem::NumberedDay { item: truncated(text) });
     }
     let max = field.written_max();
     match text.parse() {
         Ok(value) if (min..=max).contains(&value) => Ok(value),
-        Ok(_) | Err(_) => Err(FieldProblem::OutOfBounds { item: shown(text), min, max }),
+        Ok(_) | Err(_) => Err(FieldProblem::OutOfBounds { item: truncated(text), min, max }),
     }
 }
 
@@ -223,6 +223,6 @@ fn parse_step(field: Field, text: &str) -> Result<usize, FieldProblem> {
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<usize>() {
         Ok(step) if is_number && (1..=usize::from(max)).contains(&step) => Ok(step),
-        Ok(_) | Err(_) => Err(FieldProblem::Step { item: shown(text), max }),
+        Ok(_) | Err(_) => Err(FieldProblem::Step { item: truncated(text), max }),
     }
 }

@@ -2,8 +2,8 @@
 
 use chrono::{Datelike as _, NaiveDate, Weekday};
 
-use crate::error::{FieldProblem, shown};
-use crate::field::{self, Field, Reading, SUNDAY_AT_THE_END};
+use crate::error::{FieldProblem, truncated};
+use crate::field::{self, Dialect, Field, SUNDAY_AS_SEVEN};
 
 /// A day that is defined relative to its month. Some months may not have it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl MonthDay {
     pub(crate) fn parse(
         field: Field,
         item: &str,
-        reading: Reading,
+        dialect: Dialect,
     ) -> Option<Result<Self, FieldProblem>> {
         let upper = item.to_ascii_uppercase();
         if field == Field::DayOfMonth {
@@ -53,7 +53,7 @@ impl MonthDay {
             return None;
         }
         let weekday = |text: &str| {
-            field::value(field, text, reading).map(|weekday| weekday % SUNDAY_AT_THE_END)
+            field::value(field, text, dialect).map(|weekday| weekday % SUNDAY_AS_SEVEN)
         };
         if let Some((day, nth)) = upper.split_once('#') {
             return Some(weekday(day).and_then(|day| Ok(Self::Nth(day, number(nth, 1, NTH_MAX)?))));
@@ -71,7 +71,7 @@ impl MonthDay {
     }
 
     /// Checks whether it falls on `date`.
-    pub(crate) fn is(self, date: NaiveDate) -> bool {
+    pub(crate) fn falls_on(self, date: NaiveDate) -> bool {
         let (day, length) = (date.day(), u32::from(date.num_days_in_month()));
         let is_on = |weekday: u8| date.weekday().num_days_from_sunday() == u32::from(weekday);
         match self {
@@ -113,7 +113,7 @@ fn day_of_month(text: &str) -> Result<DayOfMonth, FieldProblem> {
     match text.strip_prefix('L') {
         Some("") => Ok(DayOfMonth::FromEnd(0)),
         Some(rest) => {
-            let days = rest.strip_prefix('-').ok_or_else(|| meaningless(text))?;
+            let days = rest.strip_prefix('-').ok_or_else(|| invalid(text))?;
             number(days, 1, BEFORE_LAST_MAX).map(DayOfMonth::FromEnd)
         }
         None => {
@@ -125,13 +125,13 @@ fn day_of_month(text: &str) -> Result<DayOfMonth, FieldProblem> {
 
 fn number(text: &str, min: u8, max: u8) -> Result<u8, FieldProblem> {
     if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(meaningless(text));
+        return Err(invalid(text));
     }
     let found = text.parse().ok().filter(|number| (min..=max).contains(number));
-    found.ok_or_else(|| FieldProblem::OutOfBounds { item: shown(text), min, max })
+    found.ok_or_else(|| FieldProblem::OutOfBounds { item: truncated(text), min, max })
 }
 
-fn meaningless(text: &str) -> FieldProblem {
+fn invalid(text: &str) -> FieldProblem {
     let expected = "a day like 15W, L-3, LW, MON#1 or FRIL";
-    FieldProblem::Meaningless { item: shown(text), expected }
+    FieldProblem::Invalid { item: truncated(text), expected }
 }

@@ -57,8 +57,8 @@ use stint_core::limits::{EVERY_MAX, EVERY_MIN, SCHEDULE_BYTES_MAX, SCHEDULE_END}
 use stint_core::{Level, Span, Timeout, Timestamp};
 
 use crate::calendar::Calendar;
-use crate::error::{ScheduleError, shown};
-use crate::field::Reading;
+use crate::error::{ScheduleError, truncated};
+use crate::field::Dialect;
 use crate::wall;
 use crate::zone::Zone;
 
@@ -90,16 +90,16 @@ impl Schedule {
     ///
     /// The work is bounded by the text's length, which is at most [`SCHEDULE_BYTES_MAX`].
     pub fn parse(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
-        Self::read(text, time_zone, Reading::Crontab)
+        Self::read(text, time_zone, Dialect::Crontab)
     }
 
     /// Parses the schedule of a stored cron. Syntax that only earlier releases accepted keeps its meaning:
     /// `?` in a time field is `*`.
     pub fn kept(text: &str, time_zone: Option<&str>) -> Result<Self, ScheduleError> {
-        Self::read(text, time_zone, Reading::Kept)
+        Self::read(text, time_zone, Dialect::Stored)
     }
 
-    fn read(text: &str, beside: Option<&str>, reading: Reading) -> Result<Self, ScheduleError> {
+    fn read(text: &str, beside: Option<&str>, dialect: Dialect) -> Result<Self, ScheduleError> {
         if text.len() > SCHEDULE_BYTES_MAX {
             return Err(ScheduleError::TooLong(text.len()));
         }
@@ -107,16 +107,18 @@ impl Schedule {
         if let Some((at, character)) = text.char_indices().find(|&(_, c)| is_strange(c)) {
             return Err(ScheduleError::Character { character, at });
         }
-        let (text, within) = without_zone(text);
-        let (time_zone, zone) = one_zone(within, beside.filter(|name| !name.trim().is_empty()))?;
+        let (text, within) = split_zone_prefix(text);
+        let (time_zone, zone) =
+            resolve_zone(within, beside.filter(|name| !name.trim().is_empty()))?;
         let words: Vec<_> = text.split_whitespace().collect();
         // Set if earlier versions cannot parse the text, even though it fits into their log format.
-        let mut is_new = text.contains(|c: char| c.is_whitespace() && !c.is_ascii_whitespace());
+        let mut needs_newer_level =
+            text.contains(|c: char| c.is_whitespace() && !c.is_ascii_whitespace());
         let calendar = match words.as_slice() {
             [every, rest @ ..] if every.eq_ignore_ascii_case("@every") => {
                 let every = parse_every(rest)?;
-                is_new |= rest.concat().contains(['d', 'w']);
-                let needs = if is_new { Level::SECOND } else { Level::FIRST };
+                needs_newer_level |= rest.concat().contains(['d', 'w']);
+                let needs = if needs_newer_level { Level::SECOND } else { Level::FIRST };
                 return Ok(Self {
                     text: text.to_owned(),
                     time_zone,
@@ -125,24 +127,26 @@ impl Schedule {
                     needs,
                 });
             }
-            [name, ..] if name.starts_with('@') => Calendar::parse(named_line(&words)?, reading)?,
+            [name, ..] if name.starts_with('@') => {
+                Calendar::parse(expand_shorthand(&words)?, dialect)?
+            }
             &[minute, hour, day, month, weekday] => {
-                Calendar::parse(["0", minute, hour, day, month, weekday], reading)?
+                Calendar::parse(["0", minute, hour, day, month, weekday], dialect)?
             }
             &[second, minute, hour, day, month, weekday] => {
-                Calendar::parse([second, minute, hour, day, month, weekday], reading)?
+                Calendar::parse([second, minute, hour, day, month, weekday], dialect)?
             }
             &[second, minute, hour, day, month, weekday, year] => {
                 if !["*", "?"].contains(&year) {
-                    return Err(ScheduleError::Year(shown(year)));
+                    return Err(ScheduleError::Year(truncated(year)));
                 }
-                is_new = true;
-                Calendar::parse([second, minute, hour, day, month, weekday], Reading::Quartz)?
+                needs_newer_level = true;
+                Calendar::parse([second, minute, hour, day, month, weekday], Dialect::Quartz)?
             }
             other => return Err(ScheduleError::FieldCount(other.len())),
         };
-        is_new |= calendar.is_new();
-        let needs = if is_new { Level::SECOND } else { Level::FIRST };
+        needs_newer_level |= calendar.needs_newer_level();
+        let needs = if needs_newer_level { Level::SECOND } else { Level::FIRST };
         let ticks = Ticks::Calendar(calendar);
         Ok(Self { text: text.to_owned(), time_zone, zone, ticks, needs })
     }
@@ -151,7 +155,7 @@ impl Schedule {
     /// [`stint_core::NewCron`]. Fails if the schedule has no more ticks.
     pub fn first_run(&self, anchor: Timestamp) -> Result<Timestamp, ScheduleError> {
         let first = self.next_after(anchor, anchor);
-        first.ok_or_else(|| ScheduleError::Ended(shown(self.text.trim())))
+        first.ok_or_else(|| ScheduleError::Ended(truncated(self.text.trim())))
     }
 
     /// Returns the source text, without any time zone prefix.
@@ -185,8 +189,8 @@ impl Schedule {
                 if after >= SCHEDULE_END {
                     return None;
                 }
-                let end = second_of(SCHEDULE_END)?;
-                let tick = wall::next_tick(calendar, &self.zone, second_of(after)?, end)?;
+                let end = truncate_to_second(SCHEDULE_END)?;
+                let tick = wall::next_tick(calendar, &self.zone, truncate_to_second(after)?, end)?;
                 u64::try_from(tick.timestamp_millis()).ok().map(Timestamp::from_ms)
             }
         }
@@ -194,12 +198,12 @@ impl Schedule {
 }
 
 /// Truncates `at` to a whole second. Ticks are whole seconds, so the next tick is the same for both.
-fn second_of(at: Timestamp) -> Option<DateTime<Utc>> {
+fn truncate_to_second(at: Timestamp) -> Option<DateTime<Utc>> {
     DateTime::from_timestamp(i64::try_from(at.as_ms() / 1_000).ok()?, 0)
 }
 
 /// Splits a crontab-style time zone prefix from the expression.
-fn without_zone(text: &str) -> (&str, Option<&str>) {
+fn split_zone_prefix(text: &str) -> (&str, Option<&str>) {
     let start = text.trim_start();
     let (first, rest) = start.split_once(char::is_whitespace).unwrap_or((start, ""));
     let zone = first.strip_prefix("CRON_TZ=").or_else(|| first.strip_prefix("TZ="));
@@ -207,12 +211,13 @@ fn without_zone(text: &str) -> (&str, Option<&str>) {
 }
 
 /// Resolves the time zone from the prefix and the separate setting. Returns its canonical name and its rules.
-fn one_zone(
+fn resolve_zone(
     within: Option<&str>,
     beside: Option<&str>,
 ) -> Result<(Option<String>, Zone), ScheduleError> {
-    let named =
-        |name: &str| Zone::named(name).ok_or_else(|| ScheduleError::UnknownTimeZone(shown(name)));
+    let named = |name: &str| {
+        Zone::named(name).ok_or_else(|| ScheduleError::UnknownTimeZone(truncated(name)))
+    };
     let (within, beside) = (within.map(named).transpose()?, beside.map(named).transpose()?);
     if let (Some(within), Some(beside)) = (&within, &beside)
         && within.name() != beside.name()
@@ -229,13 +234,13 @@ fn one_zone(
 fn parse_every(words: &[&str]) -> Result<Span, ScheduleError> {
     let every = Timeout::parse(&words.join(" "))?.ok_or(ScheduleError::EveryWhat)?;
     if !(EVERY_MIN..=EVERY_MAX).contains(&every.span()) {
-        return Err(ScheduleError::EveryBounds(shown(every.text())));
+        return Err(ScheduleError::EveryBounds(truncated(every.text())));
     }
     Ok(every.span())
 }
 
 /// Returns the six fields that a name such as `@daily` stands for.
-fn named_line(words: &[&str]) -> Result<[&'static str; 6], ScheduleError> {
+fn expand_shorthand(words: &[&str]) -> Result<[&'static str; 6], ScheduleError> {
     let text = words.join(" ");
     Ok(match text.to_ascii_lowercase().as_str() {
         "@yearly" | "@annually" => ["0", "0", "0", "1", "1", "*"],
@@ -244,7 +249,7 @@ fn named_line(words: &[&str]) -> Result<[&'static str; 6], ScheduleError> {
         "@daily" | "@midnight" => ["0", "0", "0", "*", "*", "*"],
         "@hourly" => ["0", "0", "*", "*", "*", "*"],
         "@reboot" => return Err(ScheduleError::Reboot),
-        _ => return Err(ScheduleError::UnknownName(shown(&text))),
+        _ => return Err(ScheduleError::UnknownName(truncated(&text))),
     })
 }
 

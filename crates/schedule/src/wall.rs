@@ -51,7 +51,7 @@ fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) ->
         return true;
     }
     let gap = change.to - change.from;
-    let unit = unit_of(gap);
+    let unit = largest_unit(gap);
     let mut skipped = Some(first);
     while let Some(time) = skipped.filter(|&time| time < change.to) {
         if !calendar.contains(time + gap) {
@@ -65,6 +65,6 @@ fn fires_after_gap(calendar: &Calendar, first: NaiveDateTime, change: Change) ->
 }
 
 /// Returns the largest of an hour, a minute and a second that divides `gap`, in seconds.
-fn unit_of(gap: TimeDelta) -> i64 {
+fn largest_unit(gap: TimeDelta) -> i64 {
     [3_600, 60].into_iter().find(|unit| gap.num_seconds() % unit == 0).unwrap_or(1)
 }

@@ -27,7 +27,7 @@ pub(crate) struct Change {
 
 /// The longest time after a change during which local times can repeat. Offsets are less than a day in each
 /// direction.
-const REACH: TimeDelta = TimeDelta::days(2);
+const REPEAT_SPAN_MAX: TimeDelta = TimeDelta::days(2);
 
 impl Zone {
     pub const UTC: Self = Self(jiff::tz::TimeZone::UTC);
@@ -58,7 +58,7 @@ impl Zone {
     /// while times repeat.
     pub(crate) fn latest_local(&self, at: DateTime<Utc>) -> NaiveDateTime {
         let mut latest = self.local(at);
-        let mut from = at - REACH;
+        let mut from = at - REPEAT_SPAN_MAX;
         while let Some(change) = self.next_change(from, at) {
             latest = latest.max(change.from - TimeDelta::seconds(1));
             from = change.at;

@@ -4,12 +4,12 @@ mod schedule {
     mod clock_set;
     mod days;
     mod dialect;
-    mod dice;
     mod differential;
     mod line;
     mod months;
     mod oracle;
     mod refused;
+    mod rng;
     mod times;
     mod wall;
 }

@@ -187,7 +187,7 @@ impl Error {
     }
 
     /// Returns whether the state file is corrupt or missing. Peers have the same data.
-    pub fn is_of_state(&self) -> bool {
+    pub fn matches_only_live(&self) -> bool {
         let (Self::Damaged { path, .. } | Self::Missing { path }) = self else { return false };
         path.file_name().is_some_and(|name| name == crate::store::STATE)
     }

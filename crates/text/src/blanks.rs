@@ -4,23 +4,24 @@ use std::borrow::Cow;
 
 /// Checks for a character that looks like a space, or like nothing, but is not whitespace to a parser. Web
 /// pages, word processors and some keyboards insert these.
-fn is_odd(c: char) -> bool {
-    let is_unseen = matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{2060}');
-    is_unseen || (c.is_whitespace() && !c.is_ascii())
+fn is_lookalike_space(c: char) -> bool {
+    let is_invisible = matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{2060}');
+    is_invisible || (c.is_whitespace() && !c.is_ascii())
 }
 
 /// Replaces no-break spaces and similar characters in TOML or JSON with plain spaces. Strings and comments
 /// are left unchanged, and columns are preserved.
 pub fn plain_blanks(text: Cow<'_, str>) -> Cow<'_, str> {
-    if text.is_ascii() || !text.contains(is_odd) {
+    if text.is_ascii() || !text.contains(is_lookalike_space) {
         return text;
     }
     let mut plain = String::with_capacity(text.len());
     let mut rest = &*text;
     while let Some(first) = rest.chars().next() {
-        let kept = kept(rest);
-        let (now, later) = rest.split_at(if kept == 0 { first.len_utf8() } else { kept });
-        if kept == 0 && is_odd(first) {
+        let literal_len = literal_len(rest);
+        let (now, later) =
+            rest.split_at(if literal_len == 0 { first.len_utf8() } else { literal_len });
+        if literal_len == 0 && is_lookalike_space(first) {
             plain.push(' ');
         } else {
             plain.push_str(now);
@@ -32,14 +33,14 @@ pub fn plain_blanks(text: Cow<'_, str>) -> Cow<'_, str> {
 
 /// Returns the line, from 1, of the first invisible or non-ASCII space. A shell would treat it as part of a
 /// word.
-pub fn odd_blank(text: &str) -> Option<usize> {
-    let (before, _) = text.split_once(is_odd)?;
+pub fn find_lookalike_space(text: &str) -> Option<usize> {
+    let (before, _) = text.split_once(is_lookalike_space)?;
     Some(before.matches('\n').count() + 1)
 }
 
 /// Returns the length of the string literal or comment at the start of `text`, or 0. The TOML rules also work
 /// for JSON, where TOML's other quotes cannot occur.
-fn kept(text: &str) -> usize {
+fn literal_len(text: &str) -> usize {
     if text.starts_with('#') {
         return text.find('\n').unwrap_or(text.len());
     }
@@ -71,7 +72,7 @@ fn quoted(inner: &[u8], quotes: &[u8], has_escapes: bool) -> usize {
 /// Trims whitespace, byte-order marks and line endings from a single value, such as a token in a file or
 /// variable.
 pub fn word(text: &str) -> &str {
-    text.trim_matches(|c: char| c.is_whitespace() || is_odd(c))
+    text.trim_matches(|c: char| c.is_whitespace() || is_lookalike_space(c))
 }
 
 /// Trims the line ending from a variable's value. A shell keeps the `\r` when it sources a file from Windows.
@@ -104,8 +105,8 @@ mod tests {
 
     #[test]
     fn finds_a_unicode_space_in_a_script() {
-        assert_eq!(odd_blank("cd /\n\u{a0}ls\n\u{a0}ls"), Some(2));
-        assert_eq!(odd_blank("echo é\n\tls"), None);
+        assert_eq!(find_lookalike_space("cd /\n\u{a0}ls\n\u{a0}ls"), Some(2));
+        assert_eq!(find_lookalike_space("echo é\n\tls"), None);
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
         };
         text.ok_or_else(|| Error::after("", reason()))?
     };
-    Ok(with_line_feeds(text))
+    Ok(normalize_newlines(text))
 }
 
 fn utf8(bytes: &[u8]) -> Result<&str, Error> {
@@ -50,7 +50,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, Error> {
     })
 }
 
-fn with_line_feeds(text: Cow<'_, str>) -> Cow<'_, str> {
+fn normalize_newlines(text: Cow<'_, str>) -> Cow<'_, str> {
     if !text.contains('\r') {
         return text;
     }

@@ -24,9 +24,9 @@ pub fn pem(bytes: &[u8]) -> Result<String, Error> {
     for (number, line) in (1..).zip(text.lines()) {
         sections.number = number;
         let mut rest = line;
-        while let Some((before, mark, after)) = next_mark(rest) {
+        while let Some((before, marker, after)) = next_marker(rest) {
             sections.between(before)?;
-            sections.mark(mark)?;
+            sections.marker(marker)?;
             rest = after;
         }
         sections.between(rest)?;
@@ -35,7 +35,7 @@ pub fn pem(bytes: &[u8]) -> Result<String, Error> {
 }
 
 /// Finds the first marker in a line, and returns it with the text before and after it.
-fn next_mark(line: &str) -> Option<(&str, Mark<'_>, &str)> {
+fn next_marker(line: &str) -> Option<(&str, Marker<'_>, &str)> {
     let begins = |word: &str| Some((line.find(&format!("{HYPHENS}{word} "))?, word.len()));
     let ((start, word), is_begin) = match (begins("BEGIN"), begins("END")) {
         (Some(begin), Some(end)) if end < begin => (end, false),
@@ -45,12 +45,12 @@ fn next_mark(line: &str) -> Option<(&str, Mark<'_>, &str)> {
     let (before, marked) = line.split_at(start);
     let (_, labelled) = marked.split_at(HYPHENS.len() + word + 1);
     let (label, after) = labelled.split_once(HYPHENS)?;
-    Some((before, Mark { is_begin, label }, after))
+    Some((before, Marker { is_begin, label }, after))
 }
 
 /// A `BEGIN` or `END` marker.
 #[derive(Clone, Copy)]
-struct Mark<'a> {
+struct Marker<'a> {
     is_begin: bool,
     label: &'a str,
 }
@@ -66,27 +66,27 @@ struct Sections {
 }
 
 impl Sections {
-    fn mark(&mut self, mark: Mark<'_>) -> Result<(), Error> {
+    fn marker(&mut self, marker: Marker<'_>) -> Result<(), Error> {
         // `X509 CERTIFICATE` is OpenSSL's legacy label for a certificate.
-        let label = if mark.label == "X509 CERTIFICATE" { "CERTIFICATE" } else { mark.label };
+        let label = if marker.label == "X509 CERTIFICATE" { "CERTIFICATE" } else { marker.label };
         if label == "TRUSTED CERTIFICATE" {
-            return Err(self.wrong(
+            return Err(self.error_here(
                 "OpenSSL's TRUSTED CERTIFICATE format is not supported; convert it with `openssl x509 -in FILE`",
             ));
         }
-        match (&self.open, mark.is_begin) {
+        match (&self.open, marker.is_begin) {
             (Some((open, line)), true) => {
-                return Err(self.wrong(&format!(
+                return Err(self.error_here(&format!(
                     "found BEGIN {label}, but the {open} at line {line} has no END line"
                 )));
             }
             (Some((open, _)), false) if open == label => self.open = None,
             (_, false) => {
-                return Err(self.wrong(&format!("found END {label} without a matching BEGIN")));
+                return Err(self.error_here(&format!("found END {label} without a matching BEGIN")));
             }
             (None, true) => self.open = Some((label.to_owned(), self.number)),
         }
-        let word = if mark.is_begin { "BEGIN" } else { "END" };
+        let word = if marker.is_begin { "BEGIN" } else { "END" };
         self.line(&format!("{HYPHENS}{word} {label}{HYPHENS}"));
         Ok(())
     }
@@ -94,8 +94,8 @@ impl Sections {
     /// Handles text between markers, which is kept only inside a section.
     fn between(&mut self, text: &str) -> Result<(), Error> {
         let text = word(text);
-        if is_nearly_a_mark(text) {
-            return Err(self.wrong(&format!("\"{text}\" must have {HYPHENS} on each side")));
+        if is_damaged_marker(text) {
+            return Err(self.error_here(&format!("\"{text}\" must have {HYPHENS} on each side")));
         }
         if self.open.is_none() || text.is_empty() {
             return Ok(());
@@ -122,14 +122,14 @@ impl Sections {
         }
     }
 
-    fn wrong(&self, reason: &str) -> Error {
+    fn error_here(&self, reason: &str) -> Error {
         Error::Wrong { line: self.number, column: 1, reason: reason.to_owned() }
     }
 }
 
 /// Detects a damaged marker: a hyphen was lost in copying, or a word processor turned the hyphens into
 /// dashes.
-fn is_nearly_a_mark(text: &str) -> bool {
+fn is_damaged_marker(text: &str) -> bool {
     let is_dash = |c: char| matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
     let label = word(text.trim_matches(is_dash));
     let is_marked = label.starts_with("BEGIN ") || label.starts_with("END ");

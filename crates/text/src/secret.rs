@@ -5,14 +5,14 @@ use crate::decode::decode;
 /// Returns the secret in a file. Text is decoded, and loses its byte-order mark and final line ending. Binary
 /// data loses only a final `\n`.
 pub fn secret(bytes: &[u8]) -> Vec<u8> {
-    let text = decode(bytes).ok().filter(|text| is_saved(bytes, text));
+    let text = decode(bytes).ok().filter(|text| is_text(bytes, text));
     let secret = text.as_ref().map_or(bytes, |text| text.as_bytes());
     secret.strip_suffix(b"\n").unwrap_or(secret).to_vec()
 }
 
 /// Checks whether the bytes are really text. Random bytes may also start with a UTF-16 byte-order mark, but
 /// then do not decode to ASCII.
-fn is_saved(bytes: &[u8], text: &str) -> bool {
+fn is_text(bytes: &[u8], text: &str) -> bool {
     text.is_ascii() || std::str::from_utf8(bytes).is_ok()
 }
 

@@ -22,7 +22,7 @@ use crate::webhook;
 pub(crate) const TRAITS: ActionTraits = ActionTraits {
     on_worker_loss: OnWorkerLoss::Reclaim,
     disconnect_timeout: None,
-    backoff: Backoff::UNLESS_SAID,
+    backoff: Backoff::DEFAULT,
     has_children: false,
 };
 

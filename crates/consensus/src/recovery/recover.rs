@@ -119,7 +119,7 @@ fn ended(error: &dyn std::fmt::Display) -> Error {
 /// Converts a storage error, and adds recovery instructions if the log is corrupt too.
 fn of_log(error: stint_storage::Error, identity: Identity) -> Error {
     match WorkerId::new(identity.replica) {
-        Some(replica) if error.is_damage() && !error.is_of_state() => {
+        Some(replica) if error.is_damage() && !error.matches_only_live() => {
             unfit(format!("the log: {}", crate::damage::in_words(&error, replica)))
         }
         _ => error.into(),

@@ -113,7 +113,7 @@ fn open(dir: &Path) -> Result<Store, Error> {
     check_level(dir)?;
     let nobodys = || unfit(format!("{}: not a replica's data directory", dir.display()));
     Store::open(dir, identity.ok_or_else(nobodys)?).map_err(|error| {
-        if error.is_damage() && !error.is_of_state() { damaged(&error) } else { error.into() }
+        if error.is_damage() && !error.matches_only_live() { damaged(&error) } else { error.into() }
     })
 }
 

@@ -166,7 +166,7 @@ impl<'a> History<'a> {
             until,
             buffer: VecDeque::new(),
             after,
-            is_at_end: filter.is_of_state(),
+            is_at_end: filter.matches_only_live(),
         }
     }
 

@@ -219,7 +219,7 @@ impl Replica {
         let mut live = {
             let view = inner.applied.read();
             let enough = from.skip.saturating_add(*limit);
-            let mut live = if filter.is_of_history() {
+            let mut live = if filter.matches_only_finished() {
                 Scan::default()
             } else {
                 let places_max = if filter.is_plain() { usize::MAX } else { LIST_LIVE_MAX };

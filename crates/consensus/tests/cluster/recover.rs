@@ -57,7 +57,7 @@ async fn a_corrupt_state_is_fetched_from_a_peer() {
             garble(&state);
         }
         let refused = cluster.open(number).err().expect("the store fails to open");
-        assert!(refused.is_of_state(), "{refused}");
+        assert!(refused.matches_only_live(), "{refused}");
         let meanwhile = submit(cluster.replica((number + 1) % 3)).await;
 
         let got = recovered(&cluster, number).await.expect("a state");

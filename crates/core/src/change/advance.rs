@@ -9,9 +9,9 @@ use crate::state::{ListKey, State};
 /// Processes everything that is due by `at`. The clock never moves backwards.
 pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
     state.now = state.now.max(at);
-    expire_some(state, events);
-    machines::forget_some(state, events);
-    promote_some(state, events);
+    expire_due(state, events);
+    machines::forget_absent(state, events);
+    promote_due(state, events);
     notify::end_storms(state, events);
     alarm::raise_due(state, events);
     if state.gates.open(state.now) {
@@ -20,7 +20,7 @@ pub(crate) fn advance(state: &mut State, at: Timestamp, events: &mut Events) {
 }
 
 /// Moves scheduled jobs that are now due into the queue.
-fn promote_some(state: &mut State, events: &mut Events) {
+fn promote_due(state: &mut State, events: &mut Events) {
     for _ in 0..limits::PROMOTIONS_PER_ENTRY_MAX {
         match state.later.first().copied() {
             Some(key) if key.scheduled_at <= state.now => {
@@ -40,7 +40,7 @@ fn promote_some(state: &mut State, events: &mut Events) {
 }
 
 /// Cancels jobs that were not claimed before their `expires_at`.
-fn expire_some(state: &mut State, events: &mut Events) {
+fn expire_due(state: &mut State, events: &mut Events) {
     for _ in 0..limits::EXPIRIES_PER_ENTRY_MAX {
         match state.expiring.first().copied() {
             Some((at, id)) if at <= state.now => expire(state, events, id),

@@ -45,7 +45,7 @@ fn stop(state: &mut State, events: &mut Events, id: JobId) {
     let job = state.change(id, |job| {
         job.cancel_requested = true;
         if job.status == Status::Running {
-            job.become_status(Status::CancelRequest, now);
+            job.set_status(Status::CancelRequest, now);
         }
     });
     events.push(Event::CancelRequested(job));

@@ -44,7 +44,7 @@ pub(crate) fn claim(
         state.last_lease = LeaseId(state.last_lease.0 + 1);
         let (lease, now) = (state.last_lease, state.now);
         let job = state.change(*job, |job| {
-            job.become_status(Status::Running, now);
+            job.set_status(Status::Running, now);
             job.begin_attempt(Attempt {
                 number: job.attempt_count + 1,
                 worker: id,

@@ -14,7 +14,7 @@ mod dry_run;
 mod former;
 pub(super) mod retain;
 
-use former::Former;
+use former::Undo;
 use retain::Candidates;
 
 /// Applies all changes, or none. A refusal identifies the change that failed.
@@ -23,12 +23,12 @@ use retain::Candidates;
 /// is refused and the proposer recomputes it. This also makes a duplicate proposal harmless.
 pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> Answer {
     let number = state.revision + 1;
-    let Changed { candidates, formers, is_of_actions, is_of_rules } = make_all(state, events, new)?;
+    let Changed { candidates, undo_log, has_actions, has_rules } = apply_all(state, events, new)?;
     let has_retained_changed = candidates.keep(state);
-    if is_of_rules || has_retained_changed {
-        rule::take_effect(state, events, formers.iter().filter_map(Former::rule));
+    if has_rules || has_retained_changed {
+        rule::take_effect(state, events, undo_log.iter().filter_map(Undo::rule));
     }
-    if is_of_actions {
+    if has_actions {
         state.declared_number = number;
         events.push(Event::ActionsDeclared { number });
     }
@@ -38,52 +38,52 @@ pub(crate) fn declare(state: &mut State, events: &mut Events, new: Declare) -> A
 /// Changes that are stored, and have not taken effect on jobs yet.
 struct Changed {
     candidates: Candidates,
-    formers: Vec<Former>,
-    is_of_actions: bool,
-    is_of_rules: bool,
+    undo_log: Vec<Undo>,
+    has_actions: bool,
+    has_rules: bool,
 }
 
 /// Stores all changes or none. Every refusal of a declaration comes from here, so a dry run needs nothing else.
-fn make_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Changed, Refusal> {
+fn apply_all(state: &mut State, events: &mut Events, new: Declare) -> Result<Changed, Refusal> {
     if new.revision != state.revision {
         return Err(Refusal::OtherDeclarations { revision: state.revision });
     }
     at_most("name of the set", count(new.set.len()), count(limits::NAME_BYTES_MAX))?;
     let candidates = Candidates::of(state, &new.changes)?;
-    let mut formers = Vec::with_capacity(new.changes.len());
+    let mut undo_log = Vec::with_capacity(new.changes.len());
     let (last_generation, said) = (state.last_generation, events.len());
-    let (mut is_of_actions, number) = (false, state.revision + 1);
+    let (mut has_actions, number) = (false, state.revision + 1);
     let mut made = new.changes.into_iter().try_for_each(|change| {
-        let is_of_action = matches!(
+        let is_for_action = matches!(
             change,
             DeclaredChange::PutAction { .. } | DeclaredChange::RemoveAction { .. }
         );
         let subject = change.subject();
-        formers.push(Former::of(state, &change));
-        let is_change =
-            make(state, events, change, (&new.set, number), &candidates).map_err(|refusal| {
+        undo_log.push(Undo::of(state, &change));
+        let is_change = apply_change(state, events, change, (&new.set, number), &candidates)
+            .map_err(|refusal| {
                 let of = subject.chars().take(limits::REFUSED_SUBJECT_CHARS_MAX).collect();
                 Refusal::Change { of, refusal: Box::new(refusal) }
             })?;
-        is_of_actions |= is_change && is_of_action;
+        has_actions |= is_change && is_for_action;
         Ok(())
     });
-    let is_of_rules = formers.iter().any(|former| former.rule().is_some());
-    if is_of_rules {
+    let has_rules = undo_log.iter().any(|former| former.rule().is_some());
+    if has_rules {
         made = made.and_then(|()| rule::are_whole(state));
     }
     if let Err(refusal) = made {
         // Undo in reverse order, because two changes may affect the same item.
-        formers.into_iter().rev().for_each(|former| former.put_back(state));
+        undo_log.into_iter().rev().for_each(|former| former.restore(state));
         state.last_generation = last_generation;
         events.truncate(said);
         return Err(refusal);
     }
-    Ok(Changed { candidates, formers, is_of_actions, is_of_rules })
+    Ok(Changed { candidates, undo_log, has_actions, has_rules })
 }
 
 /// Applies one change. Returns false if there was nothing to change.
-fn make(
+fn apply_change(
     state: &mut State,
     events: &mut Events,
     change: DeclaredChange,

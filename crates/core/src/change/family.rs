@@ -23,8 +23,8 @@ pub(crate) fn give_token(
 ) -> Answer {
     state.job_under_lease(worker, epoch, id, lease)?;
     let token = TokenId::of(hash);
-    let is_anothers = state.family.tokens.get(&token).is_some_and(|job| *job != id);
-    if is_anothers || state.tokens.contains_key(&token) {
+    let belongs_to_other = state.family.tokens.get(&token).is_some_and(|job| *job != id);
+    if belongs_to_other || state.tokens.contains_key(&token) {
         return Err(Refusal::TokenTaken(token));
     }
     state.change(id, |job| job.token = Some(hash));

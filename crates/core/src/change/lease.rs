@@ -105,7 +105,7 @@ pub(crate) fn register(state: &mut State, events: &mut Events, new: Registration
     state.put_worker(worker);
     for job in jobs_of(state, new.worker, Status::WorkerDead) {
         let now = state.now;
-        let job = state.change(job, |job| job.become_status(Status::WorkerResurrection, now));
+        let job = state.change(job, |job| job.set_status(Status::WorkerResurrection, now));
         events.push(Event::WorkerReturned(job));
     }
     announce(state, events, new.worker);
@@ -177,14 +177,14 @@ pub(crate) fn expire(
     if state.worker_in(id, epoch)?.renewal != renewal {
         return Err(Refusal::Renewed { worker: id, renewal });
     }
-    end_life(state, events, id, WorkerStatus::Dead);
+    end_epoch(state, events, id, WorkerStatus::Dead);
     Ok(Reply::Ok)
 }
 
 /// Handles a worker's graceful shutdown.
 pub(crate) fn leave(state: &mut State, events: &mut Events, id: WorkerId, epoch: Epoch) -> Answer {
     state.run_holder(id, epoch)?;
-    end_life(state, events, id, WorkerStatus::Shutdown);
+    end_epoch(state, events, id, WorkerStatus::Shutdown);
     Ok(Reply::Ok)
 }
 
@@ -236,7 +236,7 @@ pub(crate) fn resume(state: &mut State, events: &mut Events, id: WorkerId) -> An
 pub(crate) fn end_all(state: &mut State, events: &mut Events) {
     let live = state.workers.values().filter(|worker| worker.status == WorkerStatus::Running);
     for id in live.map(|worker| worker.id).collect::<Vec<_>>() {
-        end_life(state, events, id, WorkerStatus::Dead);
+        end_epoch(state, events, id, WorkerStatus::Dead);
     }
     // Disconnected runs may still be running, so they stay. But their workers have to register again.
     let holders = state.workers.values().filter(|worker| !worker.runs.is_empty());
@@ -245,7 +245,7 @@ pub(crate) fn end_all(state: &mut State, events: &mut Events) {
     }
 }
 
-fn end_life(state: &mut State, events: &mut Events, id: WorkerId, status: WorkerStatus) {
+fn end_epoch(state: &mut State, events: &mut Events, id: WorkerId, status: WorkerStatus) {
     let loss = match status {
         WorkerStatus::Shutdown => Loss::Shutdown,
         WorkerStatus::Dead | WorkerStatus::Running => Loss::Death,
@@ -296,7 +296,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
     let on_loss = job.attempts.last().map(|run| run.traits.on_worker_loss).unwrap_or_default();
     let (status, now) = (loss.status(), state.now);
     if job.status == Status::CancelRequest {
-        state.change(id, |job| job.become_status(status, now));
+        state.change(id, |job| job.set_status(status, now));
         family::end(state, events, id, Status::Cancel);
     } else if on_loss == OnWorkerLoss::Abandon {
         family::end(state, events, id, status);
@@ -306,7 +306,7 @@ pub(crate) fn lose(state: &mut State, events: &mut Events, id: JobId, loss: Loss
         finish::fail(state, events, id);
     } else {
         let job = state.change(id, |job| {
-            job.become_status(status, now);
+            job.set_status(status, now);
             job.reclaims += u32::from(loss == Loss::Death);
         });
         events.push(Event::WorkerLost(Arc::clone(&job)));
@@ -328,7 +328,7 @@ fn settle_resurrected(state: &mut State, events: &mut Events, id: WorkerId) {
             continue;
         }
         let job = state.change(job, |job| {
-            job.become_status(Status::Waiting, now);
+            job.set_status(Status::Waiting, now);
             job.worker = None;
         });
         events.push(Event::Resurrected(Arc::clone(&job)));

@@ -8,7 +8,7 @@ use crate::state::State;
 /// join by an older replica is ordered with this entry by the log, and the later of the two is refused.
 pub(crate) fn raise(state: &mut State, to: Level) -> Answer {
     if to > state.level {
-        members::check_known_to_takers(state, to)?;
+        members::check_joiners_support(state, to)?;
         state.level = to;
     }
     Ok(Reply::Ok)

@@ -102,7 +102,7 @@ pub(crate) fn refound(state: &mut State) {
 }
 
 /// Forgets remote workers that have been absent for too long.
-pub(crate) fn forget_some(state: &mut State, events: &mut Events) {
+pub(crate) fn forget_absent(state: &mut State, events: &mut Events) {
     let now = state.now;
     // Restart the absence timers that `refound` cleared.
     while let Some((Timestamp::ZERO, id)) = state.roster.first_gone()

@@ -10,12 +10,12 @@ use crate::state::State;
 pub(crate) fn apply(state: &mut State, events: &mut Events, change: MembersChange) -> Answer {
     match change {
         MembersChange::Invite { hash, expires_at } => invite(state, hash, expires_at)?,
-        MembersChange::Join { replica, .. } if state.is_of_machine(replica) => {
+        MembersChange::Join { replica, .. } if state.is_remote_worker_id(replica) => {
             return Err(MachinesRefusal::IdInUse(replica).into());
         }
         MembersChange::Join { hash, replica, disk, knows } => {
-            let taker = Taker { replica, disk, knows, at: state.now };
-            join(state, hash, taker)?;
+            let joiner = Taker { replica, disk, knows, at: state.now };
+            join(state, hash, joiner)?;
         }
         MembersChange::Remove { replica } => remove(state, events, replica),
         MembersChange::Lead { replica } => state.check_not_removed(replica)?,
@@ -36,7 +36,7 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     if invitations.len() >= limits::INVITATIONS_MAX {
         // Drop spent invitations, which are only kept for better error messages.
         invitations.retain(|_, one| match &one.taken_by {
-            Some(by) => by.is_on_its_way(now),
+            Some(by) => by.is_joining(now),
             None => one.expires_at > now,
         });
     }
@@ -47,8 +47,8 @@ fn invite(state: &mut State, hash: TokenHash, expires_at: Timestamp) -> Result<(
     Ok(())
 }
 
-fn join(state: &mut State, hash: TokenHash, taker: Taker) -> Result<(), MembersRefusal> {
-    let Taker { replica, knows, .. } = taker;
+fn join(state: &mut State, hash: TokenHash, joiner: Taker) -> Result<(), MembersRefusal> {
+    let Taker { replica, knows, .. } = joiner;
     if state.is_removed(replica) {
         return Err(MembersRefusal::ReplicaRemoved(replica));
     }
@@ -56,7 +56,7 @@ fn join(state: &mut State, hash: TokenHash, taker: Taker) -> Result<(), MembersR
     let invitation = state.members.invitations.get_mut(&hash.0);
     let invitation = invitation.ok_or(MembersRefusal::NoSuchInvitation)?;
     match invitation.taken_by {
-        Some(by) if (by.replica, by.disk) == (replica, taker.disk) => {}
+        Some(by) if (by.replica, by.disk) == (replica, joiner.disk) => {}
         Some(by) => return Err(MembersRefusal::InvitationTaken(by.replica)),
         None if invitation.expires_at <= now => {
             return Err(MembersRefusal::InvitationExpired(invitation.expires_at));
@@ -67,17 +67,17 @@ fn join(state: &mut State, hash: TokenHash, taker: Taker) -> Result<(), MembersR
     if knows < level {
         return Err(MembersRefusal::TooOld { replica, knows, level });
     }
-    invitation.taken_by = Some(taker);
+    invitation.taken_by = Some(joiner);
     Ok(())
 }
 
 /// Refuses a feature level that a joining replica does not support. The leader has not checked such a replica
 /// yet.
-pub(crate) fn check_known_to_takers(state: &State, to: Level) -> Result<(), MembersRefusal> {
-    let mut takers = state.members.invitations().filter_map(|one| one.taken_by);
-    let is_in_the_way =
-        |by: &Taker| by.knows < to && by.is_on_its_way(state.now) && !state.is_removed(by.replica);
-    match takers.find(is_in_the_way) {
+pub(crate) fn check_joiners_support(state: &State, to: Level) -> Result<(), MembersRefusal> {
+    let mut joiners = state.members.invitations().filter_map(|one| one.taken_by);
+    let overlaps =
+        |by: &Taker| by.knows < to && by.is_joining(state.now) && !state.is_removed(by.replica);
+    match joiners.find(overlaps) {
         Some(Taker { replica, knows, .. }) => {
             Err(MembersRefusal::JoinsMeanwhile { replica, knows })
         }

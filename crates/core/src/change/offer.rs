@@ -75,7 +75,7 @@ pub(crate) fn is_as_declared(state: &State, spec: &JobSpec) -> Result<(), Refusa
     let Some(offer) = state.offer(&spec.action) else { return Ok(()) };
     let none = Parameters::new();
     let parameters = spec.parameters.as_ref().unwrap_or(&none);
-    offer.declarations.check(parameters).map_err(|mismatch| refused(&spec.action, mismatch))
+    offer.declarations.check(parameters).map_err(|mismatch| to_refusal(&spec.action, mismatch))
 }
 
 /// Refuses parameters that cannot be passed as environment variables. Built-in actions are exempt because
@@ -89,10 +89,10 @@ pub(crate) fn is_for_a_process(
     if state.level() < Level::SECOND || BUILT_IN_ACTIONS.contains(&action) {
         return Ok(());
     }
-    can_be_told(parameters).map_err(|mismatch| refused(action, mismatch))
+    can_be_told(parameters).map_err(|mismatch| to_refusal(action, mismatch))
 }
 
-fn refused(action: &str, Mismatch { parameter, problem }: Mismatch) -> Refusal {
+fn to_refusal(action: &str, Mismatch { parameter, problem }: Mismatch) -> Refusal {
     Refusal::BadParameter { action: action.to_owned(), parameter, problem }
 }
 

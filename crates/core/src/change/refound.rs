@@ -13,14 +13,14 @@ pub(crate) fn refound(state: &mut State, events: &mut Events) -> Reply {
     machines::refound(state);
     // Removed ids and invitations belonged to the previous cluster.
     state.members = Members::default();
-    state.last_lease = LeaseId(passed_over(state.last_lease.0));
-    state.last_generation = Generation(passed_over(state.last_generation.0));
+    state.last_lease = LeaseId(skip_ahead(state.last_lease.0));
+    state.last_generation = Generation(skip_ahead(state.last_generation.0));
     Reply::Ok
 }
 
 /// Returns a counter value beyond any that the previous cluster issued. The cap keeps repeated restores from
 /// exhausting the counter.
-fn passed_over(number: u64) -> u64 {
+fn skip_ahead(number: u64) -> u64 {
     number.saturating_add(NUMBERS_PASSED_OVER).min(u64::MAX / 2).max(number)
 }
 
@@ -30,8 +30,8 @@ mod tests {
 
     #[test]
     fn skipped_numbers_increase_without_overflowing() {
-        assert_eq!(passed_over(7), 7 + NUMBERS_PASSED_OVER);
-        let last = passed_over(u64::MAX / 2 - 1);
-        assert_eq!((last, passed_over(last)), (u64::MAX / 2, u64::MAX / 2));
+        assert_eq!(skip_ahead(7), 7 + NUMBERS_PASSED_OVER);
+        let last = skip_ahead(u64::MAX / 2 - 1);
+        assert_eq!((last, skip_ahead(last)), (u64::MAX / 2, u64::MAX / 2));
     }
 }

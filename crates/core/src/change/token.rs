@@ -17,7 +17,7 @@ pub(crate) fn close(state: &mut State, events: &mut Events, hash: TokenHash) -> 
     }
     state.is_closed = true;
     let description = "the first token of the cluster".to_owned();
-    insert(state, events, lasting_admin(hash, description));
+    insert(state, events, permanent_admin(hash, description));
     Reply::Ok
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn create(state: &mut State, events: &mut Events, new: NewToken) -> A
 pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHash) -> Answer {
     let id = TokenId::of(hash);
     if let Some(former) = state.tokens.get(&id) {
-        let is_same = former.is_lasting_admin();
+        let is_same = former.is_permanent_admin();
         return if is_same { Ok(Reply::Ok) } else { Err(Refusal::TokenTaken(id)) };
     }
     let limit = limits::TOKENS_MAX + limits::TOKENS_RESERVED;
@@ -63,12 +63,12 @@ pub(crate) fn reset_admin(state: &mut State, events: &mut Events, hash: TokenHas
     }
     state.is_closed = true;
     let description = "drawn on the machine of a replica".to_owned();
-    insert(state, events, lasting_admin(hash, description));
+    insert(state, events, permanent_admin(hash, description));
     Ok(Reply::Ok)
 }
 
 /// Returns a non-expiring admin token for [`FIRST_USER`].
-fn lasting_admin(hash: TokenHash, description: String) -> NewToken {
+fn permanent_admin(hash: TokenHash, description: String) -> NewToken {
     let user = FIRST_USER.to_owned();
     NewToken { user, role: Role::Admin, hash, expires_at: None, description }
 }
@@ -76,8 +76,8 @@ fn lasting_admin(hash: TokenHash, description: String) -> NewToken {
 /// Revokes a token, unless it is the last non-expiring admin token.
 pub(crate) fn revoke(state: &mut State, events: &mut Events, id: TokenId) -> Answer {
     let token = state.tokens.get(&id).ok_or(Refusal::NoSuchToken(id))?;
-    let is_lasting = |token: &&Arc<Token>| token.is_lasting_admin();
-    if token.is_lasting_admin() && state.tokens.values().filter(is_lasting).count() == 1 {
+    let is_lasting = |token: &&Arc<Token>| token.is_permanent_admin();
+    if token.is_permanent_admin() && state.tokens.values().filter(is_lasting).count() == 1 {
         return Err(Refusal::LastAdmin(id));
     }
     if let Some(token) = state.tokens.remove(&id) {

@@ -21,7 +21,7 @@ impl Backoff {
     /// The backoff of an action that configures none: 2 s, 6 s, 18 s and so on up to ten minutes, reduced by
     /// up to half. A brief glitch is retried quickly, and a few retries outlast a restart or deployment of
     /// another service. Workers include it in their offers, so it is recorded in the log.
-    pub const UNLESS_SAID: Self = Self {
+    pub const DEFAULT: Self = Self {
         first: Span::from_ms(2_000),
         factor_percent: 300,
         max: Some(Span::from_ms(10 * 60 * 1_000)),
@@ -48,7 +48,7 @@ impl Backoff {
             wait = next;
         }
         let most = wait * u128::from(self.jitter_percent.min(100)) / 100;
-        let off = (most * u128::from(chance(failed))) >> 64;
+        let off = (most * u128::from(hash_id(failed))) >> 64;
         Span::from_ms(u64::try_from(wait - off).unwrap_or(u64::MAX))
     }
 }
@@ -61,7 +61,7 @@ impl Default for Backoff {
 }
 
 /// Hashes a job id, whose bits may not be random, with the splitmix64 finalizer.
-fn chance(id: JobId) -> u64 {
+fn hash_id(id: JobId) -> u64 {
     let id = u128::from_be_bytes(id.to_bytes());
     let halves = (id ^ (id >> 64)) & u128::from(u64::MAX);
     let mut z = u64::try_from(halves).unwrap_or_default().wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -94,11 +94,8 @@ mod tests {
         let half = Backoff { factor_percent: 150, ..constant };
         assert_eq!(waits(half, 3), [1_000, 1_500, 2_250]);
         assert_eq!(waits(Backoff::default(), 2), [0, 0]);
-        let unless_said = Backoff { jitter_percent: 0, ..Backoff::UNLESS_SAID };
-        assert_eq!(
-            waits(unless_said, 7),
-            [2_000, 6_000, 18_000, 54_000, 162_000, 486_000, 600_000]
-        );
+        let fallback = Backoff { jitter_percent: 0, ..Backoff::DEFAULT };
+        assert_eq!(waits(fallback, 7), [2_000, 6_000, 18_000, 54_000, 162_000, 486_000, 600_000]);
         // Extreme settings and retry counts must not overflow.
         let huge = Backoff {
             first: Span::from_ms(u64::MAX),

@@ -157,7 +157,7 @@ impl Event {
     }
 
     /// Checks whether the event changes an action, cron, action config, calendar or rule.
-    pub(crate) fn is_of_declarations(&self) -> bool {
+    pub(crate) fn changes_declarations(&self) -> bool {
         matches!(
             self,
             Self::ActionsDeclared { .. }

@@ -310,7 +310,7 @@ impl Job {
     /// Checks whether `new` describes this job, including its scheduled time.
     ///
     /// A submission without a time matches a job that was scheduled at its creation.
-    pub fn is_asked_for_by(&self, new: &NewJob) -> bool {
+    pub fn matches_submission(&self, new: &NewJob) -> bool {
         self.is_wanted_by(new) && self.scheduled_at == new.scheduled_at.unwrap_or(self.created_at)
     }
 
@@ -368,7 +368,7 @@ impl Job {
     }
 
     /// Changes the status. Panics if the transition table does not allow it.
-    pub(crate) fn become_status(&mut self, next: Status, now: Timestamp) {
+    pub(crate) fn set_status(&mut self, next: Status, now: Timestamp) {
         assert!(
             self.status.may_become(next),
             "job {}: invalid status change from {} to {next}",

@@ -17,7 +17,7 @@ pub fn check_labels(labels: &Labels) -> Result<(), String> {
         return Err(format!("{} labels exceed the limit of {LABELS_MAX}", labels.len()));
     }
     for (name, value) in labels {
-        if !(1..=LABEL_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_of_word) {
+        if !(1..=LABEL_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_word_char) {
             return Err(format!(
                 "label {:?}: a name must have 1 to {LABEL_BYTES_MAX} letters, digits, `.`, `_`, `-` or `/`",
                 shown(name)
@@ -33,6 +33,6 @@ pub fn check_labels(labels: &Labels) -> Result<(), String> {
 }
 
 /// Checks whether a character is allowed in a label name or an unquoted value.
-pub(super) const fn is_of_word(letter: char) -> bool {
+pub(super) const fn is_word_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || matches!(letter, '.' | '_' | '-' | '/')
 }

@@ -58,7 +58,7 @@ pub struct Taker {
 impl Taker {
     /// Checks whether it may be about to become a member, in which case the leader has not checked its
     /// feature level yet.
-    pub(crate) fn is_on_its_way(&self, now: Timestamp) -> bool {
+    pub(crate) fn is_joining(&self, now: Timestamp) -> bool {
         now < self.at.plus(limits::JOIN_LASTS)
     }
 }

@@ -23,8 +23,8 @@ pub struct Placement {
 impl Placement {
     /// Builds a placement from user settings, or returns `None` if neither is set.
     pub fn of(selector: Option<Selector>, prefer: Option<Prefer>) -> Option<Arc<Self>> {
-        let is_said = selector.is_some() || prefer.is_some();
-        is_said.then(|| Arc::new(Self { selector, prefer, worker: None }))
+        let is_set = selector.is_some() || prefer.is_some();
+        is_set.then(|| Arc::new(Self { selector, prefer, worker: None }))
     }
 
     /// Checks whether this worker may run the job.

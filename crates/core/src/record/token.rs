@@ -100,7 +100,7 @@ impl Token {
     }
 
     /// Checks whether this is a non-expiring admin token. A closed cluster always has at least one.
-    pub(crate) fn is_lasting_admin(&self) -> bool {
+    pub(crate) fn is_permanent_admin(&self) -> bool {
         self.role == Role::Admin && self.expires_at.is_none()
     }
 

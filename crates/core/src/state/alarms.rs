@@ -14,7 +14,7 @@ pub(crate) struct Alarms {
 
 impl Alarms {
     /// Updates the index after a job's alarm changed from `before`.
-    pub(crate) fn follow(&mut self, before: Alarm, job: &Job) {
+    pub(crate) fn update(&mut self, before: Alarm, job: &Job) {
         if before == job.alarm {
             return;
         }

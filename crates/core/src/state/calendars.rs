@@ -29,7 +29,7 @@ impl State {
     }
 
     /// Checks that the calendars are within their limits, and that every calendar a cron refers to exists.
-    pub(crate) fn are_calendars_right(&self) -> bool {
+    pub(crate) fn calendars_are_valid(&self) -> bool {
         let is_within = |calendar: &Arc<Calendar>| bounds::calendar_within_limits(calendar).is_ok();
         self.calendars.len() <= limits::CALENDARS_MAX
             && self.calendars.iter().all(|(name, one)| *name == one.name && is_within(one))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{ActionOffer, CronId, DeclaredAction, Event, Level, Worker, bounds, limits};
 use crate::state::State;
-use crate::state::queue::behind;
+use crate::state::queue::keys_after;
 
 /// The declared actions. Idle ones cost only memory, because no command iterates over all of them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct Declared {
 }
 
 /// The declared and the leaving action of one name. At most one of them is set.
-pub(crate) type Both = (Option<Arc<DeclaredAction>>, Option<Arc<DeclaredAction>>);
+pub(crate) type Entries = (Option<Arc<DeclaredAction>>, Option<Arc<DeclaredAction>>);
 
 impl Declared {
     pub(crate) fn from_parts(
@@ -37,7 +37,7 @@ impl Declared {
     }
 
     /// Returns the definition that jobs of this action run, even if the action has been removed.
-    pub(crate) fn of_jobs(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
+    pub(crate) fn for_jobs(&self, name: &str) -> Option<&Arc<DeclaredAction>> {
         self.by_name.get(name).or_else(|| self.leaving.get(name))
     }
 
@@ -46,8 +46,8 @@ impl Declared {
     }
 
     /// Returns up to `max` action names that sort after `after`.
-    pub(crate) fn behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
-        behind(&self.by_name, after, max)
+    pub(crate) fn keys_after(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
+        keys_after(&self.by_name, after, max)
     }
 
     pub(crate) fn leaving(&self) -> impl ExactSizeIterator<Item = &Arc<DeclaredAction>> {
@@ -85,13 +85,13 @@ impl Declared {
         true
     }
 
-    /// Returns the entries for this name, for [`Self::put_back`].
-    pub(crate) fn both(&self, name: &str) -> Both {
+    /// Returns the entries for this name, for [`Self::restore`].
+    pub(crate) fn entries(&self, name: &str) -> Entries {
         (self.by_name.get(name).cloned(), self.leaving.get(name).cloned())
     }
 
     /// Restores the entries for this name.
-    pub(crate) fn put_back(&mut self, name: &str, (declared, leaving): Both) {
+    pub(crate) fn restore(&mut self, name: &str, (declared, leaving): Entries) {
         self.remove(name, false);
         self.forget(name);
         let all = declared.iter().chain(&leaving);
@@ -164,7 +164,7 @@ impl State {
     /// Like [`Self::offer_by`], but considers only declared actions.
     pub(crate) fn declared_offer_by(&self, worker: &Worker, action: &str) -> Option<&ActionOffer> {
         let looked = worker.declared.as_ref()?;
-        let action = self.declared.of_jobs(action)?;
+        let action = self.declared.for_jobs(action)?;
         looked.accepts(action).then_some(&action.offer)
     }
 
@@ -173,7 +173,7 @@ impl State {
     pub(crate) fn follow_declarations(&mut self, events: &[Event]) {
         let is_counted = |event: &Event| {
             let is_new = matches!(event, Event::ActionsDeclared { .. });
-            is_new || self.level >= Level::THIRD && event.is_of_declarations()
+            is_new || self.level >= Level::THIRD && event.changes_declarations()
         };
         self.revision += u64::from(events.iter().any(is_counted));
         for event in events {

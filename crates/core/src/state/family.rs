@@ -59,26 +59,26 @@ impl Family {
 
     /// Updates the indexes after a job changed. `before` holds its previous token, and whether it had an
     /// `ending`.
-    pub(crate) fn follow(&mut self, before: (Option<TokenHash>, bool), job: &Job) {
+    pub(crate) fn update(&mut self, before: (Option<TokenHash>, bool), job: &Job) {
         let (token, was_ending) = before;
         if token != job.token {
             if let Some(hash) = token {
                 self.tokens.remove(&TokenId::of(hash));
             }
-            self.note_token(job);
+            self.index_token(job);
         }
         if was_ending != job.ending.is_some() {
-            self.note_ending(job);
+            self.index_ending(job);
         }
     }
 
-    pub(crate) fn note_token(&mut self, job: &Job) {
+    pub(crate) fn index_token(&mut self, job: &Job) {
         if let Some(hash) = job.token {
             self.tokens.insert(TokenId::of(hash), job.id);
         }
     }
 
-    pub(crate) fn note_ending(&mut self, job: &Job) {
+    pub(crate) fn index_ending(&mut self, job: &Job) {
         if job.ending.is_some() {
             self.ending.insert(job.id);
         } else {

@@ -11,7 +11,7 @@ use crate::state::WaitReason;
 #[derive(Debug, Clone, Eq, Default)]
 pub(crate) struct Gates {
     /// The limiters, keyed by a number that is stable when others are removed.
-    all: BTreeMap<usize, Gate>,
+    all: BTreeMap<usize, Limiter>,
     /// The keys into `all` for each action that has a limit.
     of_action: BTreeMap<String, Vec<usize>>,
     /// The empty token buckets, ordered by the time of their next token.
@@ -19,7 +19,7 @@ pub(crate) struct Gates {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Gate {
+struct Limiter {
     limit: Limit,
     running: u64,
     bucket: Bucket,
@@ -58,7 +58,7 @@ impl Gates {
             let bucket =
                 buckets.remove(&of).unwrap_or(Bucket { of, full_at_us: 0, opens_at: None });
             let at = all.len();
-            all.insert(at, Gate { limit, running: 0, bucket });
+            all.insert(at, Limiter { limit, running: 0, bucket });
             at
         };
         let pools: BTreeMap<_, _> =
@@ -70,7 +70,7 @@ impl Gates {
             (action.clone(), own.into_iter().chain(shared).collect())
         });
         let of_action = of_action.collect();
-        let opening = all.iter().filter_map(|(at, gate)| Some((gate.bucket.opens_at?, *at)));
+        let opening = all.iter().filter_map(|(at, limiter)| Some((limiter.bucket.opens_at?, *at)));
         Self { opening: opening.collect(), all, of_action }
     }
 
@@ -78,7 +78,7 @@ impl Gates {
     pub(crate) fn remove_action(&mut self, action: &str) {
         let own = RuleKey::Limits(action.to_owned());
         for at in self.of_action.remove(action).unwrap_or_default() {
-            if self.all.get(&at).is_some_and(|gate| gate.bucket.of == own) {
+            if self.all.get(&at).is_some_and(|limiter| limiter.bucket.of == own) {
                 self.remove(at);
             }
         }
@@ -86,13 +86,13 @@ impl Gates {
 
     /// Removes a shared limit that no action uses.
     pub(crate) fn remove_shared(&mut self, key: &RuleKey) {
-        if let Some((at, _)) = self.all.iter().find(|(_, gate)| gate.bucket.of == *key) {
+        if let Some((at, _)) = self.all.iter().find(|(_, limiter)| limiter.bucket.of == *key) {
             self.remove(*at);
         }
     }
 
     fn remove(&mut self, at: usize) {
-        if let Some(opens_at) = self.all.remove(&at).and_then(|gate| gate.bucket.opens_at) {
+        if let Some(opens_at) = self.all.remove(&at).and_then(|limiter| limiter.bucket.opens_at) {
             self.opening.remove(&(opens_at, at));
         }
     }
@@ -115,7 +115,7 @@ impl Gates {
         now: Timestamp,
     ) -> Option<WaitReason> {
         gates.iter().find_map(|at| {
-            let Gate { limit, running, bucket } = self.all.get(at)?;
+            let Limiter { limit, running, bucket } = self.all.get(at)?;
             let passed = passed.get(at).copied().unwrap_or(0);
             if let Some(max) = limit.max_running.filter(|max| running + passed >= max.get().into())
             {
@@ -130,18 +130,18 @@ impl Gates {
     /// Updates the running counts when a run of the action starts or ends.
     pub(crate) fn count_run(&mut self, action: &str, is_running: bool) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(at).expect("an action's limiters exist");
-            gate.running = if is_running { gate.running + 1 } else { gate.running - 1 };
+            let limiter = self.all.get_mut(at).expect("an action's limiters exist");
+            limiter.running = if is_running { limiter.running + 1 } else { limiter.running - 1 };
         }
     }
 
     /// Takes a token from each of the action's rate limits.
     pub(crate) fn count_start(&mut self, action: &str, now: Timestamp) {
         for at in self.of_action.get(action).into_iter().flatten() {
-            let gate = self.all.get_mut(at).expect("an action's limiters exist");
-            if let Some(rate) = gate.limit.rate {
-                rate.take(&mut gate.bucket, now);
-                self.opening.extend(gate.bucket.opens_at.map(|opens_at| (opens_at, *at)));
+            let limiter = self.all.get_mut(at).expect("an action's limiters exist");
+            if let Some(rate) = limiter.limit.rate {
+                rate.take(&mut limiter.bucket, now);
+                self.opening.extend(limiter.bucket.opens_at.map(|opens_at| (opens_at, *at)));
             }
         }
     }
@@ -155,8 +155,10 @@ impl Gates {
     pub(crate) fn open(&mut self, now: Timestamp) -> bool {
         let before = self.opening.len();
         while self.next_opening().is_some_and(|at| at <= now) {
-            if let Some(gate) = self.opening.pop_first().and_then(|(_, at)| self.all.get_mut(&at)) {
-                gate.bucket.opens_at = None;
+            if let Some(limiter) =
+                self.opening.pop_first().and_then(|(_, at)| self.all.get_mut(&at))
+            {
+                limiter.bucket.opens_at = None;
             }
         }
         self.opening.len() < before
@@ -166,7 +168,7 @@ impl Gates {
     pub(crate) fn buckets(&self) -> impl Iterator<Item = (&Bucket, Limit)> {
         self.all
             .values()
-            .filter(|gate| gate.bucket.full_at_us > 0)
-            .map(|gate| (&gate.bucket, gate.limit))
+            .filter(|limiter| limiter.bucket.full_at_us > 0)
+            .map(|limiter| (&limiter.bucket, limiter.limit))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{CronId, Job, JobId, Status, WorkerId};
-use crate::state::queue::behind;
+use crate::state::queue::keys_after;
 use crate::state::{ListKey, Shape};
 
 type Keys = BTreeSet<ListKey>;
@@ -138,8 +138,8 @@ impl Index {
     }
 
     /// Returns up to `max` actions with live jobs that sort after `after`.
-    pub(crate) fn actions_behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
-        behind(&self.by_action, after, max)
+    pub(crate) fn actions_after(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
+        keys_after(&self.by_action, after, max)
     }
 
     pub(crate) fn set_running(&mut self, action: &str, before: bool, after: bool) {

@@ -15,7 +15,7 @@ use crate::state::{ListKey, State};
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Violation {
     #[error("job {0} has finished with status {1} but is still live")]
-    OverButLive(JobId, Status),
+    FinishedButLive(JobId, Status),
     /// A claimable job is in no queue, in both, or in the wrong one.
     #[error("job {0} is in the wrong queue for status {1}")]
     Queued(JobId, Status),
@@ -66,7 +66,7 @@ pub enum Violation {
     #[error("the parameters of live jobs have {bytes} bytes, but were counted as {counted}")]
     ParameterBytes { counted: u64, bytes: u64 },
     #[error("action \"{0}\" has two crons with the same name, or two configs")]
-    TwoOfAction(String),
+    DuplicateForAction(String),
     #[error("too many crons ({crons}) or action configs ({action_configs})")]
     TooMany { crons: usize, action_configs: usize },
     #[error("the declared actions exceed their limits or have inconsistent revisions")]
@@ -143,7 +143,7 @@ pub fn check(state: &State) -> Result<(), Violation> {
     if !state.members.are_within_limits() {
         return Err(Violation::Members);
     }
-    if !state.are_machines_right() {
+    if !state.machines_are_valid() {
         return Err(Violation::Machines);
     }
     check_tokens(state)
@@ -151,16 +151,16 @@ pub fn check(state: &State) -> Result<(), Violation> {
 
 fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     if matches!(job.status, Status::Done | Status::Error | Status::Cancel | Status::Deleted) {
-        return Err(Violation::OverButLive(job.id, job.status));
+        return Err(Violation::FinishedButLive(job.id, job.status));
     }
     let key = ListKey::of(job);
     let (is_due, is_later) = (state.queue.contains(job), state.later.contains(&key));
-    let is_rightly_queued = if job.is_claimable() {
+    let is_queued_correctly = if job.is_claimable() {
         is_due != is_later && is_due == (key <= state.due_mark)
     } else {
         !is_due && !is_later
     };
-    if !is_rightly_queued {
+    if !is_queued_correctly {
         return Err(Violation::Queued(job.id, job.status));
     }
     check_policy(state, job)?;
@@ -189,11 +189,11 @@ fn check_job(state: &State, job: &Job) -> Result<(), Violation> {
     }
     let in_list =
         |action, worker| state.index.keys(action, worker).iter().any(|keys| keys.contains(&key));
-    let is_of_cron =
+    let is_for_cron =
         |id| state.index.of_cron(&job.spec.action, id).is_some_and(|jobs| jobs.contains(&job.id));
     let is_listed = in_list(Some(job.spec.action.as_str()), None)
         && job.worker.is_none_or(|worker| in_list(None, Some(worker)))
-        && job.cron.is_none_or(|cron| is_of_cron(cron.id));
+        && job.cron.is_none_or(|cron| is_for_cron(cron.id));
     if !is_listed {
         return Err(Violation::Listed(job.id));
     }
@@ -276,7 +276,7 @@ fn check_configuration(state: &State) -> Result<(), Violation> {
         }
         check_ticks(cron)?;
     }
-    if state.are_calendars_right() { Ok(()) } else { Err(Violation::Calendars) }
+    if state.calendars_are_valid() { Ok(()) } else { Err(Violation::Calendars) }
 }
 
 /// Checks that declared actions have valid revisions, and that removed ones are still in use.
@@ -313,7 +313,7 @@ fn check_tokens(state: &State) -> Result<(), Violation> {
         }
     }
     let tokens = state.tokens.len();
-    let has_admin = state.tokens.values().any(|token| token.is_lasting_admin());
+    let has_admin = state.tokens.values().any(|token| token.is_permanent_admin());
     let are_right = if state.is_closed { has_admin } else { tokens == 0 };
     if are_right && tokens <= limits::TOKENS_MAX + limits::TOKENS_RESERVED {
         Ok(())

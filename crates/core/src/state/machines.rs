@@ -82,7 +82,7 @@ impl State {
     }
 
     /// Checks whether this id belongs to a current or removed remote worker.
-    pub(crate) fn is_of_machine(&self, id: WorkerId) -> bool {
+    pub(crate) fn is_remote_worker_id(&self, id: WorkerId) -> bool {
         self.workers.get(&id).is_some_and(|worker| worker.machine.is_some())
             || self.check_not_former(id).is_err()
     }
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// Checks that the roster matches the workers, and that the remote worker records are valid.
-    pub(crate) fn are_machines_right(&self) -> bool {
+    pub(crate) fn machines_are_valid(&self) -> bool {
         let Machines { invitations, former } = &self.machines;
         self.roster == Roster::of(self.workers())
             && self.workers.len() <= limits::WORKERS_MAX

@@ -153,7 +153,7 @@ impl State {
         };
         for cron in parts.crons {
             if let Some(twin) = state.crons.put(cron) {
-                return Err(Violation::TwoOfAction(twin.spec.action.clone()));
+                return Err(Violation::DuplicateForAction(twin.spec.action.clone()));
             }
         }
         for token in parts.tokens {
@@ -171,9 +171,9 @@ impl State {
             if job.is_claimable() {
                 state.enqueue(&job);
             }
-            state.alarms.follow(Alarm::Off, &job);
-            state.family.note_token(&job);
-            state.family.note_ending(&job);
+            state.alarms.update(Alarm::Off, &job);
+            state.family.index_token(&job);
+            state.family.index_ending(&job);
             state.parameter_bytes += job.parameter_bytes();
             state.jobs.insert(job.id, job);
         }
@@ -203,7 +203,7 @@ fn by_action<T>(
     for record in records {
         let action = action(&record).to_owned();
         if map.insert(action.clone(), record).is_some() {
-            return Err(Violation::TwoOfAction(action));
+            return Err(Violation::DuplicateForAction(action));
         }
     }
     Ok(map)

@@ -122,7 +122,7 @@ impl Filter {
     }
 
     /// Checks whether only finished jobs can match.
-    pub fn is_of_history(&self) -> bool {
+    pub fn matches_only_finished(&self) -> bool {
         let is_over = |status: &Status| {
             matches!(status, Status::Done | Status::Error | Status::Cancel | Status::Deleted)
         };
@@ -132,7 +132,7 @@ impl Filter {
     }
 
     /// Checks whether only live jobs can match.
-    pub fn is_of_state(&self) -> bool {
+    pub fn matches_only_live(&self) -> bool {
         let is_alive = |status: &Status| {
             matches!(
                 status,
@@ -154,7 +154,7 @@ impl Filter {
     }
 
     /// Checks whether only running jobs can match.
-    fn is_of_running(&self) -> bool {
+    fn matches_only_running(&self) -> bool {
         self.is_running == Some(true)
             || !self.statuses.is_empty() && self.statuses.iter().all(|status| status.is_running())
     }
@@ -338,7 +338,7 @@ impl State {
         limit: usize,
         places_max: usize,
     ) -> Scan {
-        if filter.is_of_running() {
+        if filter.matches_only_running() {
             return self.list_running(filter, order, after, limit);
         }
         let mut scan = Scan::default();

@@ -160,8 +160,8 @@ impl State {
 
     /// Returns the first `max` declared or offered action names that sort after `after`.
     pub fn actions(&self, after: &str, max: usize) -> BTreeSet<&str> {
-        let own = self.roster.actions_behind(after, max);
-        first(own.chain(self.declared.behind(after, max)), max)
+        let own = self.roster.actions_after(after, max);
+        first(own.chain(self.declared.keys_after(after, max)), max)
     }
 
     /// Returns the first `max` queues whose names sort after `after`. This covers actions that are declared,
@@ -169,8 +169,8 @@ impl State {
     pub fn queues(&self, after: &str, max: usize) -> Vec<QueueStatus> {
         let known = self.actions(after, max).into_iter();
         let built_in = BUILT_IN_ACTIONS.into_iter().filter(|action| *action > after);
-        let busy = self.index.actions_behind(after, max);
-        let all = known.chain(built_in).chain(behind(&self.paused, after, max)).chain(busy);
+        let busy = self.index.actions_after(after, max);
+        let all = known.chain(built_in).chain(keys_after(&self.paused, after, max)).chain(busy);
         first(all, max).into_iter().map(|action| self.queue_of(action)).collect()
     }
 
@@ -200,7 +200,7 @@ impl State {
 }
 
 /// Returns the first `max` keys that sort after `after`.
-pub(crate) fn behind<'a, T>(
+pub(crate) fn keys_after<'a, T>(
     all: &'a BTreeMap<String, T>,
     after: &str,
     max: usize,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::record::{Timestamp, Worker, WorkerId, WorkerStatus};
 use crate::state::State;
-use crate::state::queue::behind;
+use crate::state::queue::keys_after;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Roster {
@@ -43,8 +43,8 @@ impl Roster {
     }
 
     /// Returns up to `max` offered actions that sort after `after`.
-    pub(crate) fn actions_behind(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
-        behind(&self.offering, after, max)
+    pub(crate) fn actions_after(&self, after: &str, max: usize) -> impl Iterator<Item = &str> {
+        keys_after(&self.offering, after, max)
     }
 
     /// Returns the remote worker that has been absent the longest, and since when.

@@ -233,8 +233,9 @@ impl State {
         let nobody = || WaitReason::NoWorkerOffers(action.to_owned());
         let offer = offering.first().and_then(|worker| self.offer_by(worker, action));
         let offer = offer.ok_or_else(|| shape.worker.map_or_else(nobody, WaitReason::Worker))?;
-        let allowed = narrowed(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
-        narrowed(&allowed, shape.selector(), |worker| shape.selects(worker))
+        let allowed =
+            filter_by_selector(&offering, offer.selector(), |worker| self.may_run(worker, action))?;
+        filter_by_selector(&allowed, shape.selector(), |worker| shape.selects(worker))
     }
 
     /// Returns the refusal of a worker that has the labels for these jobs, or else `fallback`.
@@ -335,7 +336,7 @@ impl DeclaredAction {
 }
 
 /// Filters workers by a selector. If none matches, returns what they lack.
-fn narrowed<'a>(
+fn filter_by_selector<'a>(
     workers: &[&'a Worker],
     selector: Option<&Selector>,
     meets: impl Fn(&Worker) -> bool,

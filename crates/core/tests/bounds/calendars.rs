@@ -8,7 +8,9 @@ use stint_core::{
     Passed, Refusal, SkipReason, Span, Timestamp, limits,
 };
 
-use super::cluster::{ACTION, Cluster, Spoil, each_is_found, new_cron, number, put_cron};
+use super::cluster::{
+    ACTION, Cluster, Corruption, assert_each_rejected, new_cron, number, put_cron,
+};
 
 const FEASTS: &str = "feasts";
 const CHRISTMAS: Day = Day(20_812);
@@ -202,7 +204,7 @@ fn a_checkpoint_with_invalid_calendars_is_rejected() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(FEASTS, &[CHRISTMAS])]);
     cluster.ok(put_cron(cron_of(policy(&[FEASTS], &[]))));
-    let spoils: [Spoil; 2] = [
+    let corruptions: [Corruption; 2] = [
         |parts| {
             parts.calendars.clear();
             Violation::Calendars
@@ -213,5 +215,5 @@ fn a_checkpoint_with_invalid_calendars_is_rejected() {
             Violation::Calendars
         },
     ];
-    each_is_found(&cluster.state.parts(), &spoils);
+    assert_each_rejected(&cluster.state.parts(), &corruptions);
 }

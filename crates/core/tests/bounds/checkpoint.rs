@@ -9,7 +9,7 @@ use stint_core::{
 };
 
 use super::cluster::{
-    Cluster, Spoil, amounts, each_is_found, exit, job, needing, new_job, spec, worker,
+    Cluster, Corruption, amounts, assert_each_rejected, exit, job, needing, new_job, spec, worker,
 };
 
 /// More jobs than two entries can make due.
@@ -138,10 +138,10 @@ fn record(parts: &mut Parts, number: u64) -> &mut Job {
 
 #[test]
 fn an_invalid_checkpoint_names_its_violation() {
-    let spoils: [Spoil; 11] = [
+    let corruptions: [Corruption; 11] = [
         |parts| {
             record(parts, 2).status = Status::Done;
-            Violation::OverButLive(job(2), Status::Done)
+            Violation::FinishedButLive(job(2), Status::Done)
         },
         |parts| {
             record(parts, 1).status = Status::Waiting;
@@ -185,6 +185,6 @@ fn an_invalid_checkpoint_names_its_violation() {
             Violation::Numbers(job(2))
         },
     ];
-    each_is_found(&ordinary(), &spoils);
+    assert_each_rejected(&ordinary(), &corruptions);
     assert!(State::from_parts(ordinary()).is_ok());
 }

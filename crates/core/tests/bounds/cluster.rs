@@ -71,13 +71,13 @@ pub(crate) fn put_cron(new: NewCron) -> Command {
 }
 
 /// Corrupts a checkpoint and returns the violation that it should cause.
-pub(crate) type Spoil = fn(&mut Parts) -> Violation;
+pub(crate) type Corruption = fn(&mut Parts) -> Violation;
 
 /// Asserts that restoring fails with the expected violation after each corruption.
-pub(crate) fn each_is_found(parts: &Parts, spoils: &[Spoil]) {
-    for spoil in spoils {
+pub(crate) fn assert_each_rejected(parts: &Parts, corruptions: &[Corruption]) {
+    for corrupt in corruptions {
         let mut parts = parts.clone();
-        let violation = spoil(&mut parts);
+        let violation = corrupt(&mut parts);
         assert_eq!(State::from_parts(parts).err(), Some(violation));
     }
 }
@@ -144,13 +144,13 @@ impl Cluster {
     }
 
     /// Asserts that the command exceeds the named limit by exactly one.
-    pub(crate) fn refused_over(&mut self, of_what: &str, command: Command) {
+    pub(crate) fn refused_over(&mut self, expected_what: &str, command: Command) {
         let reply = self.apply(command).reply;
         let Err(Refusal::OverLimit { what, got, limit }) = &reply else {
-            panic!("expected a limit on {of_what}, got {reply:?}")
+            panic!("expected a limit on {expected_what}, got {reply:?}")
         };
-        assert!(what.contains(of_what), "{of_what}: the refusal names {what}");
-        assert_eq!(*got, limit + 1, "{of_what}");
+        assert!(what.contains(expected_what), "{expected_what}: the refusal names {what}");
+        assert_eq!(*got, limit + 1, "{expected_what}");
     }
 
     /// Claims at most `max` jobs for worker 1.

@@ -10,7 +10,8 @@ use stint_core::{
 };
 
 use super::cluster::{
-    ACTION, Cluster, Spoil, each_is_found, job, new_cron, new_job, put_cron, spec, with_actions,
+    ACTION, Cluster, Corruption, assert_each_rejected, job, new_cron, new_job, put_cron, spec,
+    with_actions,
 };
 
 fn cron_of(action: &str) -> NewCron {
@@ -246,16 +247,16 @@ fn a_checkpoint_with_an_invalid_cron_or_config_is_rejected() {
     cluster.ok(put_cron(new_cron()));
     cluster.ok(Command::PutActionConfig(config_of(ACTION, Some(of_bytes("a", 2)))));
     cluster.submit(new_job(1));
-    let spoils: [Spoil; 11] = [
+    let corruptions: [Corruption; 11] = [
         |parts| {
             let twin = Arc::clone(&parts.crons[0]);
             parts.crons.push(twin);
-            Violation::TwoOfAction(ACTION.to_owned())
+            Violation::DuplicateForAction(ACTION.to_owned())
         },
         |parts| {
             let twin = Arc::clone(&parts.action_configs[0]);
             parts.action_configs.push(twin);
-            Violation::TwoOfAction(ACTION.to_owned())
+            Violation::DuplicateForAction(ACTION.to_owned())
         },
         |parts| {
             parts.last_generation = Generation(0);
@@ -301,7 +302,7 @@ fn a_checkpoint_with_an_invalid_cron_or_config_is_rejected() {
             Violation::TooMany { crons: 1, action_configs }
         },
     ];
-    each_is_found(&cluster.state.parts(), &spoils);
+    assert_each_rejected(&cluster.state.parts(), &corruptions);
     cluster.check();
 }
 
@@ -314,7 +315,7 @@ fn a_job_matches_only_its_own_submission() {
     let at = cluster.state.now().plus(Span::from_ms(60_000));
     let later = NewJob { scheduled_at: Some(at), retries: Some(2), ..new_job(1) };
     let job = cluster.submit(later.clone());
-    assert!(job.is_asked_for_by(&later), "config parameters must be ignored: {job:?}");
+    assert!(job.matches_submission(&later), "config parameters must be ignored: {job:?}");
     let parameters = Some(of_bytes("b", 100));
     for other in [
         NewJob { scheduled_at: None, ..later.clone() },
@@ -323,9 +324,9 @@ fn a_job_matches_only_its_own_submission() {
         NewJob { spec: JobSpec { parameters, ..spec(None) }, ..later.clone() },
         NewJob { spec: JobSpec { action: "noop".to_owned(), ..spec(None) }, ..later },
     ] {
-        assert!(!job.is_asked_for_by(&other), "{other:?}");
+        assert!(!job.matches_submission(&other), "{other:?}");
     }
     let at_once = cluster.submit(new_job(2));
-    assert!(at_once.is_asked_for_by(&new_job(2)));
+    assert!(at_once.matches_submission(&new_job(2)));
     cluster.check();
 }

@@ -11,7 +11,7 @@ use stint_core::{
 };
 
 use super::cluster::{
-    Cluster, Spoil, each_is_found, exit, job, new_cron, new_job, put_cron, worker,
+    Cluster, Corruption, assert_each_rejected, exit, job, new_cron, new_job, put_cron, worker,
 };
 
 const BACKUP: &str = "backup";
@@ -67,7 +67,7 @@ fn of(n: u64, action: &str) -> NewJob {
 }
 
 /// Reports that the worker has checked the declarations up to `number`, and which actions it refuses.
-fn looks(cluster: &mut Cluster, number: u64, refused: &[&str]) {
+fn check_declared(cluster: &mut Cluster, number: u64, refused: &[&str]) {
     let known = cluster.state.worker(worker(1)).expect("it exists");
     let reason = |name: &&str| ((*name).to_owned(), "no program here".to_owned());
     let refused = Arc::new(refused.iter().map(reason).collect());
@@ -83,9 +83,9 @@ fn looks(cluster: &mut Cluster, number: u64, refused: &[&str]) {
     cluster.check();
 }
 
-fn looks_at_all(cluster: &mut Cluster) {
+fn accept_all_declared(cluster: &mut Cluster) {
     let number = cluster.state.declared_number();
-    looks(cluster, number, &[]);
+    check_declared(cluster, number, &[]);
 }
 
 fn ids(jobs: &[Arc<Job>]) -> Vec<stint_core::JobId> {
@@ -100,7 +100,7 @@ fn a_job_waits_for_a_worker_with_the_current_definition() {
     assert_eq!(ids(&cluster.claim(9)), [], "no worker has checked the definition");
     let why = cluster.state.why_waiting(&first);
     assert_eq!(why, Some(WaitReason::NoWorkerOffers(BACKUP.to_owned())));
-    looks_at_all(&mut cluster);
+    accept_all_declared(&mut cluster);
     assert!(cluster.state.has_work_for(worker(1)));
     assert_eq!(ids(&cluster.claim(9)), [job(1)]);
 
@@ -108,9 +108,9 @@ fn a_job_waits_for_a_worker_with_the_current_definition() {
     let before = cluster.state.declared_number();
     declared(&mut cluster, vec![put(BACKUP, "two")]);
     cluster.submit(of(2, BACKUP));
-    looks(&mut cluster, before, &[]);
+    check_declared(&mut cluster, before, &[]);
     assert_eq!(ids(&cluster.claim(9)), [], "the worker has the previous definition");
-    looks_at_all(&mut cluster);
+    accept_all_declared(&mut cluster);
     assert_eq!(ids(&cluster.claim(9)), [job(2)]);
 }
 
@@ -118,7 +118,7 @@ fn a_job_waits_for_a_worker_with_the_current_definition() {
 fn changing_one_action_does_not_delay_another() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one"), put("report", "one")]);
-    looks_at_all(&mut cluster);
+    accept_all_declared(&mut cluster);
     declared(&mut cluster, vec![put(BACKUP, "one"), put("report", "two")]);
     cluster.submit(of(1, BACKUP));
     cluster.submit(of(2, "report"));
@@ -139,7 +139,7 @@ fn refused_and_local_actions_override_declared_ones() {
         ],
     );
     let number = cluster.state.declared_number();
-    looks(&mut cluster, number, &[BACKUP, "scan"]);
+    check_declared(&mut cluster, number, &[BACKUP, "scan"]);
     cluster.submit(of(1, BACKUP));
     cluster.submit(of(2, "scan"));
     cluster.submit(of(3, "report"));
@@ -220,7 +220,7 @@ fn the_revision_stays_zero_below_level_3() {
 fn a_removed_action_stays_until_its_last_job_ends() {
     let mut cluster = cluster();
     declared(&mut cluster, vec![put(BACKUP, "one")]);
-    looks_at_all(&mut cluster);
+    accept_all_declared(&mut cluster);
     cluster.submit(NewJob { retries: Some(1), ..of(1, BACKUP) });
     declared(&mut cluster, vec![remove(BACKUP)]);
     let refused = cluster.apply(Command::Submit(of(2, BACKUP))).reply;
@@ -246,7 +246,7 @@ fn a_removed_action_can_be_declared_again() {
     declared(&mut cluster, vec![remove(BACKUP)]);
     declared(&mut cluster, vec![put(BACKUP, "two")]);
     assert_eq!(cluster.state.leaving_actions().len(), 0);
-    looks_at_all(&mut cluster);
+    accept_all_declared(&mut cluster);
     assert_eq!(ids(&cluster.claim(9)), [job(1)]);
 }
 
@@ -301,7 +301,7 @@ fn a_checkpoint_with_invalid_declarations_is_rejected() {
     declared(&mut cluster, vec![put(BACKUP, "one"), put("report", "one")]);
     cluster.submit(of(1, "report"));
     declared(&mut cluster, vec![remove("report")]);
-    let spoils: [Spoil; 5] = [
+    let corruptions: [Corruption; 5] = [
         |parts| {
             parts.declared.extend(parts.declared.clone());
             Violation::Declared
@@ -323,5 +323,5 @@ fn a_checkpoint_with_invalid_declarations_is_rejected() {
             Violation::Declared
         },
     ];
-    each_is_found(&cluster.state.parts(), &spoils);
+    assert_each_rejected(&cluster.state.parts(), &corruptions);
 }

@@ -22,7 +22,7 @@ impl Cluster {
     }
 
     fn restarting(&self, timeout: Option<Span>, previous: Previous) -> Command {
-        let mut new = Registration { previous, ..self.life_of(1, "host=a", 1) };
+        let mut new = Registration { previous, ..self.registration_of(1, "host=a", 1) };
         Arc::make_mut(new.profile.as_mut().expect("it exists")).keeps_runs = true;
         let mut offer = ActionOffer::default();
         offer.traits.disconnect_timeout = timeout;
@@ -38,7 +38,7 @@ impl Cluster {
 
     fn start_where(&mut self, number: u64, selector: &str) -> JobId {
         self.submit(placed(number, selector, None));
-        assert_eq!(self.takes(1, 1), [job(number)]);
+        assert_eq!(self.claim_for(1, 1), [job(number)]);
         job(number)
     }
 
@@ -98,9 +98,9 @@ fn a_worker_with_runs_is_not_forgotten() {
 fn a_restart_releases_only_recorded_claims() {
     for (recorded_claims, expected) in [(1, Status::Running), (2, Status::Waiting)] {
         let mut cluster = Cluster::with_timeout(HOUR);
-        cluster.takes(1, 1);
+        cluster.claim_for(1, 1);
         let id = cluster.start_where(1, "");
-        cluster.takes(1, 1);
+        cluster.claim_for(1, 1);
         let previous =
             Previous { epoch: Epoch(0), recorded_epoch: cluster.epoch(1), recorded_claims };
         let early = cluster.apply(cluster.restarting(HOUR, previous)).reply;
@@ -144,12 +144,12 @@ fn only_worker_deaths_count_as_reclaims() {
     let id = cluster.start_where(1, "");
     for _ in 0..2 * limits::RECLAIMS_MAX {
         cluster.restart(None, Previous { epoch: cluster.epoch(1), ..Previous::default() });
-        assert_eq!(cluster.takes(1, 1), [id]);
+        assert_eq!(cluster.claim_for(1, 1), [id]);
     }
     for deaths in 1..=limits::RECLAIMS_MAX + 1 {
         cluster.ok(cluster.expiry(1));
         cluster.restart(None, Previous::default());
-        assert_eq!(cluster.takes(1, 1).is_empty(), deaths > limits::RECLAIMS_MAX);
+        assert_eq!(cluster.claim_for(1, 1).is_empty(), deaths > limits::RECLAIMS_MAX);
     }
     assert!(cluster.state.job(id).is_none());
 }

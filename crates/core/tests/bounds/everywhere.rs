@@ -30,7 +30,9 @@ fn tick(cluster: &mut Cluster) -> Vec<(u64, &'static str)> {
 }
 
 fn runs(cluster: &mut Cluster, by: u64, code: i32) {
-    let [job] = cluster.takes(by, 3)[..] else { panic!("worker {by} should get exactly one job") };
+    let [job] = cluster.claim_for(by, 3)[..] else {
+        panic!("worker {by} should get exactly one job")
+    };
     cluster.ok(cluster.ending(job, code));
 }
 
@@ -101,5 +103,5 @@ fn a_large_fan_out_spans_several_entries() {
     assert_eq!((cron.next_run, cluster.state.live_count()), (Some(ticks[2]), 2 * (workers - 1)));
     assert_eq!(cron.history.records.len(), limits::TICK_WORKERS_KEPT);
     assert_eq!(cron.history.records.back().unwrap().worker, Some(worker(1)));
-    assert_eq!(cluster.takes(700, 3).len(), 2);
+    assert_eq!(cluster.claim_for(700, 3).len(), 2);
 }

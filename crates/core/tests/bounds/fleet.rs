@@ -63,7 +63,7 @@ impl Cluster {
         self.rule([DeclaredChange::PutAction { name, definition, offer: Box::new(offer) }]);
     }
 
-    pub(super) fn life_of(&self, number: u64, with: &str, place: u64) -> Registration {
+    pub(super) fn registration_of(&self, number: u64, with: &str, place: u64) -> Registration {
         let profile = Profile { labels: labels(with), runs_max: 3, place, ..Profile::default() };
         let (incarnation, profile) = (Incarnation(self.state.sequence()), Some(Arc::new(profile)));
         Registration { incarnation, profile, actions: [].into(), ..registration(number) }
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Starts a remote worker that accepts all current and future declared actions.
     pub(super) fn boot(&mut self, number: u64, labels: &str) {
-        let new = self.life_of(number, labels, 1);
+        let new = self.registration_of(number, labels, 1);
         self.ok(Command::Register(new.clone()));
         let (worker, epoch) = (worker(number), self.epoch(number));
         self.ok(Command::Confirm { worker, epoch });
@@ -90,7 +90,7 @@ impl Cluster {
         Command::Expire { worker: worker(number), epoch: self.epoch(number), renewal }
     }
 
-    pub(super) fn takes(&mut self, number: u64, max: u32) -> Vec<JobId> {
+    pub(super) fn claim_for(&mut self, number: u64, max: u32) -> Vec<JobId> {
         let (_, events) =
             self.ok(Command::Claim { worker: worker(number), epoch: self.epoch(number), max });
         self.check();

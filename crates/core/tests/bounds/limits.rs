@@ -207,7 +207,7 @@ fn output_lines_are_limited_per_entry_and_per_job() {
 }
 
 /// Returns a cluster whose list of recently ended jobs is full. Job n ended at entry 1,000 + n.
-fn with_a_full_memory() -> Cluster {
+fn with_full_recent_list() -> Cluster {
     let mut cluster = Cluster::with_worker(&[]);
     let mut parts = cluster.state.parts();
     let count = number(limits::RECENTLY_ENDED_MAX);
@@ -220,7 +220,7 @@ fn with_a_full_memory() -> Cluster {
 
 #[test]
 fn a_submission_too_old_to_deduplicate_is_refused() {
-    let mut cluster = with_a_full_memory();
+    let mut cluster = with_full_recent_list();
     let first = || new_job(1);
     assert_eq!(cluster.ok(Command::Submit(first())).0, Reply::SubmittedBefore(job(1)));
     // When one more job ends, the oldest is forgotten.

@@ -52,7 +52,7 @@ fn invitations_enforce_their_uses_and_expiry() {
 fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
     let mut cluster = Cluster::fleet(&["", ""]);
     cluster.submit(new_job(1));
-    cluster.takes(1, 1);
+    cluster.claim_for(1, 1);
     cluster.ok(revoke(1));
     let no = Refusal::from(Revoked(worker(1)));
     let renew = Command::Renew(vec![(worker(1), Epoch(1)), (worker(2), Epoch(1))]);
@@ -60,15 +60,15 @@ fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
     let all = [
         cluster.ending(job(1), 0),
         Command::Claim { worker: worker(1), epoch: Epoch(1), max: 1 },
-        Command::Register(cluster.life_of(1, "", 1)),
+        Command::Register(cluster.registration_of(1, "", 1)),
         admit(OPEN, 1, 0),
     ];
     for command in all.clone() {
         assert_eq!(cluster.apply(command).reply, Err(no.clone()));
     }
-    assert_eq!(cluster.takes(2, 1), []);
+    assert_eq!(cluster.claim_for(2, 1), []);
     cluster.ok(cluster.expiry(1));
-    assert_eq!(cluster.takes(2, 1), [job(1)]);
+    assert_eq!(cluster.claim_for(2, 1), [job(1)]);
     for command in all {
         assert_eq!(cluster.apply(command).reply, Err(no.clone()));
     }
@@ -80,11 +80,11 @@ fn a_revoked_worker_keeps_jobs_until_its_lease_expires() {
 fn a_copied_identity_waits_for_the_original_lease() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.boot(1, "");
-    let copy = Command::Register(cluster.life_of(1, "", 2));
+    let copy = Command::Register(cluster.registration_of(1, "", 2));
     assert_eq!(cluster.apply(copy.clone()).reply, Err(Refusal::WorkerInUse(worker(1))));
     cluster.ok(cluster.expiry(1));
     cluster.ok(copy);
-    let stranger = Command::Register(cluster.life_of(2, "", 2));
+    let stranger = Command::Register(cluster.registration_of(2, "", 2));
     assert_eq!(cluster.apply(stranger).reply, Err(Refusal::NoSuchWorker(worker(2))));
 }
 
@@ -93,7 +93,7 @@ fn a_remote_worker_cannot_override_a_replica_action() {
     let mut cluster = Cluster::fleet(&[""]);
     cluster.rule([stint_core::DeclaredChange::RemoveAction { name: ACTION.into() }]);
     cluster.ok(Command::Register(registration(9)));
-    let mut new = cluster.life_of(1, "", 1);
+    let mut new = cluster.registration_of(1, "", 1);
     let own = ActionOffer { description: "mine".into(), ..ActionOffer::default() };
     new.actions = [(ACTION.to_owned(), own)].into();
     cluster.ok(Command::Register(new));
@@ -113,7 +113,7 @@ fn a_forgotten_worker_can_join_again() {
         matches!(&cluster.at_deadline()[..], [Event::WorkerRemoved(gone)] if gone.id == worker(1))
     );
     assert_eq!((cluster.now_ms, cluster.state.next_deadline()), (103_600_000, None));
-    let back = Command::Register(cluster.life_of(1, "", 1));
+    let back = Command::Register(cluster.registration_of(1, "", 1));
     assert_eq!(cluster.apply(back.clone()).reply, Err(Forgotten(worker(1)).into()));
     cluster.ok(admit(OPEN, 1, 0));
     cluster.ok(back);

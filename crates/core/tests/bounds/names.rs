@@ -66,7 +66,7 @@ fn fire(cluster: &mut Cluster, name: Option<&str>) -> Fate {
     ticked.record.fate
 }
 
-fn in_the_way(fate: Fate) -> bool {
+fn is_overlap_skip(fate: Fate) -> bool {
     matches!(fate, Fate::Skipped(skip) if skip.reason == SkipReason::Overlap)
 }
 
@@ -102,7 +102,7 @@ fn overlap_ignores_jobs_of_other_crons() {
         assert!(matches!(fire(&mut cluster, name), Fate::Fired(_)), "{name:?}");
     }
     for name in [None, Some("daily")] {
-        assert!(in_the_way(fire(&mut cluster, name)), "{name:?}");
+        assert!(is_overlap_skip(fire(&mut cluster, name)), "{name:?}");
     }
     cluster.check();
 }
@@ -115,8 +115,8 @@ fn an_unnamed_cron_inherits_jobs_of_its_predecessor() {
     cluster.ok(Command::DeleteCron { cron: ACTION.into(), undecided: None });
     cluster.ok(put_cron(NewCron { next_run: at(60), ..of_name(2, None) }));
     cluster.ok(put_cron(NewCron { next_run: at(60), ..of_name(3, Some("daily")) }));
-    assert!(in_the_way(fire(&mut cluster, None)));
-    assert!(!in_the_way(fire(&mut cluster, Some("daily"))));
+    assert!(is_overlap_skip(fire(&mut cluster, None)));
+    assert!(!is_overlap_skip(fire(&mut cluster, Some("daily"))));
     cluster.check();
 }
 

@@ -45,13 +45,13 @@ fn a_job_must_match_its_own_and_its_action_selector() {
     cluster.place_action("gpu", None);
     cluster.submit(placed(1, "!spot && zone == eu", None));
     cluster.submit(new_job(2));
-    assert_eq!((cluster.takes(2, 3), cluster.takes(1, 3)), (vec![], vec![job(2)]));
+    assert_eq!((cluster.claim_for(2, 3), cluster.claim_for(1, 3)), (vec![], vec![job(2)]));
     assert!(cluster.why(job(1)).contains("has the label zone=eu"), "{}", cluster.why(job(1)));
     assert_eq!((cluster.state.stuck(9).len(), cluster.state.due_count_of(ACTION)), (1, 1));
     cluster.place_action("tape || ssd", None);
     assert!(cluster.why(job(1)).ends_with("matches where: tape || ssd"));
     cluster.place_action("zone", None);
-    assert_eq!(cluster.takes(2, 3), [job(1)]);
+    assert_eq!(cluster.claim_for(2, 3), [job(1)]);
 }
 
 #[test]
@@ -76,11 +76,11 @@ fn jobs_go_to_the_preferred_worker() {
         let mut cluster = Cluster::fleet(&["gpu", "gpu", "", "gpu"]);
         cluster.ok(Command::Drain { worker: worker(4), limit: None });
         cluster.submit(new_job(0));
-        cluster.takes(2, 1);
+        cluster.claim_for(2, 1);
         cluster.place_action("gpu", Some(prefer));
         cluster.ok(Command::SubmitAll((1..9).map(new_job).collect()));
         for (by, max, gets) in claims {
-            assert_eq!(cluster.takes(by, max).len(), gets, "{prefer}: worker {by}");
+            assert_eq!(cluster.claim_for(by, max).len(), gets, "{prefer}: worker {by}");
         }
     }
 }
@@ -90,21 +90,21 @@ fn a_reservation_for_a_preferred_worker_expires() {
     let mut cluster = Cluster::fleet(&["", ""]);
     cluster.place_action("", Some(Spread));
     cluster.submit(new_job(1));
-    cluster.takes(1, 1);
+    cluster.claim_for(1, 1);
     cluster.submit(placed(2, "", Some(Same)));
     for _ in 0..limits::PATIENCE.as_ms() / limits::PATIENCE_LOOK.as_ms() {
-        assert_eq!(cluster.takes(2, 1), []);
+        assert_eq!(cluster.claim_for(2, 1), []);
         assert_eq!(cluster.at_deadline(), [Event::LimitFreed]);
     }
     assert_eq!(cluster.state.next_deadline(), None);
-    assert_eq!(cluster.takes(2, 1), [job(2)]);
+    assert_eq!(cluster.claim_for(2, 1), [job(2)]);
 }
 
 const FLEET: [&str; 4] = ["gpu zone=eu", "gpu", "zone=eu", ""];
 const SELECTORS: [&str; 4] = ["", "gpu", "zone == eu", "!gpu"];
 
 /// Applies one random command.
-fn stir(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
+fn random_step(cluster: &mut Cluster, rng: &mut Rng) -> Vec<Event> {
     let (by, labels) = rng.weighted(&(1..).zip(FLEET).map(|one| (1, one)).collect::<Vec<_>>());
     let selector = rng.weighted(&SELECTORS.map(|one| (1, one)));
     let prefer = rng.weighted(&[(1, None), (1, Some(Spread)), (1, Some(Pack)), (1, Some(Same))]);
@@ -140,7 +140,7 @@ fn random_histories_respect_placement_and_never_starve() {
             ActionLimits { per_key, ..Default::default() },
         ))]);
         for step in 0..200 {
-            let events = stir(&mut cluster, &mut rng);
+            let events = random_step(&mut cluster, &mut rng);
             cluster.check();
             let state = &cluster.state;
             let may_have = |id, job: &stint_core::Job| {

@@ -19,7 +19,7 @@ fn large(n: u64, bytes: usize) -> NewJob {
 }
 
 /// Fills the queue until only `bytes` of parameters are left. Returns the next unused job number.
-fn with_room_for(cluster: &mut Cluster, bytes: usize) -> u64 {
+fn fill_queue_leaving(cluster: &mut Cluster, bytes: usize) -> u64 {
     let each = limits::PARAMETER_BYTES_MAX;
     let full = limits::LIVE_PARAMETER_BYTES_MAX / number(each);
     for n in 100..99 + full {
@@ -61,7 +61,7 @@ fn early() -> Cluster {
 fn cron_jobs_respect_the_parameter_size_limit() {
     let mut cluster = early();
     cluster.ok(put(of_bytes(100), Overlap::Allow));
-    with_room_for(&mut cluster, 99);
+    fill_queue_leaving(&mut cluster, 99);
     assert_eq!(reason(fire(&mut cluster)), Some(SkipReason::QueueFull));
     let limit = limits::LIVE_PARAMETER_BYTES_MAX;
     let run = |n| Command::RunCron { cron: ACTION.into(), job: job(n), drawn: 0 };
@@ -103,7 +103,7 @@ fn children_and_manual_retries_respect_the_queue_limits() {
     cluster.submit(NewJob { spec: of_bytes(100), ..new_job(2) });
     let runs = cluster.claim(2);
     cluster.finish(&runs[1], exit(1));
-    let next = with_room_for(&mut cluster, 99);
+    let next = fill_queue_leaving(&mut cluster, 99);
     let parent = Parent { job: job(1), lease: runs[0].lease().expect("the job is running") };
     let child = |bytes| NewJob { parent: Some(parent), ..large(next, bytes) };
     let retry = |bytes| NewJob { retry_from: Some(job(2)), ..large(next + 1, bytes) };

@@ -11,7 +11,7 @@ use super::cluster::{ACTION, Cluster};
 
 mod retained;
 
-pub(super) fn some(count: u64) -> NonZeroU32 {
+pub(super) fn nonzero(count: u64) -> NonZeroU32 {
     u32::try_from(count).ok().and_then(NonZeroU32::new).expect("a small positive number")
 }
 
@@ -37,7 +37,7 @@ pub(super) fn notifier(name: &str, storm_max: u64) -> [DeclaredChange; 2] {
     let notifier = Notifier {
         action: action.clone(),
         parameters: Parameters::new(),
-        storm_max: some(storm_max),
+        storm_max: nonzero(storm_max),
         storm_within: Span::from_ms(60_000),
     };
     let (definition, offer) = (String::new(), Box::<ActionOffer>::default());

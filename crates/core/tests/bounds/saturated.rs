@@ -34,16 +34,16 @@ fn a_job_blames_saturation_if_no_worker_is_free() {
     let workers = vec![worker(1), worker(2)];
     let saturated = WaitReason::Saturated { bottleneck: Bottleneck::Memory, workers };
     assert_eq!(why(&cluster), Some(saturated));
-    assert_eq!(cluster.takes(1, 1).len(), 1, "the worker decides when it has a free slot");
+    assert_eq!(cluster.claim_for(1, 1).len(), 1, "the worker decides when it has a free slot");
 }
 
 #[test]
 fn a_claim_skips_oversized_actions() {
     let mut cluster = cluster_with_a_job(&[""]);
     cluster.ok(report(&cluster, 1, Some(vec![ACTION.to_owned()])));
-    assert_eq!(cluster.takes(1, 1), []);
+    assert_eq!(cluster.claim_for(1, 1), []);
     cluster.ok(report(&cluster, 1, None));
-    assert_eq!(cluster.takes(1, 1).len(), 1);
+    assert_eq!(cluster.claim_for(1, 1).len(), 1);
 }
 
 #[test]
@@ -56,9 +56,9 @@ fn a_report_expires_unless_it_is_repeated() {
     let saturated = cluster.state.worker(worker(1)).and_then(|one| one.saturated.clone());
     assert_eq!(saturated.map(|saturated| saturated.since.as_ms()), Some(first_ms));
     cluster.now_ms += SATURATION_TTL.as_ms() - 1;
-    assert_eq!(cluster.takes(1, 1), []);
+    assert_eq!(cluster.claim_for(1, 1), []);
     cluster.now_ms += 1;
-    assert_eq!(cluster.takes(1, 1).len(), 1);
+    assert_eq!(cluster.claim_for(1, 1).len(), 1);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use stint_core::{
 use stint_promises::{Entry, Limits, Untold};
 
 use super::cluster::{ACTION, Cluster, amounts, exit, new_job, number, registration, worker};
-use super::rules::{action, by, put, some, telling};
+use super::rules::{action, by, nonzero, put, telling};
 use crate::rng::Rng;
 
 const ACTIONS: [&str; 2] = [ACTION, "mix"];
@@ -123,7 +123,7 @@ impl Play {
     /// Claims jobs, and checks that the claim starts with the first runnable job and stops only at `max` or
     /// when none is left.
     fn claim(&mut self, which: u64) {
-        let (worker, max) = (worker(which), some(1 + self.rng.below(4)).get());
+        let (worker, max) = (worker(which), nonzero(1 + self.rng.below(4)).get());
         let first = |play: &Self| {
             let has = play.cluster.state.worker(worker).expect("it is registered");
             let may = play.waiting().filter(|job| has.fits(&job.need()));
@@ -155,13 +155,14 @@ impl Play {
 
     fn declare(&mut self) {
         let rng = &mut self.rng;
-        let max_running = rng.one_in(2).then(|| some(1 + rng.below(4)));
-        let (count, burst) = (some(1 + rng.below(2)), Some(some(1 + rng.below(3))));
+        let max_running = rng.one_in(2).then(|| nonzero(1 + rng.below(4)));
+        let (count, burst) = (nonzero(1 + rng.below(2)), Some(nonzero(1 + rng.below(3))));
         let rate = rng.one_in(3).then_some(Rate { count, per: Span::from_ms(1_000), burst });
         let key = vec![KeyPart::Parameter(rng.weighted(&[(1, "a"), (1, "b")]).to_owned())];
         let limits = ActionLimits {
             own: Limit { max_running, rate },
-            per_key: (!rng.one_in(4)).then(|| PerKey { key, max_running: some(1 + rng.below(2)) }),
+            per_key: (!rng.one_in(4))
+                .then(|| PerKey { key, max_running: nonzero(1 + rng.below(2)) }),
             uses: rng.one_in(2).then(|| "db".to_owned()).into_iter().collect(),
         };
         let action = rng.weighted(&ACTIONS.map(|action| (1, action))).to_owned();

@@ -8,7 +8,7 @@ use stint_core::{
     Role, Timestamp, Token, TokenHash, TokenId, WorkerId, limits,
 };
 
-use super::cluster::{Cluster, Spoil, each_is_found};
+use super::cluster::{Cluster, Corruption, assert_each_rejected};
 
 fn hash(number: u64) -> TokenHash {
     let mut hash = [0; 32];
@@ -149,7 +149,7 @@ fn token(parts: &mut Parts) -> &mut Token {
 
 #[test]
 fn a_checkpoint_with_invalid_tokens_is_rejected() {
-    let spoils: [Spoil; 6] = [
+    let corruptions: [Corruption; 6] = [
         |parts| {
             let twin = Arc::clone(&parts.tokens[0]);
             parts.tokens.push(twin);
@@ -176,7 +176,7 @@ fn a_checkpoint_with_invalid_tokens_is_rejected() {
             Violation::Tokens { tokens: 1 }
         },
     ];
-    each_is_found(&closed().state.parts(), &spoils);
+    assert_each_rejected(&closed().state.parts(), &corruptions);
 }
 
 #[test]

@@ -284,10 +284,10 @@ pub(crate) fn spec(job: &Job) -> String {
     let (deadline, stop) = (text(&job.spec.deadline), text(&job.spec.stop_timeout));
     let needs = job.spec.capacity_map.as_ref().map_or("null".to_owned(), list);
     let (left, total) = (job.retries_left, job.retries_total);
-    let told = parameters(job.spec.parameters.as_ref());
+    let actual = parameters(job.spec.parameters.as_ref());
     let tried = job.former.map_or(String::new(), |f| format!(", tried {} times", f.attempts));
     format!(
-        "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, parameters {told}{tried}"
+        "deadline {deadline}, stop {stop}, retries {left}/{total}, needs {needs}, parameters {actual}{tried}"
     )
 }
 

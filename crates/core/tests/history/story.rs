@@ -8,8 +8,8 @@ use super::parse::{self, Step};
 use super::print::{Names, parameters, spec};
 
 /// Returns the scenario with its actual output. An error names the invalid line.
-pub(crate) fn told(written: &str) -> Result<String, String> {
-    let mut teller = Teller::default();
+pub(crate) fn actual(written: &str) -> Result<String, String> {
+    let mut runner = Runner::default();
     let mut text = String::new();
     let mut is_answer = false;
     for (number, line) in (1..).zip(written.lines()) {
@@ -20,24 +20,24 @@ pub(crate) fn told(written: &str) -> Result<String, String> {
         text.push_str(line);
         text.push('\n');
         if is_answer {
-            text.push_str(&std::mem::take(&mut teller.answers));
+            text.push_str(&std::mem::take(&mut runner.answers));
         } else if !line.is_empty() && !line.starts_with('#') {
-            teller.tell(line).map_err(|error| format!("line {number}: {error}"))?;
+            runner.run_line(line).map_err(|error| format!("line {number}: {error}"))?;
         }
     }
-    if teller.answers.is_empty() { Ok(text) } else { Err("the last block has no ----".to_owned()) }
+    if runner.answers.is_empty() { Ok(text) } else { Err("the last block has no ----".to_owned()) }
 }
 
 #[derive(Default)]
-struct Teller {
+struct Runner {
     state: State,
     now_ms: u64,
     names: Names,
     answers: String,
 }
 
-impl Teller {
-    fn tell(&mut self, line: &str) -> Result<(), String> {
+impl Runner {
+    fn run_line(&mut self, line: &str) -> Result<(), String> {
         match parse::line(line, &self.state, &mut self.names)? {
             Step::After(ms) => self.now_ms += ms,
             Step::Back(ms) => self.now_ms -= ms,

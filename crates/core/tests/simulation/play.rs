@@ -11,13 +11,13 @@ use stint_core::{
 
 use super::coverage::Coverage;
 use super::model::Model;
-use super::promises::{self, Witness};
+use super::promises::{self, Observer};
 use super::resolve::{action, numbered, resolve, worker_id};
 use super::script::{Clock, Op, Step};
 
 /// The initial state of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Beginning {
+pub(crate) enum Start {
     Empty,
     /// The list of recently ended jobs is nearly full, as after a day of work.
     Aged,
@@ -35,7 +35,7 @@ struct Play {
     /// A replica restored from a checkpoint.
     twin: Option<State>,
     model: Model,
-    witness: Witness,
+    observer: Observer,
     coverage: Coverage,
     clock: u64,
     commands: Vec<String>,
@@ -43,15 +43,15 @@ struct Play {
 }
 
 /// Runs all steps. A panic is returned as a failure.
-pub(crate) fn play(beginning: Beginning, steps: &[Step]) -> Result<Coverage, Failure> {
-    let mut play = Play::new(beginning);
+pub(crate) fn play(start: Start, steps: &[Step]) -> Result<Coverage, Failure> {
+    let mut play = Play::new(start);
     let began = play.clock;
     for (number, step) in steps.iter().enumerate() {
         let played = catch_unwind(AssertUnwindSafe(|| play.step(step)));
         let what = match played {
             Ok(Ok(())) => continue,
             Ok(Err(what)) => what,
-            Err(panic) => format!("panicked: {}", words_of(panic.as_ref())),
+            Err(panic) => format!("panicked: {}", panic_message(panic.as_ref())),
         };
         return Err(Failure { step: number, what, commands: play.commands });
     }
@@ -60,7 +60,7 @@ pub(crate) fn play(beginning: Beginning, steps: &[Step]) -> Result<Coverage, Fai
     Ok(play.coverage)
 }
 
-fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
+fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message").to_owned()
 }
@@ -79,14 +79,14 @@ fn aged() -> Parts {
 }
 
 impl Play {
-    fn new(beginning: Beginning) -> Self {
-        let is_aged = beginning == Beginning::Aged;
+    fn new(start: Start) -> Self {
+        let is_aged = start == Start::Aged;
         let parts = if is_aged { aged() } else { Parts::default() };
         let model = Model::beginning_at(&parts);
         let clock = parts.now.as_ms().max(1_000_000);
         let state = State::from_parts(parts).expect("a valid checkpoint");
         Self {
-            witness: Witness::beginning_at(&state),
+            observer: Observer::beginning_at(&state),
             state,
             twin: None,
             model,
@@ -123,7 +123,7 @@ impl Play {
         let before = (!self.is_aged).then(|| self.state.clone());
         let outcome = self.state.apply(at, command.clone());
         invariant::check(&self.state).map_err(|violation| violation.to_string())?;
-        self.witness.watch(&outcome, &self.state)?;
+        self.observer.watch(&outcome, &self.state)?;
 
         let expected = self.model.apply(self.clock, command);
         compare_outcomes(&outcome, &expected)?;
@@ -134,10 +134,12 @@ impl Play {
         }
         if let Some(before) = before {
             if outcome.reply.is_err() {
-                promises::refused_is_tick(before, at, &outcome, &self.state)?;
+                promises::check_refusal_is_noop(before, at, &outcome, &self.state)?;
             }
-            if is_once(command) && matches!(outcome.reply, Ok(Reply::Submitted(_) | Reply::Ok)) {
-                promises::again_is_nothing(self.state.clone(), at, command)?;
+            if is_idempotent(command)
+                && matches!(outcome.reply, Ok(Reply::Submitted(_) | Reply::Ok))
+            {
+                promises::check_idempotent(self.state.clone(), at, command)?;
             }
         }
         self.coverage.see(command, &outcome);
@@ -297,13 +299,13 @@ impl Play {
         let config = configuration.action_config(which);
         let config = config.map(|c| &configuration.action_configs[c]);
         same("an action config", &self.state.action_config(which).map(AsRef::as_ref), &config)?;
-        let nobodys = self.state.job(JobId::from_bytes([1; 16]));
-        same("an unknown job", &nobodys, &None)
+        let unknown_job = self.state.job(JobId::from_bytes([1; 16]));
+        same("an unknown job", &unknown_job, &None)
     }
 }
 
 /// Returns whether the command is idempotent.
-fn is_once(command: &Command) -> bool {
+fn is_idempotent(command: &Command) -> bool {
     matches!(
         command,
         Command::Submit(_)
@@ -334,7 +336,7 @@ fn same<T: PartialEq + std::fmt::Debug>(what: &str, got: &T, expected: &T) -> Re
 }
 
 fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), String> {
-    same("the reply", &without_words(got.reply.clone()), &expected.reply)?;
+    same("the reply", &without_descriptions(got.reply.clone()), &expected.reply)?;
     for (got, expected) in got.events.iter().zip(&expected.events) {
         same("an event", got, expected)?;
     }
@@ -350,20 +352,20 @@ fn compare_outcomes(got: &Outcome, expected: &Outcome) -> Result<(), String> {
 }
 
 /// Blanks the description in `OverLimit` refusals, which the model does not produce.
-fn without_words(reply: Result<Reply, Refusal>) -> Result<Reply, Refusal> {
+fn without_descriptions(reply: Result<Reply, Refusal>) -> Result<Reply, Refusal> {
     match reply {
-        Ok(Reply::Bulk(answers)) => {
-            Ok(Reply::Bulk(answers.into_iter().map(|answer| answer.map_err(wordless)).collect()))
-        }
-        other => other.map_err(wordless),
+        Ok(Reply::Bulk(answers)) => Ok(Reply::Bulk(
+            answers.into_iter().map(|answer| answer.map_err(strip_description)).collect(),
+        )),
+        other => other.map_err(strip_description),
     }
 }
 
-fn wordless(refusal: Refusal) -> Refusal {
+fn strip_description(refusal: Refusal) -> Refusal {
     match refusal {
         Refusal::OverLimit { got, limit, .. } => Refusal::OverLimit { what: "".into(), got, limit },
         Refusal::Change { of, refusal } => {
-            Refusal::Change { of, refusal: Box::new(wordless(*refusal)) }
+            Refusal::Change { of, refusal: Box::new(strip_description(*refusal)) }
         }
         other => other,
     }

@@ -11,7 +11,7 @@ use stint_promises::{Capacities, Entry, Leases, Shape, check_jobs};
 
 /// Observes a history from its start.
 #[derive(Default)]
-pub(crate) struct Witness {
+pub(crate) struct Observer {
     now: Timestamp,
     sequence: u64,
     leases: Leases,
@@ -29,13 +29,13 @@ pub(crate) struct Witness {
 }
 
 /// The result of a check. The error describes the broken promise.
-type Kept = Result<(), String>;
+type Checked = Result<(), String>;
 
-fn hold(is_kept: bool, broken: impl FnOnce() -> String) -> Kept {
-    if is_kept { Ok(()) } else { Err(broken()) }
+fn ensure(holds: bool, broken: impl FnOnce() -> String) -> Checked {
+    if holds { Ok(()) } else { Err(broken()) }
 }
 
-impl Witness {
+impl Observer {
     pub(crate) fn beginning_at(state: &State) -> Self {
         let parts = state.parts();
         Self {
@@ -48,11 +48,11 @@ impl Witness {
     }
 
     /// Checks one entry and the resulting state.
-    pub(crate) fn watch(&mut self, outcome: &Outcome, after: &State) -> Kept {
-        hold(after.now() >= self.now, || format!("time went back from {:?}", self.now))?;
+    pub(crate) fn watch(&mut self, outcome: &Outcome, after: &State) -> Checked {
+        ensure(after.now() >= self.now, || format!("time went back from {:?}", self.now))?;
         self.now = after.now();
         self.sequence += 1;
-        hold(after.sequence() == self.sequence, || "an entry was not counted".to_owned())?;
+        ensure(after.sequence() == self.sequence, || "an entry was not counted".to_owned())?;
         self.watch_log(outcome, after)?;
         self.watch_generations(outcome)?;
         self.watch_ticks(outcome, after)?;
@@ -66,7 +66,7 @@ impl Witness {
     }
 
     /// Runs the shared checkers for leases, capacity, statuses and cron jobs.
-    fn watch_log(&mut self, outcome: &Outcome, after: &State) -> Kept {
+    fn watch_log(&mut self, outcome: &Outcome, after: &State) -> Checked {
         // The state has no history, so it reports a deletion for any job that is not live, even an unknown
         // one.
         let is_known = |event: &&Event| match event {
@@ -82,11 +82,11 @@ impl Witness {
         self.capacities.see(&entry, say);
         self.statuses.see(&entry, say);
         check_jobs(&outcome.events, say);
-        hold(wrong.is_empty(), || wrong.join("\n"))
+        ensure(wrong.is_empty(), || wrong.join("\n"))
     }
 
     /// Checks that a new or rescheduled cron gets an unused generation.
-    fn watch_generations(&mut self, outcome: &Outcome) -> Kept {
+    fn watch_generations(&mut self, outcome: &Outcome) -> Checked {
         for event in &outcome.events {
             let Event::CronChanged(cron) = event else { continue };
             let former = self.generations.insert(cron.key(), cron.generation);
@@ -95,24 +95,26 @@ impl Witness {
             }
             let last = std::mem::replace(&mut self.last_generation, cron.generation);
             let action = &cron.spec.action;
-            hold(cron.generation > last, || format!("{action}: generation after {last}"))?;
+            ensure(cron.generation > last, || format!("{action}: generation after {last}"))?;
         }
         Ok(())
     }
 
     /// Checks that each tick is reported once and in order.
-    fn watch_ticks(&mut self, outcome: &Outcome, after: &State) -> Kept {
+    fn watch_ticks(&mut self, outcome: &Outcome, after: &State) -> Checked {
         for event in &outcome.events {
             self.follow_cron(event, after);
             let Event::CronTicked(ticked) = event else { continue };
             let record = &ticked.record;
             let last = self.ticks.insert(ticked.generation, record.last);
             let is_next = last.is_none_or(|last| last < record.first);
-            hold(is_next && record.first <= record.last, || format!("{record:?} after {last:?}"))?;
+            ensure(is_next && record.first <= record.last, || {
+                format!("{record:?} after {last:?}")
+            })?;
         }
         for cron in after.crons() {
             let last = self.ticks.get(&cron.generation).copied();
-            hold(cron.last_tick == last, || format!("{cron:?}: its last tick was {last:?}"))?;
+            ensure(cron.last_tick == last, || format!("{cron:?}: its last tick was {last:?}"))?;
         }
         Ok(())
     }
@@ -131,57 +133,58 @@ impl Witness {
     }
 
     /// Checks that finished jobs stay finished and that no job disappears without an event.
-    fn watch_ends(&mut self, outcome: &Outcome, after: &State) -> Kept {
+    fn watch_ends(&mut self, outcome: &Outcome, after: &State) -> Checked {
         for event in &outcome.events {
             let Event::Ended(job) = event else { continue };
             self.live.remove(&job.id);
-            hold(self.over.insert(job.id), || format!("{} ended twice", job.id))?;
+            ensure(self.over.insert(job.id), || format!("{} ended twice", job.id))?;
         }
         let live: BTreeSet<_> = after.jobs().map(|job| job.id).collect();
         let back = live.intersection(&self.over).next();
-        hold(back.is_none(), || format!("{back:?} came back"))?;
+        ensure(back.is_none(), || format!("{back:?} came back"))?;
         let lost = self.live.difference(&live).next();
-        hold(lost.is_none(), || format!("{lost:?} disappeared without an event"))?;
+        ensure(lost.is_none(), || format!("{lost:?} disappeared without an event"))?;
         self.live = live;
         Ok(())
     }
 }
 
 /// Checks that a finished job has no live children, and a successful job no failed ones.
-fn watch_families(outcome: &Outcome, after: &State) -> Kept {
+fn watch_families(outcome: &Outcome, after: &State) -> Checked {
     for event in &outcome.events {
         let Event::Ended(job) = event else { continue };
         let left = after.children(job.id).len();
-        hold(left == 0, || format!("{} finished with {left} live children", job.id))?;
+        ensure(left == 0, || format!("{} finished with {left} live children", job.id))?;
         let is_done = job.status == Status::Done;
         let failed = job.children.failed;
-        hold(!is_done || failed == 0, || format!("{}: done, {failed} children failed", job.id))?;
+        ensure(!is_done || failed == 0, || format!("{}: done, {failed} children failed", job.id))?;
     }
     let orphan = after.jobs().find(|job| job.parent.is_some_and(|id| after.job(id).is_none()));
-    hold(orphan.is_none(), || format!("{orphan:?} has no live parent"))
+    ensure(orphan.is_none(), || format!("{orphan:?} has no live parent"))
 }
 
 /// Checks that exactly the failed jobs with retries left get one retry in the same entry.
-fn watch_retries(outcome: &Outcome) -> Kept {
+fn watch_retries(outcome: &Outcome) -> Checked {
     let mut retries: BTreeMap<JobId, &Job> = BTreeMap::new();
     for event in &outcome.events {
         let is_asked_for = |job: &Job| {
-            let is_it = |other: &Event| matches!(other, Event::Retried { by, .. } if *by == job.id);
-            outcome.events.iter().any(is_it)
+            let is_match =
+                |other: &Event| matches!(other, Event::Retried { by, .. } if *by == job.id);
+            outcome.events.iter().any(is_match)
         };
         if let Event::Submitted(job) = event
             && job.retry_from != job.id
             && !is_asked_for(job)
         {
             let other = retries.insert(job.retry_from, job);
-            hold(other.is_none(), || format!("{} has two retries", job.retry_from))?;
+            ensure(other.is_none(), || format!("{} has two retries", job.retry_from))?;
         }
     }
     for event in &outcome.events {
         let Event::Ended(job) = event else { continue };
         let is_due = job.status == Status::Error && job.retries_left > 0 && !job.cancel_requested;
         let retry = retries.remove(&job.id);
-        hold(retry.is_some() == is_due, || format!("{}: retry {retry:?}", job.id))?;
+        ensure(retry.is_some() == is_due, || format!("{}: retry {retry:?}", job.id))?;
         if let Some(retry) = retry {
             let is_right = retry.retries_left + 1 == job.retries_left
                 && retry.retries_total == job.retries_total
@@ -191,33 +194,33 @@ fn watch_retries(outcome: &Outcome) -> Kept {
                 && retry.status == Status::Waiting
                 && retry.attempts.is_empty()
                 && retry.scheduled_at >= job.last_updated;
-            hold(is_right, || format!("{retry:?} is not a valid retry of {job:?}"))?;
+            ensure(is_right, || format!("{retry:?} is not a valid retry of {job:?}"))?;
         }
     }
-    hold(retries.is_empty(), || format!("{retries:?} have no failed job"))
+    ensure(retries.is_empty(), || format!("{retries:?} have no failed job"))
 }
 
 /// Checks that unique keys are unique, and that no expired job or job of a paused queue is claimed.
-fn watch_policies(outcome: &Outcome, after: &State) -> Kept {
+fn watch_policies(outcome: &Outcome, after: &State) -> Checked {
     let mut keys = BTreeSet::new();
     for job in after.jobs() {
         if let Some(key) = &job.policy.unique_key {
             let is_new = keys.insert((&job.spec.action, key));
-            hold(is_new, || format!("{} is not the only one with {key}", job.id))?;
+            ensure(is_new, || format!("{} is not the only one with {key}", job.id))?;
         }
     }
     for event in &outcome.events {
         let Event::Claimed(job) = event else { continue };
         let is_of_use = job.policy.expires_at.is_none_or(|at| at > after.now());
-        hold(is_of_use, || format!("{} was claimed too late", job.id))?;
+        ensure(is_of_use, || format!("{} was claimed too late", job.id))?;
         let is_open = after.queue_of(&job.spec.action).pause.is_none();
-        hold(is_open, || format!("{} was claimed from a paused queue", job.id))?;
+        ensure(is_open, || format!("{} was claimed from a paused queue", job.id))?;
     }
     Ok(())
 }
 
 /// Checks that a worker that claims a declared action has seen its current definition or has its own.
-fn watch_definitions(outcome: &Outcome, after: &State) -> Kept {
+fn watch_definitions(outcome: &Outcome, after: &State) -> Checked {
     for event in &outcome.events {
         let Event::Claimed(job) = event else { continue };
         let name = &job.spec.action;
@@ -228,13 +231,13 @@ fn watch_definitions(outcome: &Outcome, after: &State) -> Kept {
         let looked = worker.declared.as_ref().map_or(0, |declared| declared.number);
         let is_known =
             worker.actions.contains_key(name) || number.max().is_some_and(|n| n <= looked);
-        hold(is_known, || format!("{} runs an outdated definition", job.id))?;
+        ensure(is_known, || format!("{} runs an outdated definition", job.id))?;
     }
     Ok(())
 }
 
 /// Checks that no job waits for a confirmation that can never come.
-fn watch_waking(after: &State) -> Kept {
+fn watch_waking(after: &State) -> Checked {
     let is_returning = |job: &&std::sync::Arc<Job>| {
         job.status == Status::WorkerResurrection && job.ending.is_none()
     };
@@ -243,28 +246,28 @@ fn watch_waking(after: &State) -> Kept {
         let worker = job.worker.and_then(|id| after.worker(id));
         let is_awaited =
             worker.is_some_and(|w| w.status == WorkerStatus::Running && !w.is_confirmed);
-        hold(is_awaited, || format!("{} waits for {:?} forever", job.id, job.worker))?;
+        ensure(is_awaited, || format!("{} waits for {:?} forever", job.id, job.worker))?;
     }
     Ok(())
 }
 
 /// Checks that a refused command has the same effect as a tick.
-pub(crate) fn refused_is_tick(
+pub(crate) fn check_refusal_is_noop(
     mut before: State,
     at: Timestamp,
     outcome: &Outcome,
     after: &State,
-) -> Kept {
+) -> Checked {
     let tick = before.apply(at, Command::Tick);
-    let is_kept = before == *after && tick.events == outcome.events;
-    hold(is_kept, || "a refused command has changed something".to_owned())
+    let holds = before == *after && tick.events == outcome.events;
+    ensure(holds, || "a refused command has changed something".to_owned())
 }
 
 /// Checks that repeating the command has no effect.
-pub(crate) fn again_is_nothing(mut state: State, at: Timestamp, command: &Command) -> Kept {
+pub(crate) fn check_idempotent(mut state: State, at: Timestamp, command: &Command) -> Checked {
     let mut ticked = state.clone();
     let events = ticked.apply(at, Command::Tick).events;
     let again = state.apply(at, command.clone());
-    let is_kept = again.reply.is_ok() && again.events == events && state == ticked;
-    hold(is_kept, || format!("the repeated command had an effect: {again:?}"))
+    let holds = again.reply.is_ok() && again.events == events && state == ticked;
+    ensure(holds, || format!("the repeated command had an effect: {again:?}"))
 }

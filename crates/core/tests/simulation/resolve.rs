@@ -8,7 +8,7 @@ use stint_core::{
 
 use super::model::Model;
 use super::rng::scramble;
-use super::script::{First, Lie, Life, Op, Speaker, WORKERS, When, Whose};
+use super::script::{Caller, Fault, First, JobRole, Op, WORKERS, When, WhichEpoch};
 
 mod actions;
 mod configuration;
@@ -21,7 +21,7 @@ mod tokens;
 /// Returns the step's command, or `None` for a query.
 #[expect(clippy::too_many_lines, reason = "one arm for each operation")]
 pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
-    let speaks = |speaker: &Speaker| (worker_id(speaker.worker), epoch(model, speaker));
+    let caller_ids = |caller: &Caller| (worker_id(caller.worker), epoch(model, caller));
     Some(match op {
         Op::Tick => Command::Tick,
         Op::Refound => Command::Refound,
@@ -31,9 +31,11 @@ pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
             Command::RaiseLevel { to: stint_core::Level::new(to) }
         }
         Op::Submit { .. } => Command::Submit(submission(op, model)?),
-        Op::Resubmit { whose, is_altered } => Command::Submit(again(model, *whose, *is_altered)),
-        Op::Cancel(whose) => Command::Cancel { job: job_id(model, *whose) },
-        Op::Delete(whose) => Command::Delete { job: job_id(model, *whose) },
+        Op::Resubmit { role_of_job, is_altered } => {
+            Command::Submit(again(model, *role_of_job, *is_altered))
+        }
+        Op::Cancel(role_of_job) => Command::Cancel { job: job_id(model, *role_of_job) },
+        Op::Delete(role_of_job) => Command::Delete { job: job_id(model, *role_of_job) },
         Op::SetCapacity { worker, capacity } => {
             Command::SetCapacity { worker: worker_id(*worker), capacity: offer(*capacity) }
         }
@@ -42,32 +44,32 @@ pub(crate) fn resolve(op: &Op, model: &Model) -> Option<Command> {
         }
         Op::Register { .. } => Command::Register(registration(op, model)?),
         Op::Declare { changes, is_late } => declared::declare(changes, *is_late, model),
-        Op::Offer { speaker, actions, capacity } => {
-            offers(model, speaks(speaker), *actions, *capacity)
+        Op::Offer { caller, actions, capacity } => {
+            offers(model, caller_ids(caller), *actions, *capacity)
         }
-        Op::Confirm(speaker) => {
-            let (worker, epoch) = speaks(speaker);
+        Op::Confirm(caller) => {
+            let (worker, epoch) = caller_ids(caller);
             Command::Confirm { worker, epoch }
         }
-        Op::Heartbeat(speaker) => {
-            let (worker, epoch) = speaks(speaker);
+        Op::Heartbeat(caller) => {
+            let (worker, epoch) = caller_ids(caller);
             Command::Heartbeat { worker, epoch }
         }
-        Op::Claim(speaker, max) => {
-            let (worker, epoch) = speaks(speaker);
+        Op::Claim(caller, max) => {
+            let (worker, epoch) = caller_ids(caller);
             Command::Claim { worker, epoch, max: *max }
         }
-        Op::Append { run, lie, first, lines } => append(model, *run, *lie, *first, *lines),
-        Op::Compact { run, lie, jobs, is_other_rule } => {
-            compact(model, (*run, *lie), jobs, *is_other_rule)
+        Op::Append { run, fault, first, lines } => append(model, *run, *fault, *first, *lines),
+        Op::Compact { run, fault, jobs, is_other_rule } => {
+            compact(model, (*run, *fault), jobs, *is_other_rule)
         }
-        Op::Finish { runs, lie, is_twice } => finish(model, runs, *lie, *is_twice),
-        Op::Leave(speaker) => {
-            let (worker, epoch) = speaks(speaker);
+        Op::Finish { runs, fault, is_twice } => finish(model, runs, *fault, *is_twice),
+        Op::Leave(caller) => {
+            let (worker, epoch) = caller_ids(caller);
             Command::Leave { worker, epoch }
         }
-        Op::Expire { speaker, is_renewed } => expire(model, speaks(speaker), *is_renewed),
-        Op::Disconnect(speaker, choice) => disconnect(model, speaks(speaker), *choice),
+        Op::Expire { caller, is_renewed } => expire(model, caller_ids(caller), *is_renewed),
+        Op::Disconnect(caller, choice) => disconnect(model, caller_ids(caller), *choice),
         Op::PutCron { .. }
         | Op::PutCronAgain { .. }
         | Op::DeleteCron(_)
@@ -118,7 +120,7 @@ fn expire(model: &Model, (worker, epoch): (WorkerId, Epoch), is_renewed: bool) -
 }
 
 fn disconnect(model: &Model, (worker, epoch): (WorkerId, Epoch), choice: u64) -> Command {
-    let (_, (job, lease)) = of_run(model, Some(worker), choice / 8, Lie::None);
+    let (_, (job, lease)) = of_run(model, Some(worker), choice / 8, Fault::None);
     let renewal = model.worker(worker).map_or(1, |w| model.workers[w].renewal);
     Command::Disconnect(match choice % 8 {
         0..3 => Disconnect::Reconnect { worker, epoch },
@@ -213,8 +215,8 @@ pub(crate) fn numbered(number: u64) -> JobId {
 }
 
 /// Repeats an earlier submission, with an id generated no later than its job was created.
-fn again(model: &Model, whose: Whose, is_altered: bool) -> NewJob {
-    let id = job_id(model, whose);
+fn again(model: &Model, role_of_job: JobRole, is_altered: bool) -> NewJob {
+    let id = job_id(model, role_of_job);
     let Some(entry) = model.jobs.iter().rev().find(|entry| entry.job.id == id) else {
         return NewJob::new(id, 0, spec(0, 0));
     };
@@ -226,22 +228,22 @@ fn again(model: &Model, whose: Whose, is_altered: bool) -> NewJob {
     NewJob { retries, policy, parent, ..NewJob::new(id, 0, spec) }
 }
 
-fn job_id(model: &Model, whose: Whose) -> JobId {
+fn job_id(model: &Model, role_of_job: JobRole) -> JobId {
     let chosen =
         |jobs: Vec<&Job>, number| (!jobs.is_empty()).then(|| jobs[pick(number, jobs.len())].id);
     let live = |number| chosen(model.live_jobs().collect(), number);
-    let found = match whose {
-        Whose::Live(number) => live(number),
-        Whose::In(status, number) => {
+    let found = match role_of_job {
+        JobRole::Live(number) => live(number),
+        JobRole::In(status, number) => {
             let jobs = model.live_jobs().filter(|job| job.status == status).collect();
             chosen(jobs, number).or_else(|| live(number))
         }
-        Whose::Over(number) => {
+        JobRole::Over(number) => {
             let over = model.jobs.iter().filter(|entry| entry.is_over).map(|entry| &entry.job);
             let aged = nearly_forgotten(model, number);
             aged.or_else(|| chosen(over.collect(), number))
         }
-        Whose::Nobodys => None,
+        JobRole::Unknown => None,
     };
     found.unwrap_or(JobId::from_bytes([0xab; 16]))
 }
@@ -253,12 +255,12 @@ fn nearly_forgotten(model: &Model, number: u64) -> Option<JobId> {
     model.ended.get(place).map(|(_, id)| *id)
 }
 
-fn epoch(model: &Model, speaker: &Speaker) -> Epoch {
-    let current = model.worker(worker_id(speaker.worker)).map_or(1, |w| model.workers[w].epoch.0);
-    Epoch(match speaker.epoch {
-        Life::Current => current,
-        Life::Former => current.saturating_sub(1),
-        Life::Next => current + 1,
+fn epoch(model: &Model, caller: &Caller) -> Epoch {
+    let current = model.worker(worker_id(caller.worker)).map_or(1, |w| model.workers[w].epoch.0);
+    Epoch(match caller.epoch {
+        WhichEpoch::Current => current,
+        WhichEpoch::Former => current.saturating_sub(1),
+        WhichEpoch::Next => current + 1,
     })
 }
 
@@ -293,36 +295,36 @@ fn registration(op: &Op, model: &Model) -> Option<Registration> {
 /// A worker, its epoch, a job and its lease.
 type Claim = ((WorkerId, Epoch), (JobId, LeaseId));
 
-fn of_run(model: &Model, worker: Option<WorkerId>, number: u64, lie: Lie) -> Claim {
+fn of_run(model: &Model, worker: Option<WorkerId>, number: u64, fault: Fault) -> Claim {
     let running = model.live_jobs().filter(|job| job.lease().is_some());
     let running = running.filter(|job| worker.is_none() || job.worker == worker);
     let over = model.jobs.iter().filter(|e| e.is_over).map(|e| &e.job);
     let over = over.filter(|job| !job.attempts.is_empty());
-    let jobs: Vec<_> = if lie == Lie::OverJob { over.collect() } else { running.collect() };
+    let jobs: Vec<_> = if fault == Fault::FinishedJob { over.collect() } else { running.collect() };
     let Some(job) = (!jobs.is_empty()).then(|| jobs[pick(number, jobs.len())]) else {
         return ((worker_id(0), Epoch(1)), (numbered(number), LeaseId(1)));
     };
     let run = job.attempts.last().expect("it has run");
-    let lease = match lie {
-        Lie::StaleLease if job.attempts.len() > 1 => job.attempts[0].lease,
-        Lie::StaleLease => LeaseId(run.lease.0 + number % 3 + 1),
-        Lie::None | Lie::WrongWorker | Lie::FormerLife | Lie::OverJob => run.lease,
+    let lease = match fault {
+        Fault::StaleLease if job.attempts.len() > 1 => job.attempts[0].lease,
+        Fault::StaleLease => LeaseId(run.lease.0 + number % 3 + 1),
+        Fault::None | Fault::WrongWorker | Fault::PreviousEpoch | Fault::FinishedJob => run.lease,
     };
     let others = |w: &&stint_core::Worker| w.id != run.worker;
-    let (worker, epoch) = match lie {
-        Lie::WrongWorker => model
+    let (worker, epoch) = match fault {
+        Fault::WrongWorker => model
             .workers
             .iter()
             .find(others)
             .map_or((worker_id(WORKERS), Epoch(1)), |w| (w.id, w.epoch)),
-        Lie::FormerLife => (run.worker, Epoch(run.epoch.0.saturating_sub(1))),
-        Lie::None | Lie::StaleLease | Lie::OverJob => (run.worker, run.epoch),
+        Fault::PreviousEpoch => (run.worker, Epoch(run.epoch.0.saturating_sub(1))),
+        Fault::None | Fault::StaleLease | Fault::FinishedJob => (run.worker, run.epoch),
     };
     ((worker, epoch), (job.id, lease))
 }
 
-fn append(model: &Model, run: u64, lie: Lie, first: First, lines: usize) -> Command {
-    let ((worker, epoch), (job, lease)) = of_run(model, None, run, lie);
+fn append(model: &Model, run: u64, fault: Fault, first: First, lines: usize) -> Command {
+    let ((worker, epoch), (job, lease)) = of_run(model, None, run, fault);
     let next = model.live(job).map_or(0, |i| model.jobs[i].job.line_count);
     let first = match first {
         First::Next => next,
@@ -334,25 +336,30 @@ fn append(model: &Model, run: u64, lie: Lie, first: First, lines: usize) -> Comm
     Command::AppendLines { worker, epoch, job, lease, first, lines }
 }
 
-fn compact(model: &Model, (run, lie): (u64, Lie), jobs: &[Whose], is_other_rule: bool) -> Command {
-    let ((worker, epoch), (job, lease)) = of_run(model, None, run, lie);
+fn compact(
+    model: &Model,
+    (run, fault): (u64, Fault),
+    jobs: &[JobRole],
+    is_other_rule: bool,
+) -> Command {
+    let ((worker, epoch), (job, lease)) = of_run(model, None, run, fault);
     let settings = &model.configuration.settings;
     let by = Retention {
         to_keep: settings.job_history_to_keep.map(|count| count + u64::from(is_other_rule)),
         max_age: settings.job_history_max_age.as_ref().map(Timeout::span),
     };
-    let jobs = jobs.iter().map(|whose| job_id(model, *whose)).collect();
+    let jobs = jobs.iter().map(|role_of_job| job_id(model, *role_of_job)).collect();
     Command::Compact(Box::new(Compaction { worker, epoch, job, lease, by, jobs }))
 }
 
-fn finish(model: &Model, runs: &[(u64, u64)], lie: Lie, is_twice: bool) -> Command {
+fn finish(model: &Model, runs: &[(u64, u64)], fault: Fault, is_twice: bool) -> Command {
     let first = runs.first().map_or(0, |(run, _)| *run);
-    let ((worker, epoch), (job, lease)) = of_run(model, None, first, lie);
+    let ((worker, epoch), (job, lease)) = of_run(model, None, first, fault);
     let mut all = Vec::new();
     for (n, (run, how)) in runs.iter().enumerate() {
         let (job, lease) = match n {
             0 => (job, lease),
-            _ => of_run(model, Some(worker), *run, Lie::None).1,
+            _ => of_run(model, Some(worker), *run, Fault::None).1,
         };
         all.push(Finished { job, lease, exit: exit(*how), result: None });
     }

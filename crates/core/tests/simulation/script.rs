@@ -1,12 +1,14 @@
 //! Generates abstract histories. Steps refer to jobs by role instead of by id, so a history stays valid when
 //! steps are removed.
 
-mod stories;
+mod scenarios;
 
 use stint_core::Status;
 
 use super::rng::Rng;
-use stories::{as_declared, birth, family, hard_luck, newcomer, return_of, with_calendars};
+use scenarios::{
+    as_declared, family, new_worker, newcomer, repeated_losses, with_calendars, worker_returns,
+};
 
 mod configuration;
 mod ticks;
@@ -34,22 +36,22 @@ pub(crate) enum Clock {
 
 /// Selects a job by role. The number picks among the candidates.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Whose {
+pub(crate) enum JobRole {
     Live(u64),
     In(Status, u64),
     Over(u64),
-    Nobodys,
+    Unknown,
 }
 
 /// The worker that sends a command, and the epoch that it presents.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Speaker {
+pub(crate) struct Caller {
     pub(crate) worker: u64,
-    pub(crate) epoch: Life,
+    pub(crate) epoch: WhichEpoch,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Life {
+pub(crate) enum WhichEpoch {
     Current,
     Former,
     Next,
@@ -57,16 +59,16 @@ pub(crate) enum Life {
 
 /// A fault to inject into a worker's command about a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Lie {
+pub(crate) enum Fault {
     None,
     /// The lease has ended or was never issued.
     StaleLease,
     /// Another worker sends the command.
     WrongWorker,
     /// The worker presents its previous epoch.
-    FormerLife,
+    PreviousEpoch,
     /// The job has finished.
-    OverJob,
+    FinishedJob,
 }
 
 /// The first line number of an append, relative to the expected one.
@@ -87,38 +89,38 @@ pub(crate) enum Op {
     RaiseLevel(u32),
     Submit { id: u64, kind: u64, need: u64, retries: Option<u32>, at: When, lag: u64, policy: u64 },
     // Retries a job manually.
-    Retry { whose: Whose, id: u64 },
+    Retry { role_of_job: JobRole, id: u64 },
     // Cancels, deletes or retries several jobs, depending on `kind`.
-    Bulk { kind: u64, id: u64, jobs: Vec<Whose> },
+    Bulk { kind: u64, id: u64, jobs: Vec<JobRole> },
     PauseQueue(u64),
     ResumeQueue(u64),
-    Resubmit { whose: Whose, is_altered: bool },
-    Cancel(Whose),
-    Delete(Whose),
+    Resubmit { role_of_job: JobRole, is_altered: bool },
+    Cancel(JobRole),
+    Delete(JobRole),
     SetCapacity { worker: u64, capacity: u64 },
     Drain { worker: u64, limit: Option<u64> },
     Resume(u64),
     // Gives a run the token with this secret.
-    GiveToken { run: u64, lie: Lie, secret: u64 },
+    GiveToken { run: u64, fault: Fault, secret: u64 },
     // Submits a child from a running job.
-    SubmitChild { run: u64, lie: Lie, id: u64, kind: u64, need: u64, retries: u32 },
+    SubmitChild { run: u64, fault: Fault, id: u64, kind: u64, need: u64, retries: u32 },
     Register { worker: u64, incarnation: Option<u64>, actions: u64, capacity: u64, ttl: u64 },
-    Offer { speaker: Speaker, actions: u64, capacity: u64 },
-    Confirm(Speaker),
-    Heartbeat(Speaker),
-    Claim(Speaker, u32),
-    Append { run: u64, lie: Lie, first: First, lines: usize },
+    Offer { caller: Caller, actions: u64, capacity: u64 },
+    Confirm(Caller),
+    Heartbeat(Caller),
+    Claim(Caller, u32),
+    Append { run: u64, fault: Fault, first: First, lines: usize },
     // Finishes several runs of one worker, which the first run determines.
-    Finish { runs: Vec<(u64, u64)>, lie: Lie, is_twice: bool },
-    Leave(Speaker),
-    Expire { speaker: Speaker, is_renewed: bool },
-    Disconnect(Speaker, u64),
+    Finish { runs: Vec<(u64, u64)>, fault: Fault, is_twice: bool },
+    Leave(Caller),
+    Expire { caller: Caller, is_renewed: bool },
+    Disconnect(Caller, u64),
     PutCron { id: u64, kind: u64, need: u64, retries: u32, ticks: u64 },
     // Puts an existing cron again, optionally with a change.
     PutCronAgain { number: u64, is_altered: bool },
     DeleteCron(u64),
     // Fires a few crons. `lie` selects a fault for the first firing.
-    Fire { numbers: Vec<u64>, lie: Option<u64> },
+    Fire { numbers: Vec<u64>, fault: Option<u64> },
     PauseCron(u64),
     ResumeCron(u64),
     RunCron { number: u64, id: u64, lag: u64 },
@@ -129,7 +131,7 @@ pub(crate) enum Op {
     // Declares several changes. With `is_late` they are based on another revision.
     Declare { changes: Vec<u64>, is_late: bool },
     // Compacts history, with the current retention settings or different ones.
-    Compact { run: u64, lie: Lie, jobs: Vec<Whose>, is_other_rule: bool },
+    Compact { run: u64, fault: Fault, jobs: Vec<JobRole>, is_other_rule: bool },
     Close(u64),
     // Creates a non-expiring admin token with this secret.
     ResetAdmin(u64),
@@ -165,12 +167,12 @@ pub(crate) fn history(seed: u64, length: usize) -> Vec<Step> {
     let mut ops = Vec::new();
     // Start with two workers, so that a short history is not all refusals.
     for worker in 0..2 {
-        ops.extend(birth(&mut rng, worker));
+        ops.extend(new_worker(&mut rng, worker));
     }
     while ops.len() < length {
         match rng.below(100) {
-            0 if seed % 3 == 1 => ops.extend(hard_luck(&mut rng)),
-            1..4 => ops.extend(return_of(&mut rng)),
+            0 if seed % 3 == 1 => ops.extend(repeated_losses(&mut rng)),
+            1..4 => ops.extend(worker_returns(&mut rng)),
             4..6 => ops.extend(late_ticks(&mut rng)),
             6..9 => ops.extend(family(&mut rng)),
             9 => ops.extend(newcomer(&mut rng)),
@@ -209,19 +211,19 @@ fn op(rng: &mut Rng, trouble: u64) -> Op {
         (6, |rng, _| configuration::members(rng)),
         (3, |_, _| Op::Tick),
         (20, |rng, _| submit(rng)),
-        (4, |rng, _| Op::Resubmit { whose: whose(rng), is_altered: rng.one_in(3) }),
-        (stop, |rng, _| Op::Cancel(whose(rng))),
-        (stop, |rng, _| Op::Delete(whose(rng))),
+        (4, |rng, _| Op::Resubmit { role_of_job: role_of_job(rng), is_altered: rng.one_in(3) }),
+        (stop, |rng, _| Op::Cancel(role_of_job(rng))),
+        (stop, |rng, _| Op::Delete(role_of_job(rng))),
         (2, |rng, worker| Op::SetCapacity { worker, capacity: rng.next() }),
         (1, drain),
         (10, |rng, _| submit_child(rng)),
-        (2, |rng, _| Op::GiveToken { run: rng.next(), lie: lie(rng), secret: rng.below(40) }),
+        (2, |rng, _| Op::GiveToken { run: rng.next(), fault: fault(rng), secret: rng.below(40) }),
         (death, register),
-        (death, |rng, worker| Op::Confirm(speaker(rng, worker))),
-        (4, |rng, worker| Op::Heartbeat(speaker(rng, worker))),
-        (18, |rng, worker| Op::Claim(speaker(rng, worker), max(rng))),
+        (death, |rng, worker| Op::Confirm(caller(rng, worker))),
+        (4, |rng, worker| Op::Heartbeat(caller(rng, worker))),
+        (18, |rng, worker| Op::Claim(caller(rng, worker), max(rng))),
         (2, |rng, worker| Op::Offer {
-            speaker: speaker(rng, worker),
+            caller: caller(rng, worker),
             actions: rng.next(),
             capacity: rng.next(),
         }),
@@ -236,7 +238,7 @@ fn op(rng: &mut Rng, trouble: u64) -> Op {
         (4, |rng, _| configuration::declare(rng)),
         (4, |rng, _| compact(rng)),
         (6, |rng, _| token(rng)),
-        (3, |rng, _| Op::Retry { whose: over_mostly(rng), id: rng.next() }),
+        (3, |rng, _| Op::Retry { role_of_job: usually_finished(rng), id: rng.next() }),
         (2, |rng, _| bulk(rng)),
         (1, |rng, _| Op::PauseQueue(rng.next())),
         (8, |rng, _| Op::ResumeQueue(rng.next())),
@@ -261,14 +263,14 @@ fn submit(rng: &mut Rng) -> Op {
     Op::Submit { id, kind, need, retries, at, lag, policy }
 }
 
-fn over_mostly(rng: &mut Rng) -> Whose {
-    if rng.one_in(4) { whose(rng) } else { Whose::Over(rng.next()) }
+fn usually_finished(rng: &mut Rng) -> JobRole {
+    if rng.one_in(4) { role_of_job(rng) } else { JobRole::Over(rng.next()) }
 }
 
 fn bulk(rng: &mut Rng) -> Op {
     let (kind, id) = (rng.next(), rng.next());
     let count = rng.below(4);
-    let draw = if kind % 3 == 2 { over_mostly } else { whose };
+    let draw = if kind % 3 == 2 { usually_finished } else { role_of_job };
     let jobs = (0..count).map(|_| draw(rng)).collect();
     Op::Bulk { kind, id, jobs }
 }
@@ -284,8 +286,8 @@ fn drain(rng: &mut Rng, worker: u64) -> Op {
 
 fn submit_child(rng: &mut Rng) -> Op {
     let retries = u32::try_from(rng.below(3)).expect("a small number");
-    let (run, lie, id) = (rng.next(), lie(rng), rng.next());
-    Op::SubmitChild { run, lie, id, kind: rng.next(), need: rng.next(), retries }
+    let (run, fault, id) = (rng.next(), fault(rng), rng.next());
+    Op::SubmitChild { run, fault, id, kind: rng.next(), need: rng.next(), retries }
 }
 
 fn register(rng: &mut Rng, worker: u64) -> Op {
@@ -302,55 +304,62 @@ fn append(rng: &mut Rng) -> Op {
     };
     let lines =
         if rng.one_in(40) { 4_097 } else { usize::try_from(rng.below(5)).expect("a small number") };
-    Op::Append { run: rng.next(), lie: lie(rng), first, lines }
+    Op::Append { run: rng.next(), fault: fault(rng), first, lines }
 }
 
 fn finish(rng: &mut Rng) -> Op {
     let count = 1 + rng.below(3);
     let runs = (0..count).map(|_| (rng.next(), rng.next())).collect();
-    Op::Finish { runs, lie: lie(rng), is_twice: rng.one_in(6) }
+    Op::Finish { runs, fault: fault(rng), is_twice: rng.one_in(6) }
 }
 
 fn compact(rng: &mut Rng) -> Op {
     let jobs = if rng.one_in(60) { 257 } else { rng.below(4) };
-    let jobs = (0..jobs).map(|_| whose(rng)).collect();
-    Op::Compact { run: rng.next(), lie: lie(rng), jobs, is_other_rule: rng.one_in(4) }
+    let jobs = (0..jobs).map(|_| role_of_job(rng)).collect();
+    Op::Compact { run: rng.next(), fault: fault(rng), jobs, is_other_rule: rng.one_in(4) }
 }
 
 fn leave_or_expire(rng: &mut Rng, worker: u64) -> Op {
-    let speaker = speaker(rng, worker);
+    let caller = caller(rng, worker);
     if rng.one_in(3) {
-        Op::Leave(speaker)
+        Op::Leave(caller)
     } else if rng.one_in(2) {
-        Op::Disconnect(speaker, rng.next())
+        Op::Disconnect(caller, rng.next())
     } else {
-        Op::Expire { speaker, is_renewed: rng.one_in(5) }
+        Op::Expire { caller, is_renewed: rng.one_in(5) }
     }
 }
 
-fn lie(rng: &mut Rng) -> Lie {
-    use Lie::{FormerLife, None, OverJob, StaleLease, WrongWorker};
-    rng.weighted(&[(12, None), (1, StaleLease), (1, WrongWorker), (1, FormerLife), (1, OverJob)])
+fn fault(rng: &mut Rng) -> Fault {
+    use Fault::{FinishedJob, None, PreviousEpoch, StaleLease, WrongWorker};
+    rng.weighted(&[
+        (12, None),
+        (1, StaleLease),
+        (1, WrongWorker),
+        (1, PreviousEpoch),
+        (1, FinishedJob),
+    ])
 }
 
-fn speaker(rng: &mut Rng, worker: u64) -> Speaker {
-    let epoch = rng.weighted(&[(12, Life::Current), (2, Life::Former), (1, Life::Next)]);
+fn caller(rng: &mut Rng, worker: u64) -> Caller {
+    let epoch =
+        rng.weighted(&[(12, WhichEpoch::Current), (2, WhichEpoch::Former), (1, WhichEpoch::Next)]);
     // Occasionally use a worker that never registers.
-    Speaker { worker: if rng.one_in(40) { WORKERS } else { worker }, epoch }
+    Caller { worker: if rng.one_in(40) { WORKERS } else { worker }, epoch }
 }
 
-fn whose(rng: &mut Rng) -> Whose {
+fn role_of_job(rng: &mut Rng) -> JobRole {
     use Status::{CancelRequest, Running, WorkerDead, WorkerResurrection, WorkerShutdown};
     let number = rng.next();
     rng.weighted(&[
-        (6, Whose::Live(number)),
-        (6, Whose::In(Running, number)),
-        (3, Whose::In(CancelRequest, number)),
-        (8, Whose::In(WorkerDead, number)),
-        (3, Whose::In(WorkerShutdown, number)),
-        (4, Whose::In(WorkerResurrection, number)),
-        (3, Whose::Over(number)),
-        (1, Whose::Nobodys),
+        (6, JobRole::Live(number)),
+        (6, JobRole::In(Running, number)),
+        (3, JobRole::In(CancelRequest, number)),
+        (8, JobRole::In(WorkerDead, number)),
+        (3, JobRole::In(WorkerShutdown, number)),
+        (4, JobRole::In(WorkerResurrection, number)),
+        (3, JobRole::Over(number)),
+        (1, JobRole::Unknown),
     ])
 }
 
@@ -358,6 +367,6 @@ fn max(rng: &mut Rng) -> u32 {
     rng.weighted(&[(1, 0), (8, 1), (6, 2), (6, 10), (1, u32::MAX)])
 }
 
-const fn current(worker: u64) -> Speaker {
-    Speaker { worker, epoch: Life::Current }
+const fn current(worker: u64) -> Caller {
+    Caller { worker, epoch: WhichEpoch::Current }
 }

@@ -1,11 +1,11 @@
 //! Shrinks a failing history.
 
-use super::play::{Beginning, Failure, play};
+use super::play::{Failure, Start, play};
 use super::script::Step;
 
 /// Removes steps for as long as the history still fails. Returns the shortest history and its failure.
 pub(crate) fn shrink(
-    beginning: Beginning,
+    start: Start,
     mut steps: Vec<Step>,
     mut failure: Failure,
 ) -> (Vec<Step>, Failure) {
@@ -18,7 +18,7 @@ pub(crate) fn shrink(
         while from + size <= steps.len() {
             let mut fewer = steps.clone();
             fewer.drain(from..from + size);
-            match play(beginning, &fewer) {
+            match play(start, &fewer) {
                 Ok(_) => from += size,
                 Err(other) => {
                     fewer.truncate(other.step + 1);

@@ -63,7 +63,7 @@ impl Action {
         let is_abandoned = traits.on_worker_loss == OnWorkerLoss::Abandon;
         keys.add_if(is_abandoned, "on_worker_loss", || line("abandon"));
         keys.add_some("disconnect_timeout", traits.disconnect_timeout, span);
-        keys.add_if(traits.backoff != Backoff::UNLESS_SAID, "backoff", || backoff(traits.backoff));
+        keys.add_if(traits.backoff != Backoff::DEFAULT, "backoff", || backoff(traits.backoff));
         keys.add_if(traits.has_children, "children", || true.to_string());
         for (name, declared) in &declarations.parameters {
             keys.add_within("parameters", name, &parameter(declared));

@@ -51,7 +51,7 @@ impl Reading<'_> {
     }
 
     /// Returns the value, or records the error.
-    fn or_wrong<T>(&mut self, read: Result<T, Wrong>) -> Option<T> {
+    fn or_report<T>(&mut self, read: Result<T, Wrong>) -> Option<T> {
         read.map_err(|wrong| self.wrongs.push(wrong)).ok()
     }
 }
@@ -76,7 +76,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
         reading.in_range("retries", written.retries.as_ref(), 0..=limits::RETRIES_MAX).unwrap_or(0);
     let capacity_map = written
         .capacity
-        .map(|given| reading.or_wrong(capacity(&format!("actions.{name}.capacity"), given)));
+        .map(|given| reading.or_report(capacity(&format!("actions.{name}.capacity"), given)));
     let parameters = parameters(&mut reading, command.as_ref(), written.parameters);
     let Some(command) = command.filter(|_| reading.wrongs.is_empty()) else {
         return Err(reading.wrongs);
@@ -98,7 +98,7 @@ pub fn action(name: &str, written: Spanned<Written>) -> Result<Action, Vec<Wrong
             on_worker_loss: written.on_worker_loss.into(),
             has_children: written.children,
             disconnect_timeout,
-            backoff: backoff.unwrap_or(Backoff::UNLESS_SAID),
+            backoff: backoff.unwrap_or(Backoff::DEFAULT),
         },
         output: OutputLimits {
             line_bytes_max: written.line_bytes_max.map_or(default.line_bytes_max, |bytes| {
@@ -300,7 +300,7 @@ fn parameters(
 ) -> BTreeMap<String, Declaration> {
     let mut declared = BTreeMap::new();
     for (name, parameter) in written {
-        reading.or_wrong(is_name("parameter", name.get_ref(), &name.span()));
+        reading.or_report(is_name("parameter", name.get_ref(), &name.span()));
         let written::Parameter {
             description,
             required,

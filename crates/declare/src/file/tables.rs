@@ -58,17 +58,17 @@ pub(super) fn split_off<'a>(
 
 /// Removes the entry whose key or value is at `place`. Returns false if there is none.
 fn remove_at(table: &mut DeTable<'_>, place: &Range<usize>) -> bool {
-    let is_there = |span: Range<usize>| span.start <= place.start && place.start < span.end;
+    let exists = |span: Range<usize>| span.start <= place.start && place.start < span.end;
     let mut found = None;
     for (key, value) in table.iter_mut() {
-        let is_key = is_there(key.span());
+        let is_key = exists(key.span());
         if let DeValue::Table(inner) = value.get_mut()
             && !is_key
             && remove_at(inner, place)
         {
             return true;
         }
-        if is_key || is_there(value.span()) {
+        if is_key || exists(value.span()) {
             found = Some(key.get_ref().to_string());
             break;
         }

@@ -121,7 +121,7 @@ fn repeated(job: Arc<Job>, new: &NewJob) -> Result<Arc<Job>, ApiError> {
 pub(super) fn check_repeated(job: &Job, new: &NewJob) -> Result<(), ApiError> {
     if job.status == Status::Deleted || job.delete_requested {
         Err(conflict(job.id, "which was deleted"))
-    } else if job.is_asked_for_by(new) {
+    } else if job.matches_submission(new) {
         Ok(())
     } else {
         Err(other(job.id))

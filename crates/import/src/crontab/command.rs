@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::duration;
 use crate::options::Cron;
-use crate::plan::{Keys, USUAL_SHELL, Value, interpreter};
+use crate::plan::{DEFAULT_SHELL, Keys, Value, interpreter};
 use crate::shell;
 
 use super::line;
@@ -34,11 +34,11 @@ pub(super) struct Command {
 /// Translates the command of an entry.
 pub(super) fn of(text: &str, context: &Context<'_>) -> Command {
     let mut command = Command::default();
-    let (mut line, input) = line::percents(text, context.cron);
+    let (mut line, input) = line::split_input(text, context.cron);
     if let Some((Prefix::Deadline { seconds, until_kill }, rest)) = prefix::take(&line) {
-        command.keys.set("deadline", duration::written(seconds));
+        command.keys.set("deadline", duration::format(seconds));
         if let Some(seconds) = until_kill {
-            command.keys.set("stop_timeout", duration::written(seconds));
+            command.keys.set("stop_timeout", duration::format(seconds));
         }
         line = rest;
     }
@@ -90,7 +90,7 @@ impl Command {
     fn script(&mut self, mut line: String, input: Option<&str>, context: &Context<'_>) {
         let shell = context.variables.shell();
         match interpreter(shell) {
-            Some(USUAL_SHELL) => {}
+            Some(DEFAULT_SHELL) => {}
             Some(interpreter) => self.keys.set("interpreter", interpreter),
             // This shell may not understand the lines that we prepend to the command.
             None => line = format!("exec {} -c {}", shell::quoted(shell), shell::quoted(&line)),

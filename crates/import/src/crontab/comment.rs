@@ -69,13 +69,13 @@ const COLUMNS: &[&str] = &[
 /// Returns whether a comment line is boilerplate that explains crontab syntax.
 pub(super) fn is_template(comment: &str) -> bool {
     let text = comment.trim_start_matches('#').trim();
-    let is_drawing = text.starts_with(['|', '.', '+'])
+    let is_diagram = text.starts_with(['|', '.', '+'])
         && text.contains(['-', '|'])
         && !text.contains(['/', '$'])
         && (text.contains('(') || text.trim_matches(['|', ' ']).is_empty());
     let words = || text.split_whitespace().map(str::to_ascii_lowercase);
     let is_columns = words().count() >= 5 && words().all(|word| COLUMNS.contains(&word.as_str()));
-    TEMPLATES.iter().any(|template| text.starts_with(template)) || is_drawing || is_columns
+    TEMPLATES.iter().any(|template| text.starts_with(template)) || is_diagram || is_columns
 }
 
 /// Returns the comment as a description if it is a short sentence.
@@ -83,7 +83,7 @@ pub(super) fn description(comment: &[String]) -> Option<String> {
     let texts: Vec<_> = comment.iter().map(|line| line.trim_matches(['#', ' ', '\t'])).collect();
     let text = texts.join(" ").trim().to_owned();
     let is_short = !text.is_empty() && text.chars().count() <= CHARS_MAX && texts.len() <= 2;
-    let is_drawn = text.contains("---")
+    let is_separator = text.contains("---")
         || text.contains("===")
         || text.contains("***")
         || text.contains("###");
@@ -91,7 +91,7 @@ pub(super) fn description(comment: &[String]) -> Option<String> {
     let is_entry = text.starts_with(|c: char| c.is_ascii_digit() || "*@".contains(c))
         && text.split_whitespace().count() > 1;
     let has_words = text.chars().any(char::is_alphabetic);
-    (is_short && !is_drawn && !is_entry && has_words && !text.contains('=')).then_some(text)
+    (is_short && !is_separator && !is_entry && has_words && !text.contains('=')).then_some(text)
 }
 
 /// Derives an action name from a description of a few words.

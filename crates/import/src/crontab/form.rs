@@ -124,7 +124,7 @@ enum Word {
 }
 
 /// Returns a warning if the entries could also be read in the other form.
-pub(super) fn doubt(rests: &[&str], is_system: bool) -> Option<String> {
+pub(super) fn ambiguity_warning(rests: &[&str], is_system: bool) -> Option<String> {
     let mut words = rests.iter().filter_map(|rest| rest.split_whitespace().next());
     let first = words.clone().next()?;
     if is_system {
@@ -146,7 +146,7 @@ pub(super) fn is_system(text: &str, rests: &[&str]) -> Result<bool, String> {
     let words: Vec<_> = rests.iter().map(|rest| (word(rest), *rest)).collect();
     let first =
         |wanted: Word| words.iter().find(|(word, _)| *word == wanted).map(|(_, rest)| *rest);
-    let columns = text.lines().filter(|line| line.starts_with('#')).any(names_a_user);
+    let columns = text.lines().filter(|line| line.starts_with('#')).any(has_user_column);
     match (first(Word::User), first(Word::Command)) {
         (Some(user), Some(command)) => Err(format!(
             "`{user}` starts with a user but `{command}` does not; choose the form with --system or --user NAME"
@@ -180,7 +180,7 @@ fn word(rest: &str) -> Word {
 }
 
 /// Returns whether a comment is a column header with a user column.
-fn names_a_user(line: &str) -> bool {
+fn has_user_column(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().map(str::to_ascii_lowercase).collect();
     let is_user =
         |word: &String| matches!(word.as_str(), "user" | "user-name" | "username" | "who");

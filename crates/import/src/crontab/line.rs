@@ -12,7 +12,7 @@ pub(super) enum Parsed<'a> {
     Variable(String, String),
     Entry(Entry<'a>),
     /// An invalid line, with the error message.
-    Wrong(String),
+    Invalid(String),
 }
 
 /// A schedule and the command that it runs.
@@ -34,11 +34,11 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
     if let Some((name, value)) = variable(line) {
         return Parsed::Variable(name, value);
     }
-    if is_of_anacron(line) {
-        return Parsed::Wrong(format!(
+    if is_anacron_entry(line) {
+        return Parsed::Invalid(format!(
             "`{}` is an anacrontab entry, which has no fixed time. Leave it to anacron, or write it as a \
              crontab entry with a time and set `missed = \"one\"` in the imported schedule",
-            shown(line)
+            display(line)
         ));
     }
     // In cronie, a leading hyphen disables logging for the entry.
@@ -49,24 +49,24 @@ pub(super) fn read(line: &str) -> Parsed<'_> {
         Some(_) | None => 5,
     };
     let Some((schedule, rest)) = split(line, count) else {
-        return Parsed::Wrong(format!(
+        return Parsed::Invalid(format!(
             "`{}` is not a valid entry: write five fields or a name such as @daily, then a command, or \
              comment it out with #",
-            shown(line)
+            display(line)
         ));
     };
     let is_field = |word: &str| word.chars().all(|c| c.is_ascii_digit() || "*/,-?".contains(c));
     if count == 5 && rest.split_whitespace().next().is_some_and(is_field) {
-        return Parsed::Wrong(format!(
+        return Parsed::Invalid(format!(
             "`{}` has more than five fields: the sixth could be seconds or a year; use five",
-            shown(line)
+            display(line)
         ));
     }
     Parsed::Entry(Entry { schedule, rest })
 }
 
 /// Detects `PERIOD DELAY IDENTIFIER COMMAND`.
-fn is_of_anacron(line: &str) -> bool {
+fn is_anacron_entry(line: &str) -> bool {
     let words: Vec<_> = line.split_whitespace().take(4).collect();
     let [period, delay, identifier, program] = words.as_slice() else { return false };
     let is_number = |word: &str| word.chars().all(|c| c.is_ascii_digit());
@@ -85,7 +85,7 @@ pub(super) fn without_option(command: &str) -> (&str, bool) {
 }
 
 /// Truncates a line for use in a message.
-fn shown(line: &str) -> Cow<'_, str> {
+fn display(line: &str) -> Cow<'_, str> {
     const CHARS_MAX: usize = 60;
     match line.char_indices().nth(CHARS_MAX) {
         Some((at, _)) => Cow::Owned(format!("{}...", line.get(..at).unwrap_or_default())),
@@ -147,7 +147,7 @@ pub(super) fn schedule_name(text: &str) -> Option<String> {
 
 /// Splits an entry into its command and standard input. The first `%` ends the command, and later ones are
 /// newlines.
-pub(super) fn percents(text: &str, cron: Cron) -> (String, Option<String>) {
+pub(super) fn split_input(text: &str, cron: Cron) -> (String, Option<String>) {
     let (mut command, mut input) = (String::new(), String::new());
     let mut is_input = false;
     let mut chars = text.chars();
@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(read("@every 5m a"), entry("@every 5m", "a"));
         assert_eq!(read("-*/5 * * * * a"), entry("*/5 * * * *", "a"));
         for line in ["0 3 * * *", "hello", "@daily", "0 0 3 * * * a"] {
-            assert!(matches!(read(line), Parsed::Wrong(_)), "{line}");
+            assert!(matches!(read(line), Parsed::Invalid(_)), "{line}");
         }
     }
 
@@ -208,7 +208,7 @@ mod tests {
             (r"a \\ \n\\%\\ \%", Cron::Debian, r"a \ \n\", Some("\\\\ %\n")),
             (r"a \\ \n", Cron::Cronie, r"a \\ \n", None),
         ] {
-            let (found, read) = percents(text, cron);
+            let (found, read) = split_input(text, cron);
             assert_eq!((found.as_str(), read.as_deref()), (command, input), "{text}");
         }
         assert_eq!(with_input("cat # a", "END\n"), "exec <<'END_'\nEND\nEND_\ncat # a\n");

@@ -24,14 +24,14 @@ pub(super) enum Prefix {
 pub(super) fn take(command: &str) -> Option<(Prefix, String)> {
     let tokens = shell::tokens(command);
     // Other operators would start a command that the wrapper does not cover.
-    let spares = |spared: &[&str]| {
+    let has_only = |allowed: &[&str]| {
         tokens.iter().all(|token| {
-            !token.is_operator || token.text.contains(['<', '>']) || spared.contains(&token.text)
+            !token.is_operator || token.text.contains(['<', '>']) || allowed.contains(&token.text)
         })
     };
     match shell::base_name(tokens.first()?.text) {
-        "flock" if spares(&["|", "&&"]) => lock(command, &tokens),
-        "timeout" if spares(&[]) => deadline(command, &tokens),
+        "flock" if has_only(&["|", "&&"]) => lock(command, &tokens),
+        "timeout" if has_only(&[]) => deadline(command, &tokens),
         _ => None,
     }
 }
@@ -100,7 +100,7 @@ fn deadline(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
         let mut value = || value.or_else(|| words.next().map(|token| token.text));
         match name {
             "--preserve-status" | "--foreground" | "-v" | "--verbose" => {}
-            "-k" | "--kill-after" => until_kill = Some(duration::of_coreutils(value()?)?),
+            "-k" | "--kill-after" => until_kill = Some(duration::parse_coreutils(value()?)?),
             "-s" | "--signal" => match value()?.trim_start_matches("SIG") {
                 "TERM" | "15" => {}
                 "KILL" | "9" => until_kill = Some(0),
@@ -109,7 +109,7 @@ fn deadline(command: &str, tokens: &[Token<'_>]) -> Option<(Prefix, String)> {
             _ => return None,
         }
     }
-    let seconds = duration::of_coreutils(words.next()?.text).filter(|seconds| *seconds > 0)?;
+    let seconds = duration::parse_coreutils(words.next()?.text).filter(|seconds| *seconds > 0)?;
     let first = words.next().filter(|token| !token.is_operator)?;
     Some((Prefix::Deadline { seconds, until_kill }, command.get(first.start..)?.to_owned()))
 }

@@ -45,7 +45,7 @@ impl<'a> Table<'a> {
                     None => text,
                 };
                 let is_system = form::is_system(&source.text, &rests).map_err(in_file)?;
-                remarks.extend(form::doubt(&rests, is_system).map(in_file));
+                remarks.extend(form::ambiguity_warning(&rests, is_system).map(in_file));
                 (is_system, None)
             }
         };
@@ -80,12 +80,12 @@ impl<'a> Table<'a> {
 
     /// Returns whether it uses syntax that cronie has and Debian cron lacks.
     pub(super) fn needs_cronie(&self) -> bool {
-        let is_of_cronie = |line: &Parsed<'_>| match line {
+        let uses_cronie_syntax = |line: &Parsed<'_>| match line {
             Parsed::Variable(name, _) => name == "CRON_TZ" || name == "RANDOM_DELAY",
             Parsed::Entry(entry) => entry.schedule.contains('~'),
-            Parsed::Blank | Parsed::Comment(_) | Parsed::Wrong(_) => false,
+            Parsed::Blank | Parsed::Comment(_) | Parsed::Invalid(_) => false,
         };
-        self.lines.iter().any(is_of_cronie)
+        self.lines.iter().any(uses_cronie_syntax)
             || self.commands_with_options().any(|command| line::without_option(command).1)
     }
 }
@@ -94,6 +94,6 @@ impl<'a> Table<'a> {
 fn rests<'a>(lines: &[Parsed<'a>]) -> impl Iterator<Item = &'a str> {
     lines.iter().filter_map(|line| match line {
         Parsed::Entry(entry) => Some(entry.rest),
-        Parsed::Blank | Parsed::Comment(_) | Parsed::Variable(..) | Parsed::Wrong(_) => None,
+        Parsed::Blank | Parsed::Comment(_) | Parsed::Variable(..) | Parsed::Invalid(_) => None,
     })
 }

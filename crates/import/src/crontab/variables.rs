@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::duration;
 use crate::options::Cron;
-use crate::plan::{Keys, USUAL_SHELL, Value};
+use crate::plan::{DEFAULT_SHELL, Keys, Value};
 use crate::shared::Mail;
 
 use super::line::unquoted;
@@ -32,14 +32,16 @@ impl Variable {
 
 impl Variables {
     /// Starts with the variables that cron gives every command. Host variables override its `PATH`.
-    pub(super) fn new(cron: Cron, of_host: &[(String, String)]) -> Self {
+    pub(super) fn new(cron: Cron, host_variables: &[(String, String)]) -> Self {
         let path = match cron {
             Cron::Debian => "/usr/bin:/bin",
             Cron::Cronie => "/usr/bin:/bin:/usr/sbin:/sbin",
         };
-        let of_host = of_host.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let of_host = of_host.filter(|(name, _)| !["HOME", "LOGNAME"].contains(name));
-        let all = [("PATH", path)].into_iter().chain(of_host).chain([("SHELL", USUAL_SHELL)]);
+        let host_variables =
+            host_variables.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let host_variables = host_variables.filter(|(name, _)| !["HOME", "LOGNAME"].contains(name));
+        let all =
+            [("PATH", path)].into_iter().chain(host_variables).chain([("SHELL", DEFAULT_SHELL)]);
         let variable = |value: &str| Variable { value: value.to_owned(), unused_at: None };
         Self { cron, all: all.map(|(name, value)| (name.to_owned(), variable(value))).collect() }
     }
@@ -87,19 +89,19 @@ impl Variables {
         self.all.get(name).map(|variable| variable.value.as_str()).filter(|value| !value.is_empty())
     }
 
-    fn get_of_cronie(&self, name: &str) -> Option<&str> {
+    fn cronie_variable(&self, name: &str) -> Option<&str> {
         self.get(name).filter(|_| self.cron == Cron::Cronie)
     }
 
     /// Returns the time zone of schedules, if the crontab sets one.
     pub(super) fn time_zone(&self) -> Option<&str> {
-        self.get_of_cronie("CRON_TZ")
+        self.cronie_variable("CRON_TZ")
     }
 
     /// Returns the longest random delay of an entry.
     pub(super) fn jitter(&self) -> Option<String> {
-        let minutes = self.get_of_cronie("RANDOM_DELAY")?.parse::<u64>().ok();
-        Some(duration::written(minutes.filter(|minutes| *minutes > 0)?.saturating_mul(60)))
+        let minutes = self.cronie_variable("RANDOM_DELAY")?.parse::<u64>().ok();
+        Some(duration::format(minutes.filter(|minutes| *minutes > 0)?.saturating_mul(60)))
     }
 
     /// Returns the directory that commands start in, if the crontab names it.
@@ -109,7 +111,7 @@ impl Variables {
 
     /// Returns the shell that runs commands.
     pub(super) fn shell(&self) -> &str {
-        self.get("SHELL").unwrap_or(USUAL_SHELL)
+        self.get("SHELL").unwrap_or(DEFAULT_SHELL)
     }
 
     /// Adds the environment and the notifier to an action. Returns the memory that the environment takes.

@@ -2,7 +2,7 @@
 
 use crate::node::{self, Node};
 use crate::options::Source;
-use crate::plan::{Action, LeftOut, Value};
+use crate::plan::{Action, Unsupported, Value};
 use crate::shell;
 
 /// The options of every request: no `.curlrc`, the URL as it is written, and redirects as Go follows them.
@@ -23,20 +23,20 @@ const CURL: [&str; 10] = [
 pub(super) fn run(
     (job, name): (&mut Node, &str),
     action: &mut Action,
-    left: &mut LeftOut,
+    unsupported: &mut Unsupported,
     source: &Source,
 ) -> Result<(), String> {
     let executor = text(job, "executor");
     let mut config = job.take("executor_config").unwrap_or_default();
     if executor.as_deref() == Some("http") {
-        request(&mut config, action, left)?;
+        request(&mut config, action, unsupported)?;
     } else {
         command((job, name), &mut config, action)?;
     }
     for (name, value) in config.into_pairs() {
-        if value.is_something() {
-            let shown = value.shown().map(|text| format!(": {text}")).unwrap_or_default();
-            left.add(
+        if value.has_content() {
+            let shown = value.display().map(|text| format!(": {text}")).unwrap_or_default();
+            unsupported.add(
                 format!("{}{shown} ({})", name.text, source.lines(name.line, value.last)),
                 "not supported; the job runs without it",
             );
@@ -101,7 +101,11 @@ fn command(
 }
 
 /// Turns a request into a call of curl. No value reaches an option that would read it as `@FILE`.
-fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result<(), String> {
+fn request(
+    config: &mut Node,
+    action: &mut Action,
+    unsupported: &mut Unsupported,
+) -> Result<(), String> {
     let url = text(config, "url").ok_or("has no url")?;
     let mut words = CURL.map(str::to_owned).to_vec();
     let mut add = |all: &[&str]| words.extend(all.iter().map(|word| (*word).to_owned()));
@@ -114,7 +118,7 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
         ("HEAD", None) => add(&["--head"]),
         _ => add(&["--request", &method]),
     }
-    let headers = headers(config, left);
+    let headers = headers(config, unsupported);
     for header in &headers {
         add(&["--header", header]);
     }
@@ -138,7 +142,7 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
         }
     }
     if let Some(body) = text(config, "expectBody") {
-        left.add(format!("expectBody: {body}"), "the response body is not checked");
+        unsupported.add(format!("expectBody: {body}"), "the response body is not checked");
     }
     if let Some(codes) = text(config, "expectCode") {
         add(&["--write-out", "\\n%{http_code}", "--url", &url]);
@@ -167,12 +171,12 @@ fn request(config: &mut Node, action: &mut Action, left: &mut LeftOut) -> Result
 }
 
 /// Removes and parses the headers, which are a JSON array inside a string.
-fn headers(config: &mut Node, left: &mut LeftOut) -> Vec<String> {
+fn headers(config: &mut Node, unsupported: &mut Unsupported) -> Vec<String> {
     let Some(list) = text(config, "headers") else { return Vec::new() };
     let Some((documents, _)) =
         node::documents(&list).ok().filter(|_| list.trim_start().starts_with('['))
     else {
-        left.add("headers", "left out, because Dkron reads only a JSON list of texts");
+        unsupported.add("headers", "left out, because Dkron reads only a JSON list of texts");
         return Vec::new();
     };
     let mut headers: Vec<_> = documents.into_iter().flat_map(Node::into_texts).collect();
@@ -180,7 +184,7 @@ fn headers(config: &mut Node, left: &mut LeftOut) -> Vec<String> {
         header.starts_with('@') || !header.contains(':') || header.contains(['\r', '\n'])
     };
     for header in headers.extract_if(.., is_invalid).filter(|header| !header.is_empty()) {
-        left.add(header, "left out, because it is not a header of the form NAME: VALUE");
+        unsupported.add(header, "left out, because it is not a header of the form NAME: VALUE");
     }
     headers
 }

@@ -33,13 +33,13 @@ pub(super) struct Sample {
 
 impl Sample {
     pub(super) fn of(job: &Node) -> Option<Self> {
-        let has = |name| job.text_of(name).is_some_and(|text| !text.is_empty());
-        let schedule = super::with_hash(job.text_of("schedule")?, job.text_of("name")?);
+        let has = |name| job.get_text(name).is_some_and(|text| !text.is_empty());
+        let schedule = super::with_hash(job.get_text("schedule")?, job.get_text("name")?);
         if has("timezone") || has("parent_job") || !uses_a_zone(&schedule) {
             return None;
         }
         // This also accepts an offset without a colon, such as +0900.
-        let next: DateTime<FixedOffset> = job.text_of("next")?.parse().ok()?;
+        let next: DateTime<FixedOffset> = job.get_text("next")?.parse().ok()?;
         Some(Self {
             schedule: timing::of(&schedule, Dialect::Go, None).ok()?.text,
             next_ms: u64::try_from(next.timestamp_millis()).ok()?,

@@ -1,7 +1,7 @@
 //! Translates a pod's container and node selector.
 
 use crate::node::Node;
-use crate::plan::{Action, Keys, LeftOut, Value};
+use crate::plan::{Action, Keys, Unsupported, Value};
 use crate::{duration, selector, shell};
 
 use super::Reader;
@@ -9,7 +9,7 @@ use super::expansion::Expansion;
 
 /// Variables that the docker client itself reads, so the container's values cannot be passed through its
 /// environment.
-const OF_DOCKER: &[&str] =
+const DOCKER_VARIABLES: &[&str] =
     &["PATH", "HOME", "TMPDIR", "USER", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"];
 
 impl Reader<'_> {
@@ -18,10 +18,10 @@ impl Reader<'_> {
         &mut self,
         pod: &mut Node,
         action: &mut Action,
-        left: &mut LeftOut,
+        unsupported: &mut Unsupported,
     ) -> Result<(), String> {
         pod.take("restartPolicy");
-        let labels = pod.texts_of("nodeSelector").unwrap_or_default();
+        let labels = pod.get_text_map("nodeSelector").unwrap_or_default();
         let labels: Vec<_> = labels.into_iter().map(label).collect();
         if let Some(selector) = selector::all_of(&labels) {
             pod.take("nodeSelector");
@@ -30,19 +30,19 @@ impl Reader<'_> {
         if let Some((seconds, line)) = pod.take_text("terminationGracePeriodSeconds")
             && let Ok(seconds) = seconds.parse()
         {
-            action.keys.set("stop_timeout", duration::written(seconds));
+            action.keys.set("stop_timeout", duration::format(seconds));
             self.comments.move_to(&mut action.keys, "stop_timeout", line);
         }
         let (first, last) = (pod.first, pod.last);
         let containers = pod.take("containers").map(Node::into_list).unwrap_or_default();
         let mut containers = containers.into_iter();
         let mut container =
-            containers.next().ok_or_else(|| self.lacks(first, last, "container"))?;
+            containers.next().ok_or_else(|| self.missing_field(first, last, "container"))?;
         let account = account(pod, &mut container);
-        self.container(container, &account, &mut action.keys, left)?;
+        self.container(container, &account, &mut action.keys, unsupported)?;
         for other in containers {
             let place = self.source.lines(other.first, other.last);
-            left.add(
+            unsupported.add(
                 format!("another container ({place})"),
                 "an action starts one program; put them into one script",
             );
@@ -55,31 +55,31 @@ impl Reader<'_> {
         mut container: Node,
         account: &[String],
         keys: &mut Keys,
-        left: &mut LeftOut,
+        unsupported: &mut Unsupported,
     ) -> Result<(), String> {
         let (first, last) = (container.first, container.last);
         container.take("name");
         let (image, _) =
-            container.take_text("image").ok_or_else(|| self.lacks(first, last, "image"))?;
+            container.take_text("image").ok_or_else(|| self.missing_field(first, last, "image"))?;
         let command = container.take("command").map(Node::into_texts).unwrap_or_default();
         let arguments = container.take("args").map(Node::into_texts).unwrap_or_default();
         // `command` replaces the image's entry point. With only `args` we need the entry point, which only
         // the image knows.
-        let is_by_docker = command.is_empty() && !arguments.is_empty();
+        let needs_docker_run = command.is_empty() && !arguments.is_empty();
         let place = self.source.lines(first, last);
         let mut expansion = Expansion::default();
         let variables =
-            self.environment(&mut container, is_by_docker, &mut expansion, keys, left)?;
+            self.environment(&mut container, needs_docker_run, &mut expansion, keys, unsupported)?;
         let words = command.iter().chain(&arguments).map(|word| expansion.expand(word));
         let words: Vec<_> =
             words.collect::<Result<_, _>>().map_err(|what| format!("{place}: {what}"))?;
         let pull = pull_policy(&mut container, &image);
         let dir = container.take_text("workingDir").map(|(dir, _)| dir);
-        if is_by_docker {
+        if needs_docker_run {
             let user = (!account.is_empty()).then(|| account.join(":"));
             let options = [("--workdir", dir), ("--pull", pull), ("--user", user)];
             keys.run(docker_run(image, &variables, options).into_iter().chain(words).collect());
-            left.add(
+            unsupported.add(
                 format!("args without a command ({place})"),
                 "the job uses `docker run`, which needs docker on the workers. To use `container`, start \
                  `command` with the image's entry point",
@@ -96,7 +96,7 @@ impl Reader<'_> {
                 keys.set("working_dir", dir);
             }
         }
-        self.left_out(container, left);
+        self.report_unsupported_field(container, unsupported);
         Ok(())
     }
 
@@ -104,10 +104,10 @@ impl Reader<'_> {
     fn environment(
         &mut self,
         container: &mut Node,
-        is_by_docker: bool,
+        needs_docker_run: bool,
         expansion: &mut Expansion,
         keys: &mut Keys,
-        left: &mut LeftOut,
+        unsupported: &mut Unsupported,
     ) -> Result<Vec<Variable>, String> {
         let mut variables: Vec<Variable> = Vec::new();
         let Some(list) = container.take("env") else { return Ok(variables) };
@@ -119,19 +119,20 @@ impl Reader<'_> {
             let value = expansion.expand(&value).map_err(|what| format!("{place}: {what}"))?;
             if let Some(from) = one.take("valueFrom") {
                 let what = format!("{name} ({place}{})", origin(from));
-                left.add(what, "the values are stored in Kubernetes; add them to `environment`");
+                unsupported
+                    .add(what, "the values are stored in Kubernetes; add them to `environment`");
                 expansion.values.remove(&name);
-                variables.push(Variable { name, value: None, is_given: false });
+                variables.push(Variable { name, value: None, is_in_environment: false });
                 continue;
             }
-            let is_given = !is_by_docker
-                || !OF_DOCKER.contains(&name.as_str())
+            let is_in_environment = !needs_docker_run
+                || !DOCKER_VARIABLES.contains(&name.as_str())
                     && !name.starts_with("DOCKER_")
                     && !name.starts_with("STINT_");
             expansion.values.insert(name.clone(), value.clone());
-            variables.push(Variable { name, value: Some(value), is_given });
+            variables.push(Variable { name, value: Some(value), is_in_environment });
         }
-        let given = variables.iter().filter(|variable| variable.is_given);
+        let given = variables.iter().filter(|variable| variable.is_in_environment);
         let pairs: Vec<_> =
             given.filter_map(|one| Some((one.name.clone(), one.value.clone()?))).collect();
         if !pairs.is_empty() {
@@ -149,9 +150,9 @@ impl Reader<'_> {
 /// pod's.
 fn account(pod: &mut Node, container: &mut Node) -> Vec<String> {
     let mut take = |name: &str| {
-        let [of_pod, own] = [&mut *pod, &mut *container]
+        let [from_pod, own] = [&mut *pod, &mut *container]
             .map(|node| Some(node.get_mut("securityContext")?.take_text(name)?.0));
-        own.or(of_pod)
+        own.or(from_pod)
     };
     let Some(user) = take("runAsUser") else { return Vec::new() };
     [user].into_iter().chain(take("runAsGroup")).collect()
@@ -200,10 +201,10 @@ fn docker_run(
     options: [(&str, Option<String>); 3],
 ) -> Vec<String> {
     let mut words: Vec<String> = ["docker", "run", "--rm"].map(str::to_owned).to_vec();
-    for Variable { name, value, is_given } in variables {
+    for Variable { name, value, is_in_environment } in variables {
         words.push("--env".to_owned());
         words.push(match value {
-            Some(value) if !is_given => format!("{name}={value}"),
+            Some(value) if !is_in_environment => format!("{name}={value}"),
             Some(_) | None => name.clone(),
         });
     }
@@ -220,7 +221,7 @@ struct Variable {
     /// `None` if only Kubernetes knows the value, as with a secret.
     value: Option<String>,
     /// Whether the value is passed through the action's environment.
-    is_given: bool,
+    is_in_environment: bool,
 }
 
 /// Describes the source in a `valueFrom`.

@@ -27,7 +27,7 @@ impl Comments {
             if texts.peek().is_some_and(|(first, _)| *first <= number) {
                 continue;
             }
-            let Some((before, text)) = start_of(line).and_then(|at| line.split_at_checked(at))
+            let Some((before, text)) = comment_start(line).and_then(|at| line.split_at_checked(at))
             else {
                 continue;
             };
@@ -63,7 +63,7 @@ impl Comments {
 }
 
 /// Returns the offset at which the line's comment starts.
-fn start_of(line: &str) -> Option<usize> {
+fn comment_start(line: &str) -> Option<usize> {
     let mut quote = None;
     let mut before = ' ';
     for (at, c) in line.char_indices() {
@@ -96,7 +96,7 @@ mod tests {
             ("a: 'it # is'", None),
             ("a: 1#2", None),
         ] {
-            assert_eq!(start_of(line).and_then(|at| line.get(at..)), comment, "{line}");
+            assert_eq!(comment_start(line).and_then(|at| line.get(at..)), comment, "{line}");
         }
     }
 }

@@ -11,7 +11,7 @@ const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 ///
 /// # Errors
 /// Returns the reason why there is no equivalent.
-pub(super) fn cron_of(text: &str) -> Result<(String, Option<String>), String> {
+pub(super) fn to_cron(text: &str) -> Result<(String, Option<String>), String> {
     let mut words: Vec<&str> = text.split_whitespace().collect();
     let zone = words.pop_if(|word| is_zone(word)).map(str::to_owned);
     if let [name] = words.as_slice()
@@ -23,7 +23,7 @@ pub(super) fn cron_of(text: &str) -> Result<(String, Option<String>), String> {
     let (mut date, mut time) = ("*-*-*", "00:00:00");
     for word in words {
         if word.starts_with(|c: char| c.is_ascii_alphabetic()) && weekdays.is_none() {
-            weekdays = Some(weekdays_of(word.trim_end_matches(','))?);
+            weekdays = Some(parse_weekdays(word.trim_end_matches(','))?);
         } else if word.contains(':') {
             time = word;
         } else if word.contains(['-', '~']) {
@@ -32,8 +32,8 @@ pub(super) fn cron_of(text: &str) -> Result<(String, Option<String>), String> {
             return Err(format!("`{word}` is not valid in a calendar expression"));
         }
     }
-    let (days, months, weekdays) = date_of(date, weekdays.as_ref())?;
-    Ok((format!("{} {days} {months} {weekdays}", time_of(time)?), zone))
+    let (days, months, weekdays) = date_fields(date, weekdays.as_ref())?;
+    Ok((format!("{} {days} {months} {weekdays}", time_fields(time)?), zone))
 }
 
 /// Translates a shorthand such as `daily`. Weeks start on Monday.
@@ -57,7 +57,7 @@ fn is_zone(word: &str) -> bool {
 }
 
 /// Returns the seconds, minutes and hours fields. The seconds are omitted if they are zero.
-fn time_of(text: &str) -> Result<String, String> {
+fn time_fields(text: &str) -> Result<String, String> {
     let parts: Vec<_> = text.split(':').collect();
     let (hours, minutes, seconds) = match parts.as_slice() {
         [hours, minutes] => (*hours, *minutes, "0"),
@@ -77,7 +77,7 @@ fn time_of(text: &str) -> Result<String, String> {
 }
 
 /// Returns the day, month and weekday fields.
-fn date_of(
+fn date_fields(
     text: &str,
     weekdays: Option<&BTreeSet<u32>>,
 ) -> Result<(String, String, String), String> {
@@ -97,11 +97,11 @@ fn date_of(
     let months = field(month, 1, 12)?;
     let days = if from_end.is_some() { Days::from_end(days)? } else { Days::from_start(days)? };
     let Some(weekdays) = weekdays.filter(|all| all.len() < 7) else {
-        return Ok((days.written(), months, "*".to_owned()));
+        return Ok((days.format(), months, "*".to_owned()));
     };
     let names = || weekdays.iter().filter_map(|day| WEEKDAYS.get(usize::try_from(*day).ok()?));
     if days.text.as_deref().is_some_and(|text| text.starts_with('*')) {
-        return Ok((days.written(), months, weekday_list(weekdays)));
+        return Ok((days.format(), months, weekday_list(weekdays)));
     }
     // Each block of seven days contains every weekday once, so it can be written as "the nth weekday".
     let weeks = days.weeks().ok_or(
@@ -140,7 +140,7 @@ impl Days {
         Ok(Self { values: all, text: None })
     }
 
-    fn written(&self) -> String {
+    fn format(&self) -> String {
         if let Some(text) = &self.text {
             return text.clone();
         }
@@ -170,10 +170,11 @@ impl Days {
     }
 }
 
-fn weekdays_of(text: &str) -> Result<BTreeSet<u32>, String> {
+fn parse_weekdays(text: &str) -> Result<BTreeSet<u32>, String> {
     let day = |name: &str| {
-        let is_it = |day: &&str| name.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(day));
-        let at = WEEKDAYS.iter().position(is_it);
+        let is_match =
+            |day: &&str| name.get(..3).is_some_and(|start| start.eq_ignore_ascii_case(day));
+        let at = WEEKDAYS.iter().position(is_match);
         at.and_then(|at| u32::try_from(at).ok())
             .ok_or_else(|| format!("`{name}` is not a day of the week"))
     };
@@ -270,10 +271,10 @@ mod tests {
         ] {
             let expected =
                 if cron.split(' ').count() < 5 { format!("{cron} * * *") } else { cron.to_owned() };
-            assert_eq!(cron_of(calendar), Ok((expected, None)), "{calendar}");
+            assert_eq!(to_cron(calendar), Ok((expected, None)), "{calendar}");
         }
         let berlin = Some("Europe/Berlin".to_owned());
-        assert_eq!(cron_of("5:30 Europe/Berlin"), Ok(("30 5 * * *".to_owned(), berlin)));
+        assert_eq!(to_cron("5:30 Europe/Berlin"), Ok(("30 5 * * *".to_owned(), berlin)));
     }
 
     #[test]
@@ -285,7 +286,7 @@ mod tests {
             ("25:00", "not a number from 0 to 23"),
             ("soon", "not a day of the week"),
         ] {
-            assert!(cron_of(calendar).unwrap_err().contains(why), "{calendar}");
+            assert!(to_cron(calendar).unwrap_err().contains(why), "{calendar}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::limits::EXPANSION_BYTES_MAX;
 use crate::options::Options;
-use crate::plan::{Keys, LeftOut};
+use crate::plan::{Keys, Unsupported};
 use crate::shell;
 
 use super::manager::Manager;
@@ -25,7 +25,7 @@ struct Command {
 struct Reader<'a> {
     name: Option<String>,
     manager: &'a Manager,
-    left: &'a mut LeftOut,
+    unsupported: &'a mut Unsupported,
     environment: BTreeMap<String, String>,
     /// Whether an `EnvironmentFile` may set any variable.
     has_files: bool,
@@ -42,15 +42,15 @@ pub(super) fn run(
     service: &mut Unit,
     (manager, options): (&Manager, &Options),
     keys: &mut Keys,
-    left: &mut LeftOut,
+    unsupported: &mut Unsupported,
 ) -> Result<(), String> {
     let mut reader = Reader {
         name: service.name.clone(),
         manager,
-        left,
+        unsupported,
         environment: options.host_variables.iter().cloned().collect(),
         has_files: false,
-        has_login: manager.is_of_user,
+        has_login: manager.is_user_instance,
         is_root: false,
         prologue: Vec::new(),
         expanded_bytes: 0,
@@ -86,7 +86,7 @@ impl Reader<'_> {
     fn expand(&mut self, text: &str, entry: &Entry, home: Option<&str>) -> String {
         self.manager.expand(text, self.name.as_deref(), home).unwrap_or_else(|partly| {
             let why = "the value of a % specifier is not known; write it in its place";
-            self.left.add_and_pause(entry.shown(), why);
+            self.unsupported.add_and_pause(entry.display(), why);
             partly
         })
     }
@@ -97,7 +97,7 @@ impl Reader<'_> {
         self.has_login |= user.is_some();
         if let Some(entry) = service.last("Service", "DynamicUser").filter(Entry::is_true) {
             let why = "there are no temporary users; the job runs as `user`, which must exist";
-            self.left.add(entry.shown(), why);
+            self.unsupported.add(entry.display(), why);
             user.get_or_insert_with(|| "nobody".to_owned());
         }
         match user.or_else(|| self.manager.user.clone()) {
@@ -105,7 +105,7 @@ impl Reader<'_> {
                 self.is_root = user == "root" || user == "0";
                 keys.set("user", user);
             }
-            None => self.left.add_and_pause(
+            None => self.unsupported.add_and_pause(
                 format!("A user unit ({})", service.place),
                 "its user is not known; import with --user NAME, or set `user`",
             ),
@@ -119,7 +119,9 @@ impl Reader<'_> {
         let entry = service.last("Service", "WorkingDirectory");
         let value = match &entry {
             Some(entry) => self.expand(&entry.value, entry, Some("~")),
-            None if self.manager.is_of_user => self.manager.home.clone().unwrap_or("~".to_owned()),
+            None if self.manager.is_user_instance => {
+                self.manager.home.clone().unwrap_or("~".to_owned())
+            }
             None => return,
         };
         // With a `-`, a missing directory is not a failure.
@@ -139,12 +141,13 @@ impl Reader<'_> {
         self.environment.insert("PATH".to_owned(), PATH.to_owned());
         for entry in service.all("Service", "Environment") {
             let Some(words) = words::split(&entry.value) else {
-                self.left.add(entry.shown(), "it is left out, because its quotes are not closed");
+                self.unsupported
+                    .add(entry.display(), "it is left out, because its quotes are not closed");
                 continue;
             };
             if words.unknown_escape.is_some() {
                 let why = "systemd ignored this line from the word with an unknown escape onwards";
-                self.left.add(entry.shown(), why);
+                self.unsupported.add(entry.display(), why);
             }
             for word in
                 words.commands.iter().flatten().take(words.unknown_escape.unwrap_or(usize::MAX))
@@ -153,8 +156,8 @@ impl Reader<'_> {
                 match word.split_once('=').filter(|(name, _)| shell::is_name(name)) {
                     Some((name, value)) => drop(self.environment.insert(name.into(), value.into())),
                     None => self
-                        .left
-                        .add(entry.shown(), "systemd ignored words that are not NAME=VALUE"),
+                        .unsupported
+                        .add(entry.display(), "systemd ignored words that are not NAME=VALUE"),
                 }
             }
         }
@@ -166,11 +169,11 @@ impl Reader<'_> {
             let guard = optional.map(|_| format!("[ ! -e {file} ] || ")).unwrap_or_default();
             self.prologue.push(format!("set -a; {guard}. {file}; set +a"));
             if value.contains(['*', '?']) {
-                self.left
-                    .add_and_pause(entry.shown(), "patterns are not supported; name each file");
+                self.unsupported
+                    .add_and_pause(entry.display(), "patterns are not supported; name each file");
             }
-            self.left.add(
-                entry.shown(),
+            self.unsupported.add(
+                entry.display(),
                 "the shell now reads this file, as the job's user; check that the user may read it and \
                  that values with spaces, `$` or other shell syntax are in single quotes",
             );
@@ -179,7 +182,7 @@ impl Reader<'_> {
 
     /// Reads the commands of one `Exec` setting.
     fn commands(&mut self, entry: &Entry) -> Result<Vec<Command>, String> {
-        let invalid = |why: &str| format!("{}: {why}", entry.shown());
+        let invalid = |why: &str| format!("{}: {why}", entry.display());
         let words = words::split(&entry.value)
             .ok_or_else(|| invalid("a quote is not closed, or an escape is not UTF-8"))?;
         let mut commands = Vec::new();
@@ -233,7 +236,7 @@ impl Reader<'_> {
             ),
         ] {
             if applies {
-                self.left.add(entry.shown(), why);
+                self.unsupported.add(entry.display(), why);
             }
         }
     }
@@ -268,16 +271,17 @@ impl Reader<'_> {
         let known = self.environment.get(name);
         if known.is_none() && (name.ends_with("_DIRECTORY") || name.starts_with("XDG_")) {
             let why = format!("systemd may have set {name}; add it to `environment`");
-            self.left.add_and_pause(&entry.place, &why);
+            self.unsupported.add_and_pause(&entry.place, &why);
             return (!shell::is_name(name)).then(String::new);
         }
-        let is_of_login = self.has_login && ["HOME", "USER", "LOGNAME", "SHELL"].contains(&name);
-        if self.has_files && shell::is_name(name) || is_of_login && known.is_none() {
+        let is_login_variable =
+            self.has_login && ["HOME", "USER", "LOGNAME", "SHELL"].contains(&name);
+        if self.has_files && shell::is_name(name) || is_login_variable && known.is_none() {
             return None;
         }
         if known.is_none() {
             let why = format!("the unit does not set `{name}`, so it is empty, as under systemd");
-            self.left.add(&entry.place, &why);
+            self.unsupported.add(&entry.place, &why);
         }
         self.expanded_bytes += known.map_or(0, String::len);
         Some(known.cloned().unwrap_or_default())

@@ -6,7 +6,7 @@ use crate::shell;
 /// The system's instance of systemd, or that of a user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Manager {
-    pub(super) is_of_user: bool,
+    pub(super) is_user_instance: bool,
     pub(super) user: Option<String>,
     pub(super) home: Option<String>,
     host: Option<String>,
@@ -24,7 +24,7 @@ impl Manager {
         let path = path.filter(|path| is_user_path(path));
         if path.is_none() && options.unit_user.is_none() {
             let (user, home) = (Some("root".to_owned()), Some("/root".to_owned()));
-            return Self { is_of_user: false, user, home, host };
+            return Self { is_user_instance: false, user, home, host };
         }
         let in_home = |path| str::split_once(path, "/.config/").or(path.split_once("/.local/"));
         let home =
@@ -34,7 +34,7 @@ impl Manager {
         let user = options.unit_user.as_deref().or(owner);
         let home = home.filter(|_| owner.is_none() || owner == user);
         Self {
-            is_of_user: true,
+            is_user_instance: true,
             user: user.map(str::to_owned),
             home: home.map(str::to_owned),
             host,
@@ -74,7 +74,7 @@ impl Manager {
             }
             None => (stem, stem.map(|_| "")),
         };
-        let of_system = |directory| (!self.is_of_user).then_some(directory);
+        let system_path = |directory| (!self.is_user_instance).then_some(directory);
         let value = match letter {
             '%' => "%",
             'n' => name.filter(|_| instance.is_some())?,
@@ -89,11 +89,11 @@ impl Manager {
             'l' => self.host.as_deref()?.split('.').next()?,
             'T' => "/tmp",
             'V' => "/var/tmp",
-            't' => of_system("/run")?,
-            'S' => of_system("/var/lib")?,
-            'C' => of_system("/var/cache")?,
-            'L' => of_system("/var/log")?,
-            'E' => of_system("/etc")?,
+            't' => system_path("/run")?,
+            'S' => system_path("/var/lib")?,
+            'C' => system_path("/var/cache")?,
+            'L' => system_path("/var/log")?,
+            'E' => system_path("/etc")?,
             _ => return None,
         };
         Some(value.to_owned())

@@ -32,7 +32,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn shown(&self) -> String {
+    pub(super) fn display(&self) -> String {
         format!("{}={} ({})", self.key, self.value, self.place)
     }
 
@@ -41,7 +41,7 @@ impl Entry {
     }
 
     /// Returns whether the setting needs neither a translation nor a warning.
-    pub(super) fn is_understood(&self) -> bool {
+    pub(super) fn is_ignorable(&self) -> bool {
         self.key == "WantedBy" && self.value == "timers.target"
             || self.section == "Unit" && self.key == "Description"
     }
@@ -55,8 +55,8 @@ impl Unit {
 
     /// Removes and returns all values of a key. An empty value resets those before it.
     pub(super) fn all(&mut self, section: &str, key: &str) -> Vec<Entry> {
-        let is_it = |entry: &mut Entry| entry.section == section && entry.key == key;
-        let mut all: Vec<_> = self.entries.extract_if(.., is_it).collect();
+        let is_match = |entry: &mut Entry| entry.section == section && entry.key == key;
+        let mut all: Vec<_> = self.entries.extract_if(.., is_match).collect();
         if let Some(at) = all.iter().rposition(|entry| entry.value.is_empty()) {
             all.drain(..=at);
         }

@@ -80,7 +80,7 @@ fn aliases_and_variables_expand_within_limits() {
         (chain("x", &nested), "limit of 64 levels"),
         (manifest("", "", &variables), "limit of 2 MiB"),
     ] {
-        let error = refused(Tool::Kubernetes, &text);
+        let error = import_error(Tool::Kubernetes, &text);
         assert!(error.contains(limit), "{error}");
     }
 }

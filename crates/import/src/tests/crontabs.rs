@@ -120,7 +120,7 @@ fn the_user_comes_from_the_path_or_the_column_names() {
 #[test]
 fn an_anacrontab_is_refused_by_name() {
     for line in ["1\t10\tnotes.daily\t/opt/tidy --all --quiet", "@monthly 20 notes /opt/pack"] {
-        assert!(refused(Tool::Crontab, line).contains("is an anacrontab entry"), "{line}");
+        assert!(import_error(Tool::Crontab, line).contains("is an anacrontab entry"), "{line}");
     }
 }
 

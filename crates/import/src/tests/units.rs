@@ -31,10 +31,10 @@ fn a_user_unit_runs_as_its_user_at_home() {
     assert_eq!(applied.action().working_dir.as_deref(), Some("/home/kim".as_ref()));
     assert_eq!(applied.words()[2], "pwd; echo /home/kim/a");
 
-    let of_package = units("/usr/lib");
-    assert!(Applied::of(Tool::Systemd, &of_package).is_paused(), "its user is not known");
+    let packaged = units("/usr/lib");
+    assert!(Applied::of(Tool::Systemd, &packaged).is_paused(), "its user is not known");
     let options = Options { unit_user: Some("kim".to_owned()), ..Options::default() };
-    let applied = Applied::of_files(Tool::Systemd, &[("/units", &of_package)], options);
+    let applied = Applied::of_files(Tool::Systemd, &[("/units", &packaged)], options);
     assert_eq!((applied.names(), applied.is_paused()), (vec!["web1-kim-a"], false));
     assert_eq!(applied.run("/usr"), "/usr\n/usr/a\n");
 }

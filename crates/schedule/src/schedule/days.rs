@@ -3,18 +3,18 @@
 use chrono::NaiveDate;
 use stint_core::{Day, KeptDays, Timestamp};
 
-use super::{Schedule, second_of};
+use super::{Schedule, truncate_to_second};
 
 /// The most days with ticks to search for an allowed one: ten years of weekly ticks. A run beyond that is of
 /// no practical interest.
-const DAYS_LOOKED_AT_MAX: usize = 512;
+const SEARCH_DAYS_MAX: usize = 512;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 impl Schedule {
     /// Returns the date of `at` in the schedule's time zone.
     pub fn day(&self, at: Timestamp) -> Day {
-        let shown = second_of(at).map(|at| day_of(self.zone.local(at).date()));
+        let shown = truncate_to_second(at).map(|at| day_of(self.zone.local(at).date()));
         shown.unwrap_or(Day(i32::try_from(at.as_ms() / DAY_MS).unwrap_or(i32::MAX)))
     }
 
@@ -27,7 +27,7 @@ impl Schedule {
         anchor: Timestamp,
     ) -> Option<Timestamp> {
         let mut tick = self.next_after(after, anchor)?;
-        for _ in 0..DAYS_LOOKED_AT_MAX {
+        for _ in 0..SEARCH_DAYS_MAX {
             let day = self.day(tick);
             let kept = days.first_from(day)?;
             if kept == day {

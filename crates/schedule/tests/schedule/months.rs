@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use chrono::{Datelike as _, NaiveDate, Weekday};
 use stint_core::Timestamp;
 
-use super::dice::{Dice, cases, seed};
+use super::rng::{Rng, cases, seed};
 use super::times::{schedule, timestamp, utc};
 
 const DAYS: [(&str, Weekday); 7] = [
@@ -32,10 +32,10 @@ fn nearest(month: &[NaiveDate], wanted: Option<usize>) -> Option<NaiveDate> {
     workdays.min_by_key(|date| (*date - wanted).num_days().abs())
 }
 
-fn day_of_month(dice: &mut Dice) -> (String, Meaning) {
-    let day = usize::try_from(dice.from(1, 31)).expect("a day");
-    let before = usize::try_from(dice.from(1, 30)).expect("a day");
-    match dice.from(0, 4) {
+fn day_of_month(rng: &mut Rng) -> (String, Meaning) {
+    let day = usize::try_from(rng.from(1, 31)).expect("a day");
+    let before = usize::try_from(rng.from(1, 30)).expect("a day");
+    match rng.from(0, 4) {
         0 => ("L".to_owned(), Box::new(|month| month.last().copied())),
         1 => ("lw".to_owned(), Box::new(|month| nearest(month, month.len().checked_sub(1)))),
         2 => {
@@ -49,21 +49,21 @@ fn day_of_month(dice: &mut Dice) -> (String, Meaning) {
     }
 }
 
-fn day_of_week(dice: &mut Dice) -> (String, Meaning) {
-    let (name, weekday) = *dice.one_of(&DAYS);
+fn day_of_week(rng: &mut Rng) -> (String, Meaning) {
+    let (name, weekday) = *rng.one_of(&DAYS);
     let is_on = move |date: &&NaiveDate| date.weekday() == weekday;
-    if dice.happens(1, 3) {
+    if rng.chance(1, 3) {
         return (format!("{name}L"), Box::new(move |month| month.iter().rfind(is_on).copied()));
     }
-    let nth = usize::try_from(dice.from(1, 5)).expect("a number");
+    let nth = usize::try_from(rng.from(1, 5)).expect("a number");
     let of = move |month: &[NaiveDate]| month.iter().filter(is_on).nth(nth - 1).copied();
     (format!("{name}#{nth}"), Box::new(of))
 }
 
 /// Generates a field of one or two items, and their reference implementations.
-fn field(dice: &mut Dice, item: fn(&mut Dice) -> (String, Meaning)) -> (String, Vec<Meaning>) {
-    let count = dice.from(1, 2);
-    let (texts, meanings): (Vec<_>, Vec<_>) = (0..count).map(|_| item(dice)).unzip();
+fn field(rng: &mut Rng, item: fn(&mut Rng) -> (String, Meaning)) -> (String, Vec<Meaning>) {
+    let count = rng.from(1, 2);
+    let (texts, meanings): (Vec<_>, Vec<_>) = (0..count).map(|_| item(rng)).unzip();
     (texts.join(","), meanings)
 }
 
@@ -72,10 +72,10 @@ fn relative_days_match_a_brute_force_search() {
     let seed = seed();
     let mut ticks = 0;
     for number in 0..cases(300) {
-        let dice = &mut Dice::new(seed, number);
-        let (days, mut meanings) = field(dice, day_of_month);
-        let (weekdays, others) = field(dice, day_of_week);
-        let text = match dice.from(0, 2) {
+        let rng = &mut Rng::new(seed, number);
+        let (days, mut meanings) = field(rng, day_of_month);
+        let (weekdays, others) = field(rng, day_of_week);
+        let text = match rng.from(0, 2) {
             0 => format!("0 0 {days} * *"),
             1 => {
                 meanings = others;
@@ -86,7 +86,7 @@ fn relative_days_match_a_brute_force_search() {
                 format!("0 0 {days} * {weekdays}")
             }
         };
-        let year = i32::try_from(dice.from(1971, 2098)).expect("a year");
+        let year = i32::try_from(rng.from(1971, 2098)).expect("a year");
         let dates = NaiveDate::from_ymd_opt(year, 1, 1).expect("a date").iter_days();
         let dates: Vec<_> = dates.take_while(|date| date.year() == year).collect();
         let months = dates.chunk_by(|one, next| one.month() == next.month());

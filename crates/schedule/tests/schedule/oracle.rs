@@ -7,7 +7,7 @@ use chrono::{DateTime, NaiveDateTime, TimeDelta, Utc};
 use croner::{Cron, Direction};
 use stint_schedule::Zone;
 
-use super::wall::{STEP, Stretch, stretches};
+use super::wall::{Period, STEP, periods};
 
 const SECOND: TimeDelta = TimeDelta::seconds(1);
 
@@ -37,39 +37,39 @@ pub(crate) fn next_tick(
     until: DateTime<Utc>,
 ) -> Option<DateTime<Utc>> {
     let from = after - TimeDelta::days(2);
-    let stretches = stretches(zone, from, until + SECOND, STEP);
+    let periods = periods(zone, from, until + SECOND, STEP);
     let mut ticks = Vec::new();
-    for (index, stretch) in stretches.iter().enumerate() {
-        let (earlier, _) = stretches.split_at(index);
-        ticks.extend(shown_ticks(cron, is_interval, stretch, earlier, after));
-        let before = earlier.last().filter(|before| before.offset < stretch.offset);
+    for (index, period) in periods.iter().enumerate() {
+        let (earlier, _) = periods.split_at(index);
+        ticks.extend(first_tick_in_period(cron, is_interval, period, earlier, after));
+        let before = earlier.last().filter(|before| before.offset < period.offset);
         if let Some(before) = before
-            && stretch.from > after
-            && fires_after_gap(cron, is_interval, before, stretch)
+            && period.from > after
+            && fires_after_gap(cron, is_interval, before, period)
         {
-            ticks.push(stretch.from);
+            ticks.push(period.from);
         }
     }
     ticks.into_iter().filter(|&tick| tick <= until).min()
 }
 
 /// Returns the first tick in a period of constant offset, ignoring ticks for skipped times.
-fn shown_ticks(
+fn first_tick_in_period(
     cron: &Cron,
     is_interval: bool,
-    stretch: &Stretch,
-    earlier: &[Stretch],
+    period: &Period,
+    earlier: &[Period],
     after: DateTime<Utc>,
 ) -> Option<DateTime<Utc>> {
-    let start = stretch.first_shown().max(after.naive_utc() + stretch.offset + SECOND);
-    times(cron, start, stretch.last_shown())
-        .find(|&time| is_interval || !earlier.iter().any(|earlier| earlier.shows(time)))
-        .map(|time| (time - stretch.offset).and_utc())
+    let start = period.local_start().max(after.naive_utc() + period.offset + SECOND);
+    times(cron, start, period.local_end())
+        .find(|&time| is_interval || !earlier.iter().any(|earlier| earlier.contains_local(time)))
+        .map(|time| (time - period.offset).and_utc())
 }
 
-fn fires_after_gap(cron: &Cron, is_interval: bool, before: &Stretch, after: &Stretch) -> bool {
-    let gap = after.first_shown() - before.last_shown();
-    let mut skipped = times(cron, before.last_shown(), after.first_shown());
+fn fires_after_gap(cron: &Cron, is_interval: bool, before: &Period, after: &Period) -> bool {
+    let gap = after.local_start() - before.local_end();
+    let mut skipped = times(cron, before.local_end(), after.local_start());
     skipped.any(|time| !is_interval || !cron.is_time_matching(&(time + gap)).expect("a time"))
 }
 

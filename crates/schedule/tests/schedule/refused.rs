@@ -9,7 +9,7 @@ use stint_schedule::{Field, FieldProblem, Schedule, ScheduleError};
 
 use super::times::{at, schedule};
 
-fn refused(text: &str) -> ScheduleError {
+fn parse_error(text: &str) -> ScheduleError {
     match Schedule::parse(text, None) {
         Ok(_) => panic!("{text:?} was accepted"),
         Err(error) => error,
@@ -116,7 +116,7 @@ fn errors_name_the_field_and_suggest_a_fix() {
         ("@every 999ms", "@every \"999ms\": the interval must be from 1s to 87600h"),
         ("@every 87600h1ns", "@every \"87600h1ns\": the interval must be from 1s to 87600h"),
     ] {
-        let found = refused(text).to_string();
+        let found = parse_error(text).to_string();
         assert!(found.contains(message), "{text:?}: {found}");
     }
 }
@@ -132,10 +132,10 @@ fn a_schedule_that_never_fires_is_an_error() {
         "0 0 31W 2-4/2 *",
         "0 0 */31 * MON#5",
     ] {
-        assert!(matches!(refused(text), ScheduleError::NeverFires { .. }), "{text}");
+        assert!(matches!(parse_error(text), ScheduleError::NeverFires { .. }), "{text}");
     }
     assert_eq!(
-        refused("0 0 31 2,4 *").to_string(),
+        parse_error("0 0 31 2,4 *").to_string(),
         "the schedule would never fire: day \"31\" does not occur in month \"2,4\"; change the day of \
          month field or the month field"
     );
@@ -197,16 +197,16 @@ fn pathological_input_is_rejected_cheaply() {
             }
         }
     }
-    assert_eq!(refused(&long(",").replace(',', "0,")), ScheduleError::TooLong(512));
-    assert_eq!(refused(&"1".repeat(257)), ScheduleError::TooLong(257));
+    assert_eq!(parse_error(&long(",").replace(',', "0,")), ScheduleError::TooLong(512));
+    assert_eq!(parse_error(&"1".repeat(257)), ScheduleError::TooLong(257));
     let nul = ScheduleError::Character { character: '\0', at: 2 };
-    assert_eq!(refused("* \0 * * *"), nul);
+    assert_eq!(parse_error("* \0 * * *"), nul);
     assert_eq!(
         nul.to_string(),
         "the schedule contains the control character '\\0' at byte 2: remove it"
     );
     let escape = ScheduleError::Character { character: '\u{1b}', at: 0 };
-    assert_eq!(refused("\u{1b}[2J * * * *"), escape);
+    assert_eq!(parse_error("\u{1b}[2J * * * *"), escape);
     assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
 }
 
@@ -230,12 +230,12 @@ fn the_worst_case_search_is_fast() {
 
 #[test]
 fn errors_name_the_field_and_its_value() {
-    let error = refused("0 0 3 * FOO *");
+    let error = parse_error("0 0 3 * FOO *");
     let ScheduleError::Field { field, text, problem } = error else {
         panic!("{error:?}");
     };
     assert_eq!((field, text.as_str()), (Field::Month, "FOO"));
-    assert!(matches!(problem, FieldProblem::Meaningless { .. }), "{problem:?}");
+    assert!(matches!(problem, FieldProblem::Invalid { .. }), "{problem:?}");
 }
 
 proptest! {

@@ -8,24 +8,24 @@ pub(crate) const STEP: TimeDelta = TimeDelta::days(6);
 
 /// The period between two clock changes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Stretch {
+pub(crate) struct Period {
     pub(crate) from: DateTime<Utc>,
     pub(crate) to: DateTime<Utc>,
     pub(crate) offset: TimeDelta,
 }
 
-impl Stretch {
-    pub(crate) fn first_shown(&self) -> NaiveDateTime {
+impl Period {
+    pub(crate) fn local_start(&self) -> NaiveDateTime {
         self.from.naive_utc() + self.offset
     }
 
     /// Returns the exclusive end of the period in local time.
-    pub(crate) fn last_shown(&self) -> NaiveDateTime {
+    pub(crate) fn local_end(&self) -> NaiveDateTime {
         self.to.naive_utc() + self.offset
     }
 
-    pub(crate) fn shows(&self, time: NaiveDateTime) -> bool {
-        self.first_shown() <= time && time < self.last_shown()
+    pub(crate) fn contains_local(&self, time: NaiveDateTime) -> bool {
+        self.local_start() <= time && time < self.local_end()
     }
 }
 
@@ -35,12 +35,12 @@ pub(crate) fn offset(zone: &Zone, at: DateTime<Utc>) -> TimeDelta {
 }
 
 /// Returns the periods from `from` to `to`, by sampling the offset every `step`.
-pub(crate) fn stretches(
+pub(crate) fn periods(
     zone: &Zone,
     from: DateTime<Utc>,
     to: DateTime<Utc>,
     step: TimeDelta,
-) -> Vec<Stretch> {
+) -> Vec<Period> {
     let mut all = Vec::new();
     let mut start = from;
     let mut seen = from;
@@ -49,12 +49,12 @@ pub(crate) fn stretches(
         let (old, new) = (offset(zone, seen), offset(zone, next));
         if old != new {
             let change = first_second_of(zone, new, seen, next);
-            all.push(Stretch { from: start, to: change, offset: old });
+            all.push(Period { from: start, to: change, offset: old });
             start = change;
         }
         seen = next;
     }
-    all.push(Stretch { from: start, to, offset: offset(zone, to) });
+    all.push(Period { from: start, to, offset: offset(zone, to) });
     all
 }
 

@@ -63,7 +63,7 @@ impl Found {
             let script =
                 shell.iter().map(|script| ("of shell".to_owned(), script.get_ref(), script.span()));
             for (of, text, place) in arguments.chain(script) {
-                let Some(line) = stint_text::odd_blank(text) else { continue };
+                let Some(line) = stint_text::find_lookalike_space(text) else { continue };
                 let message = format!(
                     "actions.{}: line {line} {of} contains a no-break space or similar \
                      character, which a shell does not treat as whitespace",

@@ -19,7 +19,7 @@ pub(super) fn lost(
     let Passed { last, count } = match named {
         None => Passed { last: first, count: 1 },
         Some(named) => {
-            due_of(named, cron, first, now).ok_or_else(|| Refusal::OtherTicks(cron.key()))?
+            count_due(named, cron, first, now).ok_or_else(|| Refusal::OtherTicks(cron.key()))?
         }
     };
     Ok(Some(TickRecord { first, last, count, at: now, fate: Fate::skip(reason), worker: None }))
@@ -27,7 +27,7 @@ pub(super) fn lost(
 
 /// Counts the listed ticks that are due, from the cron's next tick on. Returns `None` if the list lacks a due
 /// tick.
-fn due_of(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> Option<Passed> {
+fn count_due(named: &Firing, cron: &Cron, first: Timestamp, now: Timestamp) -> Option<Passed> {
     let is_due = |tick: Timestamp| cron.put_off(tick) <= now;
     if named.generation != cron.generation
         || !named.is_in_order()
@@ -112,7 +112,11 @@ mod tests {
 
     /// Returns the first tick, last tick and count that are recorded for a list made at `named_at` and
     /// applied at `gone_at`.
-    fn told(cron: &Cron, named_at: u64, gone_at: u64) -> Result<Option<(u64, u64, u64)>, Refusal> {
+    fn recorded(
+        cron: &Cron,
+        named_at: u64,
+        gone_at: u64,
+    ) -> Result<Option<(u64, u64, u64)>, Refusal> {
         let lost = lost(cron, Some(&named(cron, named_at)), at(gone_at), SkipReason::Deleted)?;
         let since = |tick: Timestamp| (tick.as_ms() - ANCHOR_MS) / 1_000;
         Ok(lost.map(|record| (since(record.first), since(record.last), record.count)))
@@ -121,13 +125,20 @@ mod tests {
     #[test]
     fn counts_due_ticks_and_lists_upcoming_ones() {
         let cron = cron("");
-        assert_eq!(told(&cron, 5, 9), Ok(None));
-        assert_eq!(told(&cron, 5, 10), Ok(Some((10, 10, 1))));
-        assert_eq!(told(&cron, 35, 35), Ok(Some((10, 30, 3))));
-        assert_eq!(told(&cron, 35, 65), Ok(Some((10, 60, 6))));
-        assert_eq!(told(&cron, 35, 30 + AHEAD * 10), Ok(Some((10, 30 + AHEAD * 10, 3 + AHEAD))));
+        assert_eq!(recorded(&cron, 5, 9), Ok(None));
+        assert_eq!(recorded(&cron, 5, 10), Ok(Some((10, 10, 1))));
+        assert_eq!(recorded(&cron, 35, 35), Ok(Some((10, 30, 3))));
+        assert_eq!(recorded(&cron, 35, 65), Ok(Some((10, 60, 6))));
+        assert_eq!(
+            recorded(&cron, 35, 30 + AHEAD * 10),
+            Ok(Some((10, 30 + AHEAD * 10, 3 + AHEAD)))
+        );
         let other = Err(Refusal::OtherTicks("scan".into()));
-        assert_eq!(told(&cron, 35, 40 + AHEAD * 10), other, "more ticks are due than were listed");
+        assert_eq!(
+            recorded(&cron, 35, 40 + AHEAD * 10),
+            other,
+            "more ticks are due than were listed"
+        );
     }
 
     #[test]
@@ -153,6 +164,6 @@ mod tests {
         let cron = cron("1h");
         let share = cron.put_off(at(0)).as_ms() - ANCHOR_MS;
         let gone = share / 1_000 + 25;
-        assert_eq!(told(&cron, gone, gone), Ok(Some((10, 20, 2))));
+        assert_eq!(recorded(&cron, gone, gone), Ok(Some((10, 20, 2))));
     }
 }

@@ -23,6 +23,6 @@ impl State {
             retained: self.retained.clone(),
             ..Self::default()
         };
-        move |new| super::make_all(&mut copy, &mut Events::new(), new).map(drop)
+        move |new| super::apply_all(&mut copy, &mut Events::new(), new).map(drop)
     }
 }

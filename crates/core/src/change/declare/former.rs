@@ -7,7 +7,7 @@ use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange, Decla
 use crate::state::{Both, State};
 
 /// The value of an item before one change, or `None` if the item did not exist.
-pub(super) enum Former {
+pub(super) enum Undo {
     Action(String, Both),
     Cron(CronKey, Option<Arc<Cron>>),
     Config(String, Option<Arc<ActionConfig>>),
@@ -15,7 +15,7 @@ pub(super) enum Former {
     Rule(RuleKey, Option<Arc<DeclaredRule>>),
 }
 
-impl Former {
+impl Undo {
     pub(super) fn of(state: &State, change: &DeclaredChange) -> Self {
         match change {
             DeclaredChange::PutAction { name, .. } | DeclaredChange::RemoveAction { name } => {
@@ -52,9 +52,9 @@ impl Former {
         if let Self::Rule(key, rule) = self { Some((key, rule.as_deref())) } else { None }
     }
 
-    pub(super) fn put_back(self, state: &mut State) {
+    pub(super) fn restore(self, state: &mut State) {
         match self {
-            Self::Action(name, both) => state.declared.put_back(&name, both),
+            Self::Action(name, both) => state.declared.restore(&name, both),
             Self::Rule(key, Some(rule)) => drop(state.rules.insert(key, rule)),
             Self::Rule(key, None) => drop(state.rules.remove(&key)),
             Self::Cron(_, Some(cron)) => drop(state.crons.put(cron)),

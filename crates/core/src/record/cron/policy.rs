@@ -94,7 +94,7 @@ impl CronPolicy {
         match self.jitter.as_ref().map_or(0, |jitter| jitter.span().as_ms()) {
             0 => tick,
             jitter_ms => {
-                let spread = CronId::share_of(action, name) % jitter_ms.saturating_add(1);
+                let spread = CronId::jitter_hash(action, name) % jitter_ms.saturating_add(1);
                 tick.plus(Span::from_ms(spread))
             }
         }

@@ -10,7 +10,7 @@
 use thiserror::Error;
 
 use super::Condition;
-use crate::record::labels::is_of_word;
+use crate::record::labels::is_word_char;
 use crate::record::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX};
 
 /// An error from parsing a selector.
@@ -28,7 +28,7 @@ pub(super) fn parse(text: &str) -> Parsed<Condition> {
     let mut reader = Reader { text, rest: text };
     if text.len() > SELECTOR_BYTES_MAX {
         reader.take(text.floor_char_boundary(SELECTOR_BYTES_MAX));
-        return Err(reader.wrong(format!("longer than the limit of {SELECTOR_BYTES_MAX} bytes")));
+        return Err(reader.error(format!("longer than the limit of {SELECTOR_BYTES_MAX} bytes")));
     }
     let condition = reader.any(0)?;
     if reader.rest.is_empty() { Ok(condition) } else { Err(reader.expected("`&&` or `||`")) }
@@ -42,7 +42,7 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     fn any(&mut self, depth: usize) -> Parsed<Condition> {
         let mut all = vec![self.all(depth)?];
-        while self.skips("||") {
+        while self.consume("||") {
             all.push(self.all(depth)?);
         }
         Ok(<[_; 1]>::try_from(all).map_or_else(Condition::Any, |[one]| one))
@@ -50,7 +50,7 @@ impl<'a> Reader<'a> {
 
     fn all(&mut self, depth: usize) -> Parsed<Condition> {
         let mut all = vec![self.one(depth)?];
-        while self.skips("&&") {
+        while self.consume("&&") {
             all.push(self.one(depth)?);
         }
         Ok(<[_; 1]>::try_from(all).map_or_else(Condition::All, |[one]| one))
@@ -58,29 +58,29 @@ impl<'a> Reader<'a> {
 
     fn one(&mut self, depth: usize) -> Parsed<Condition> {
         if depth > SELECTOR_DEPTH_MAX {
-            return Err(self.wrong(format!("nested more than {SELECTOR_DEPTH_MAX} levels deep")));
+            return Err(self.error(format!("nested more than {SELECTOR_DEPTH_MAX} levels deep")));
         }
-        if self.skips("!") {
+        if self.consume("!") {
             return Ok(Condition::Not(Box::new(self.one(depth + 1)?)));
         }
-        if self.skips("(") {
+        if self.consume("(") {
             let inner = self.any(depth + 1)?;
-            return if self.skips(")") { Ok(inner) } else { Err(self.expected("`)`")) };
+            return if self.consume(")") { Ok(inner) } else { Err(self.expected("`)`")) };
         }
         let name = self.word("a label, as in `gpu && zone != us`")?;
-        if self.skips("==") {
+        if self.consume("==") {
             Ok(Condition::Is(name, self.value()?))
-        } else if self.skips("!=") {
+        } else if self.consume("!=") {
             Ok(Condition::Not(Box::new(Condition::Is(name, self.value()?))))
         } else if self.rest.starts_with('=') {
-            Err(self.wrong("write `==` to compare, not `=`".to_owned()))
+            Err(self.error("write `==` to compare, not `=`".to_owned()))
         } else {
             Ok(Condition::Has(name))
         }
     }
 
     fn value(&mut self) -> Parsed<String> {
-        let Some(quote) = ["\"", "'"].into_iter().find(|quote| self.skips(quote)) else {
+        let Some(quote) = ["\"", "'"].into_iter().find(|quote| self.consume(quote)) else {
             return self.word("a value (in quotes if it has special characters)");
         };
         let value = self.take_while(|letter| !letter.is_control() && !quote.contains(letter));
@@ -90,14 +90,14 @@ impl<'a> Reader<'a> {
     }
 
     fn word(&mut self, what: &str) -> Parsed<String> {
-        match self.take_while(is_of_word) {
+        match self.take_while(is_word_char) {
             "" => Err(self.expected(what)),
             word => Ok(word.to_owned()),
         }
     }
 
     /// Skips whitespace, then consumes `sign` if it is next. Returns whether it was.
-    fn skips(&mut self, sign: &str) -> bool {
+    fn consume(&mut self, sign: &str) -> bool {
         self.rest = self.rest.trim_ascii_start();
         let behind = self.rest.strip_prefix(sign);
         self.rest = behind.unwrap_or(self.rest);
@@ -115,13 +115,13 @@ impl<'a> Reader<'a> {
     }
 
     fn expected(&self, what: &str) -> ParseSelectorError {
-        self.wrong(match self.rest.chars().next() {
+        self.error(match self.rest.chars().next() {
             Some(found) => format!("expected {what}, found {found:?}"),
             None => format!("expected {what}, found the end"),
         })
     }
 
-    fn wrong(&self, problem: String) -> ParseSelectorError {
+    fn error(&self, problem: String) -> ParseSelectorError {
         let at = self.text.chars().count() - self.rest.chars().count() + 1;
         ParseSelectorError { at, problem }
     }

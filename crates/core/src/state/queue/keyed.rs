@@ -47,7 +47,7 @@ impl Keyed {
     }
 
     /// Returns how many more jobs with this key may run.
-    pub(super) fn room(&self, key: u64) -> usize {
+    pub(super) fn free_slots(&self, key: u64) -> usize {
         let from = self.running.range((key, Shape::default())..);
         let running = from.take_while(|(kind, _)| kind.0 == key).map(|(_, count)| count).sum();
         usize::try_from(self.limit.max_running.get()).unwrap_or(usize::MAX).saturating_sub(running)
@@ -112,7 +112,7 @@ impl Keyed {
 
     /// Parks or promotes jobs until each subqueue has as many jobs of this key as the key has free slots.
     fn balance(&mut self, lines: &mut WaitingLines, key: u64) {
-        let room = self.room(key);
+        let room = self.free_slots(key);
         let from = self.lanes.range_mut((key, Shape::default())..);
         for (kind, lane) in from.take_while(|(kind, _)| kind.0 == key) {
             if let Some(line) = lines.get_mut(&kind.1) {

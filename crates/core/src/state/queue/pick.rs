@@ -76,8 +76,8 @@ impl State {
             });
             if has_room {
                 in_use.take(need);
-                for gate in gates {
-                    *passed.entry(*gate).or_default() += 1;
+                for limiter in gates {
+                    *passed.entry(*limiter).or_default() += 1;
                 }
                 picked.push(id);
             }

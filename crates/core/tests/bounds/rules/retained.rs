@@ -10,7 +10,7 @@ use stint_core::{
     PerKey, Rate, Rule, RuleKey, SET_DEFAULT, Span, Subject,
 };
 
-use super::{by, notifier, put, some, telling};
+use super::{by, nonzero, notifier, put, telling};
 use crate::bounds::cluster::{ACTION, Cluster, exit, job, new_cron, new_job, registration, worker};
 use crate::rng::Rng;
 
@@ -43,7 +43,7 @@ fn remove(name: &str) -> DeclaredChange {
 }
 
 fn running(most: u64) -> Limit {
-    Limit { max_running: Some(some(most)), rate: None }
+    Limit { max_running: Some(nonzero(most)), rate: None }
 }
 
 fn limited(action: &str, limits: ActionLimits) -> DeclaredChange {
@@ -97,8 +97,8 @@ impl Cluster {
 
 #[test]
 fn each_kind_of_limit_holds_until_the_last_retry() {
-    let rate = Rate { count: some(1), per: Span::from_ms(5_000), burst: None };
-    let per_key = Some(PerKey { key: vec![KeyPart::Text("k".into())], max_running: some(1) });
+    let rate = Rate { count: nonzero(1), per: Span::from_ms(5_000), burst: None };
+    let per_key = Some(PerKey { key: vec![KeyPart::Text("k".into())], max_running: nonzero(1) });
     for limits in [
         ActionLimits { own: running(1), ..ActionLimits::default() },
         ActionLimits {
@@ -197,10 +197,10 @@ fn random_changes(rng: &mut Rng, step: u64) -> Vec<DeclaredChange> {
     let script = Notifier {
         action: "page".into(),
         parameters: Parameters::new(),
-        storm_max: some(1),
+        storm_max: nonzero(1),
         storm_within: Span::from_ms(60_000),
     };
-    let rate = Some(Rate { count: some(1), per: Span::from_ms(1_000), burst: None });
+    let rate = Some(Rate { count: nonzero(1), per: Span::from_ms(1_000), burst: None });
     let own = Limit { rate, ..running(2) };
     match rng.below(9) {
         0 | 1 => vec![

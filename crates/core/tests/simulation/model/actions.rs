@@ -11,7 +11,7 @@ use super::{Answer, Model, capacity_limits};
 
 impl Model {
     pub(super) fn offer(&mut self, new: &Offer) -> Answer {
-        let w = self.living(new.worker, new.epoch)?;
+        let w = self.live_worker(new.worker, new.epoch)?;
         if self.workers[w].offer_number >= new.number {
             return Ok(Reply::Ok);
         }
@@ -21,7 +21,7 @@ impl Model {
         self.workers[w].actions = new.actions.clone().into();
         self.workers[w].declared.clone_from(&new.declared);
         self.workers[w].capacity_declared = new.capacity.clone();
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         Ok(Reply::Ok)
     }
 
@@ -42,7 +42,7 @@ impl Model {
         new: &NewJob,
     ) -> Result<(JobSpec, u32, BTreeSet<String>, AllLeftOut), Refusal> {
         let mut spec = new.spec.clone();
-        let (parameters, mut from_config) = self.told(&new.spec);
+        let (parameters, mut from_config) = self.merged_parameters(&new.spec);
         spec.parameters = parameters;
         let mut left_out = AllLeftOut::default();
         let Some(offer) = self.offered(&spec.action) else {

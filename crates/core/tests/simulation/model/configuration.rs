@@ -125,7 +125,7 @@ impl Model {
         self.configuration.cron_count += 1;
         if let Some(former) = former {
             let former = self.configuration.crons.remove(former);
-            self.tell_of_lost(&former, lost);
+            self.emit_skipped(&former, lost);
         }
         self.configuration.crons.push(cron.clone());
         self.events.push(Event::CronChanged(Arc::new(cron)));
@@ -162,7 +162,7 @@ impl Model {
         let c = c.ok_or_else(|| Refusal::NoSuchCron(key.clone()))?;
         let lost = self.lost_ticks(&self.configuration.crons[c], undecided, SkipReason::Deleted)?;
         let cron = self.configuration.crons.remove(c);
-        self.tell_of_lost(&cron, lost);
+        self.emit_skipped(&cron, lost);
         self.events.push(Event::CronDeleted(Arc::new(cron)));
         Ok(Reply::Ok)
     }
@@ -243,7 +243,10 @@ impl Model {
     }
 
     /// Returns a job's merged parameters, and the names of those that came from the action config.
-    pub(super) fn told(&self, spec: &JobSpec) -> (Option<Parameters>, BTreeSet<String>) {
+    pub(super) fn merged_parameters(
+        &self,
+        spec: &JobSpec,
+    ) -> (Option<Parameters>, BTreeSet<String>) {
         let own = spec.parameters.clone().unwrap_or_default();
         let config = self.configuration.action_config(&spec.action);
         let config = config.and_then(|c| self.configuration.action_configs[c].parameters.clone());

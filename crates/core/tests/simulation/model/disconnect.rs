@@ -15,19 +15,19 @@ impl Model {
             (worker.status, worker.epoch) == (WorkerStatus::Dead, epoch)
                 && !self.runs_of(id).is_empty()
         };
-        self.worker(id).filter(has_kept_runs).map_or_else(|| self.living(id, epoch), Ok)
+        self.worker(id).filter(has_kept_runs).map_or_else(|| self.live_worker(id, epoch), Ok)
     }
 
     pub(super) fn disconnect(&mut self, command: Disconnect) -> Answer {
         match command {
             Disconnect::Reconnect { worker, epoch } => self.reconnect(worker, epoch),
             Disconnect::Expire(DisconnectedRun { job, lease, renewal }) => {
-                let is_it = |w: &usize| {
+                let is_match = |w: &usize| {
                     let worker = &self.workers[*w];
                     (worker.status, worker.renewal) == (WorkerStatus::Dead, renewal)
                         && self.held(worker.id, job, lease).is_ok()
                 };
-                let w = (0..self.workers.len()).find(is_it);
+                let w = (0..self.workers.len()).find(is_match);
                 let w = w.ok_or(Refusal::StaleLease { job, lease })?;
                 self.release(w, vec![self.held(self.workers[w].id, job, lease)?]);
                 Ok(Reply::Ok)
@@ -53,7 +53,7 @@ impl Model {
         worker.renewal += 1;
         worker.heartbeat_expiration = Timestamp::from_ms(self.now).plus(worker.ttl);
         if std::mem::replace(&mut worker.status, WorkerStatus::Running) == WorkerStatus::Dead {
-            self.tell_of_worker(w);
+            self.emit_worker_changed(w);
         }
         Ok(Reply::Reconnected { last_lease: LeaseId(self.last_lease) })
     }
@@ -62,7 +62,7 @@ impl Model {
         for i in jobs {
             self.lose(i, Status::WorkerDead, true);
         }
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         self.forget_removed();
     }
 }

@@ -77,7 +77,7 @@ impl Model {
     /// Ends the job, or makes it wait if it has unfinished children.
     pub(super) fn conclude(&mut self, i: usize, ending: Ending) {
         if self.children_of(i).is_empty() {
-            return self.carry_out(i, ending);
+            return self.execute(i, ending);
         }
         self.jobs[i].job.ending = Some(ending);
         self.tell(Event::AwaitsChildren, i);
@@ -96,7 +96,7 @@ impl Model {
         }
     }
 
-    fn carry_out(&mut self, i: usize, ending: Ending) {
+    fn execute(&mut self, i: usize, ending: Ending) {
         let job = &self.jobs[i].job;
         let was_asked_to_stop = job.status == Status::CancelRequest;
         let (have_failed, may_be_tried) = (job.children.failed > 0, job.retries_left > 0);
@@ -125,7 +125,7 @@ impl Model {
         if let Some(ending) = self.jobs[p].job.ending
             && self.children_of(p).is_empty()
         {
-            self.carry_out(p, ending);
+            self.execute(p, ending);
         }
     }
 }

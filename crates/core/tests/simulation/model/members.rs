@@ -37,8 +37,8 @@ impl Model {
         }
         let mut invited: Vec<_> = self.members.invited.iter().collect();
         invited.sort_by_key(|one| one.0.0);
-        for (_, _, taker) in invited {
-            if let Some((replica, _, knows, at)) = *taker
+        for (_, _, joiner) in invited {
+            if let Some((replica, _, knows, at)) = *joiner
                 && knows < to
                 && self.now < at + limits::JOIN_LASTS.as_ms()
                 && !self.members.removed.contains(&replica)

@@ -30,11 +30,11 @@ impl Model {
         job: JobId,
         lease: LeaseId,
     ) -> Result<usize, Refusal> {
-        let is_it = |i: &usize| {
+        let is_match = |i: &usize| {
             let job_here = &self.jobs[*i].job;
             job_here.id == job && job_here.attempts.last().is_some_and(|run| run.lease == lease)
         };
-        self.runs_of(worker).into_iter().find(is_it).ok_or(Refusal::StaleLease { job, lease })
+        self.runs_of(worker).into_iter().find(is_match).ok_or(Refusal::StaleLease { job, lease })
     }
 
     pub(super) fn append(
@@ -69,7 +69,7 @@ impl Model {
     }
 
     pub(super) fn finish(&mut self, worker: WorkerId, epoch: Epoch, runs: &[Finished]) -> Answer {
-        self.living(worker, epoch)?;
+        self.live_worker(worker, epoch)?;
         let mut answers = Vec::new();
         for run in runs {
             let held = self.held(worker, run.job, run.lease);

@@ -194,8 +194,8 @@ impl Model {
             return Ok(Some(TickRecord { first, last: first, count: 1, at, fate, worker: None }));
         };
         let wrong = Refusal::OtherTicks(cron.key());
-        let is_of_it = told.generation == cron.generation && named(told).is_some();
-        if !is_of_it || told.next_run.is_some_and(is_due) {
+        let is_match = told.generation == cron.generation && named(told).is_some();
+        if !is_match || told.next_run.is_some_and(is_due) {
             return Err(wrong);
         }
         let mut due: Vec<Timestamp> =
@@ -214,7 +214,7 @@ impl Model {
         Ok(Some(TickRecord { first, last, count, at, fate, worker: None }))
     }
 
-    pub(super) fn tell_of_lost(&mut self, cron: &Cron, lost: Option<TickRecord>) {
+    pub(super) fn emit_skipped(&mut self, cron: &Cron, lost: Option<TickRecord>) {
         if let Some(record) = lost {
             self.tell_of(cron, record);
         }
@@ -227,11 +227,11 @@ impl Model {
             .filter(|other| other.spec.action == *action && other.name.is_some())
             .map(|other| other.id)
             .collect();
-        let is_in_the_way = |id| id == cron.id || cron.name.is_none() && !named.contains(&id);
+        let overlaps = |id| id == cron.id || cron.name.is_none() && !named.contains(&id);
         let mut former: Vec<JobId> = self
             .live_jobs()
             .filter(|job| job.spec.action == *action)
-            .filter(|job| job.cron.is_some_and(|link| is_in_the_way(link.id)))
+            .filter(|job| job.cron.is_some_and(|link| overlaps(link.id)))
             .map(|job| job.id)
             .collect();
         former.sort();

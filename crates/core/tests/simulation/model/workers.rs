@@ -15,7 +15,7 @@ impl Model {
     }
 
     /// Returns the index of the worker if it is alive in this epoch.
-    pub(super) fn living(&self, id: WorkerId, epoch: Epoch) -> Result<usize, Refusal> {
+    pub(super) fn live_worker(&self, id: WorkerId, epoch: Epoch) -> Result<usize, Refusal> {
         let w = self.worker(id).ok_or(Refusal::NoSuchWorker(id))?;
         let worker = &self.workers[w];
         if worker.status == WorkerStatus::Running && worker.epoch == epoch {
@@ -35,7 +35,7 @@ impl Model {
         worker
     }
 
-    pub(super) fn tell_of_worker(&mut self, w: usize) {
+    pub(super) fn emit_worker_changed(&mut self, w: usize) {
         self.events.push(Event::WorkerChanged(Arc::new(self.record_of(w))));
     }
 
@@ -103,23 +103,23 @@ impl Model {
             self.tell(Event::WorkerReturned, i);
         }
         let w = self.worker(new.worker).expect("it has registered");
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         Ok(Reply::Registered { epoch })
     }
 
     pub(super) fn confirm(&mut self, id: WorkerId, epoch: Epoch) -> Answer {
-        let w = self.living(id, epoch)?;
+        let w = self.live_worker(id, epoch)?;
         if !self.workers[w].is_confirmed {
             self.free_resurrected(id);
             self.workers[w].is_confirmed = true;
-            self.tell_of_worker(w);
+            self.emit_worker_changed(w);
         }
         Ok(Reply::Ok)
     }
 
     pub(super) fn heartbeat(&mut self, id: WorkerId, epoch: Epoch) -> Answer {
         self.check_not_removed(id)?;
-        let w = self.living(id, epoch)?;
+        let w = self.live_worker(id, epoch)?;
         let worker = &mut self.workers[w];
         worker.renewal += 1;
         worker.heartbeat_expiration = Timestamp::from_ms(self.now).plus(worker.ttl);
@@ -127,17 +127,17 @@ impl Model {
     }
 
     pub(super) fn expire(&mut self, id: WorkerId, epoch: Epoch, renewal: u64) -> Answer {
-        let w = self.living(id, epoch)?;
+        let w = self.live_worker(id, epoch)?;
         if self.workers[w].renewal != renewal {
             return Err(Refusal::Renewed { worker: id, renewal });
         }
-        self.bury(w, WorkerStatus::Dead, Status::WorkerDead);
+        self.end_epoch(w, WorkerStatus::Dead, Status::WorkerDead);
         Ok(Reply::Ok)
     }
 
     pub(super) fn leave(&mut self, id: WorkerId, epoch: Epoch) -> Answer {
         let w = self.holding(id, epoch)?;
-        self.bury(w, WorkerStatus::Shutdown, Status::WorkerShutdown);
+        self.end_epoch(w, WorkerStatus::Shutdown, Status::WorkerShutdown);
         Ok(Reply::Ok)
     }
 
@@ -148,7 +148,7 @@ impl Model {
         for id in alive {
             let w = self.worker(id).expect("the worker exists");
             if self.workers[w].status == WorkerStatus::Running {
-                self.bury(w, WorkerStatus::Dead, Status::WorkerDead);
+                self.end_epoch(w, WorkerStatus::Dead, Status::WorkerDead);
             }
         }
         for w in 0..self.workers.len() {
@@ -161,7 +161,7 @@ impl Model {
         Reply::Ok
     }
 
-    fn bury(&mut self, w: usize, as_what: WorkerStatus, jobs_as: Status) {
+    fn end_epoch(&mut self, w: usize, as_what: WorkerStatus, jobs_as: Status) {
         let id = self.workers[w].id;
         for i in self.runs_of(id) {
             let run = self.jobs[i].job.attempts.last().expect("the job is running");
@@ -172,7 +172,7 @@ impl Model {
         // Confirmed or not, nothing runs after the lease expires or the worker shuts down.
         self.free_resurrected(id);
         self.workers[w].status = as_what;
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         self.forget_removed();
     }
 
@@ -186,12 +186,12 @@ impl Model {
 
     /// Releases the worker's resurrected jobs in list order. Any order would do if it is deterministic.
     fn free_resurrected(&mut self, id: WorkerId) {
-        let is_it = |job: &Job| {
+        let is_match = |job: &Job| {
             let is_here = job.worker == Some(id) && job.ending.is_none();
             is_here && job.status == Status::WorkerResurrection
         };
         let mut found: Vec<_> = (0..self.jobs.len())
-            .filter(|i| !self.jobs[*i].is_over && is_it(&self.jobs[*i].job))
+            .filter(|i| !self.jobs[*i].is_over && is_match(&self.jobs[*i].job))
             .collect();
         found.sort_by_key(|i| (self.jobs[*i].job.scheduled_at, self.jobs[*i].job.id));
         for i in found {
@@ -217,14 +217,14 @@ impl Model {
             since: former.map_or(now, |draining| draining.since),
             stops_at: limit.map(|limit| now.plus(limit)),
         });
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         Ok(Reply::Ok)
     }
 
     pub(super) fn resume(&mut self, id: WorkerId) -> Answer {
         let w = self.worker(id).ok_or(Refusal::NoSuchWorker(id))?;
         if self.workers[w].draining.take().is_some() {
-            self.tell_of_worker(w);
+            self.emit_worker_changed(w);
         }
         Ok(Reply::Ok)
     }
@@ -233,7 +233,7 @@ impl Model {
         let w = self.worker(id).ok_or(Refusal::NoSuchWorker(id))?;
         capacity_limits(capacity)?;
         self.workers[w].capacity_set = Some(capacity.clone());
-        self.tell_of_worker(w);
+        self.emit_worker_changed(w);
         Ok(Reply::Ok)
     }
 }

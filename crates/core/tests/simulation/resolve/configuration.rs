@@ -141,7 +141,7 @@ fn cron_of(number: u64, model: &Model) -> CronKey {
 
 /// Generates firings for a few crons, some of them invalid.
 fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
-    let Op::Fire { numbers, lie } = op else { return None };
+    let Op::Fire { numbers, fault } = op else { return None };
     let crons = &model.configuration.crons;
     let mut all: Vec<_> = numbers
         .iter()
@@ -149,7 +149,7 @@ fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
             Some(firing(crons.get(pick(*number, crons.len().max(1)))?, *number, model))
         })
         .collect();
-    if lie.is_some() {
+    if fault.is_some() {
         // A wrong cursor could become right after another firing of the same cron. A real leader never sends
         // two.
         let mut named = BTreeSet::new();
@@ -157,7 +157,7 @@ fn firings(op: &Op, model: &Model) -> Option<Vec<Firing>> {
     }
     let firing = all.first_mut()?;
     let tick = |ms| Timestamp::from_ms(ms);
-    match lie {
+    match fault {
         None => {}
         Some(0) => firing.generation = Generation(firing.generation.0 + 1),
         Some(1) => firing.mark = tick(firing.mark.as_ms() + 1),

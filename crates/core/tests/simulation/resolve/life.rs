@@ -14,12 +14,12 @@ pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
             Command::Drain { worker, limit }
         }
         Op::Resume(worker) => Command::Resume { worker: worker_id(*worker) },
-        Op::GiveToken { run, lie, secret } => {
-            let ((worker, epoch), (job, lease)) = of_run(model, None, *run, *lie);
+        Op::GiveToken { run, fault, secret } => {
+            let ((worker, epoch), (job, lease)) = of_run(model, None, *run, *fault);
             Command::GiveToken { worker, epoch, job, lease, hash: tokens::hash(*secret) }
         }
-        Op::SubmitChild { run, lie, id, kind, need, retries } => {
-            let (_, (job, lease)) = of_run(model, None, *run, *lie);
+        Op::SubmitChild { run, fault, id, kind, need, retries } => {
+            let (_, (job, lease)) = of_run(model, None, *run, *fault);
             Command::Submit(NewJob {
                 retries: Some(*retries),
                 parent: Some(Parent { job, lease }),

@@ -4,20 +4,22 @@ use stint_core::{Bulk, Command, NewJob, Policy, Priority, Timestamp};
 
 use super::{action, job_id, numbered, pick, spec};
 use crate::simulation::model::Model;
-use crate::simulation::script::{Op, Whose};
+use crate::simulation::script::{JobRole, Op};
 
 /// Returns the step's command, or `None` if the step is of another kind.
 pub(super) fn resolve(op: &Op, model: &Model) -> Option<Command> {
     Some(match op {
-        Op::Retry { whose, id } => Command::Submit(retry(model, *whose, *id)),
+        Op::Retry { role_of_job, id } => Command::Submit(retry(model, *role_of_job, *id)),
         Op::Bulk { kind, id, jobs } => {
-            let ids = || jobs.iter().map(|whose| job_id(model, *whose)).collect();
+            let ids = || jobs.iter().map(|role_of_job| job_id(model, *role_of_job)).collect();
             Command::Bulk(Box::new(match kind % 3 {
                 0 => Bulk::Cancel(ids()),
                 1 => Bulk::Delete(ids()),
                 _ => {
                     let numbered = jobs.iter().zip(*id..);
-                    Bulk::Retry(numbered.map(|(whose, id)| retry(model, *whose, id)).collect())
+                    Bulk::Retry(
+                        numbered.map(|(role_of_job, id)| retry(model, *role_of_job, id)).collect(),
+                    )
                 }
             }))
         }
@@ -48,8 +50,8 @@ pub(super) fn policy(model: &Model, number: u64) -> Policy {
 }
 
 /// Builds a manual retry from the job's record, as the gateway would.
-fn retry(model: &Model, whose: Whose, id: u64) -> NewJob {
-    let of = job_id(model, whose);
+fn retry(model: &Model, role_of_job: JobRole, id: u64) -> NewJob {
+    let of = job_id(model, role_of_job);
     let job = model.jobs.iter().rev().map(|entry| &entry.job).find(|job| job.id == of);
     let (spec, policy, retries) = match job {
         Some(job) => {

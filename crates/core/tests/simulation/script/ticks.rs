@@ -13,8 +13,8 @@ pub(super) fn of_ticks(rng: &mut Rng) -> Op {
         }
         _ => {
             let numbers = (0..=rng.below(3)).map(|_| rng.next()).collect();
-            let lie = if rng.one_in(6) { Some(rng.below(10)) } else { None };
-            Op::Fire { numbers, lie }
+            let fault = if rng.one_in(6) { Some(rng.below(10)) } else { None };
+            Op::Fire { numbers, fault }
         }
     }
 }
@@ -43,7 +43,7 @@ pub(super) fn late_ticks(rng: &mut Rng) -> Vec<Op> {
     }
     for _ in 0..3 {
         let others = (0..5).map(|_| rng.next());
-        ops.push(Op::Fire { numbers: [number].into_iter().chain(others).collect(), lie: None });
+        ops.push(Op::Fire { numbers: [number].into_iter().chain(others).collect(), fault: None });
     }
     ops
 }

@@ -9,21 +9,21 @@ use super::YEAR_END;
 use crate::limits::{EVENT_NAME_CHARS_MAX, EVENT_NAMES_PER_DAY_MAX};
 
 /// The names of the events on each day.
-pub(super) type Named = BTreeMap<NaiveDate, Vec<String>>;
+pub(super) type EventNames = BTreeMap<NaiveDate, Vec<String>>;
 
 /// The days found so far. Each map holds at most one day more than the limit, which marks an overflow.
 pub(super) struct Days {
     /// Days before this one are dropped first if there are too many.
     recent_from: NaiveDate,
-    old: Named,
-    recent: Named,
+    old: EventNames,
+    recent: EventNames,
 }
 
 impl Days {
     /// Counts days from the beginning of last year as recent, so that the result changes only once a year.
     pub(super) fn new(today: NaiveDate) -> Self {
         let recent_from = NaiveDate::from_yo_opt(today.year() - 1, 1).unwrap_or(today);
-        Self { recent_from, old: Named::new(), recent: Named::new() }
+        Self { recent_from, old: EventNames::new(), recent: EventNames::new() }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -61,7 +61,7 @@ impl Days {
     }
 
     /// Returns the days, and whether later ones were cut off.
-    pub(super) fn finish(mut self) -> (Named, bool) {
+    pub(super) fn finish(mut self) -> (EventNames, bool) {
         let is_cut = self.recent.len() > CALENDAR_DAYS_MAX;
         if is_cut {
             self.recent.pop_last();
@@ -72,7 +72,7 @@ impl Days {
     }
 }
 
-fn note(days: &mut Named, day: NaiveDate, name: Option<&str>) {
+fn note(days: &mut EventNames, day: NaiveDate, name: Option<&str>) {
     let names = days.entry(day).or_default();
     let Some(name) = name.filter(|_| names.len() < EVENT_NAMES_PER_DAY_MAX) else { return };
     let end = name.char_indices().nth(EVENT_NAME_CHARS_MAX).map_or(name.len(), |(at, _)| at);

@@ -21,7 +21,7 @@ pub(super) struct Reader<'a, 'b> {
 
 /// The first occurrence of an event. All times of the event are converted to the wall clock of its zone.
 #[derive(Clone, Copy)]
-struct First<'a> {
+struct FirstOccurrence<'a> {
     start: NaiveDateTime,
     is_date: bool,
     zone: Option<&'a str>,
@@ -107,7 +107,7 @@ impl<'a> Reader<'a, '_> {
         Ok(())
     }
 
-    fn first(&mut self, event: &'a Component) -> Result<First<'a>, String> {
+    fn first(&mut self, event: &'a Component) -> Result<FirstOccurrence<'a>, String> {
         let property = event.required("DTSTART")?;
         let time = Time::parse(&property.value, property)?;
         let zone = self.zones.of_event(time);
@@ -117,14 +117,14 @@ impl<'a> Reader<'a, '_> {
             (None, Some(length)) => duration(&length.value, length)?,
             (None, None) => TimeDelta::zero(),
         };
-        Ok(First { start, is_date: time.is_date, zone, length })
+        Ok(FirstOccurrence { start, is_date: time.is_date, zone, length })
     }
 
     /// Adds the first occurrence of an event, and those of its `RDATE` and `RRULE`.
     fn occurrences(
         &mut self,
         event: &'a Component,
-        first: First<'a>,
+        first: FirstOccurrence<'a>,
         exceptions: &Exceptions,
     ) -> Result<(), String> {
         if let Some(rule) = event.get("EXRULE") {
@@ -161,7 +161,7 @@ impl<'a> Reader<'a, '_> {
         &mut self,
         text: &str,
         property: &'a Property,
-        first: First<'a>,
+        first: FirstOccurrence<'a>,
     ) -> Result<(NaiveDateTime, TimeDelta), String> {
         let (start, end) = text.split_once('/').map_or((text, None), |(a, b)| (a, Some(b)));
         let (start, _) = self.occurrence(start, property, first)?;
@@ -179,7 +179,7 @@ impl<'a> Reader<'a, '_> {
         &mut self,
         text: &str,
         property: &'a Property,
-        first: First<'a>,
+        first: FirstOccurrence<'a>,
     ) -> Result<(NaiveDateTime, bool), String> {
         let time = Time::parse(text, property)?;
         let zone = if first.is_date { self.zones.of_event(time) } else { first.zone };

@@ -15,7 +15,7 @@ use crate::limits::{CALENDAR_STEPS_MAX, RULE_TIMES_PER_DAY_MAX};
 const DAYS_PER_STEP: u64 = 64;
 
 /// The cost of a search that finds nothing: `rrule` gives up after this many periods.
-const STEPS_OF_A_FAILED_SEARCH: u64 = 100_000;
+const FAILED_SEARCH_STEPS: u64 = 100_000;
 
 /// The work done for one file so far.
 #[derive(Default)]
@@ -88,5 +88,5 @@ pub(super) fn expand(
     if left == Some(0) {
         return Ok(());
     }
-    budget.spend(STEPS_OF_A_FAILED_SEARCH).map_err(|why| rule.error(&why))
+    budget.spend(FAILED_SEARCH_STEPS).map_err(|why| rule.error(&why))
 }

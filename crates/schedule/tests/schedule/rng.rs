@@ -3,7 +3,7 @@
 use std::env;
 
 /// A splitmix64 generator.
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
 /// The variable that overrides the number of random cases, to search for rare failures.
 const CASES: &str = "STINT_SCHEDULE_CASES";
@@ -18,12 +18,12 @@ pub(crate) fn seed() -> u64 {
     env::var(SEED).map_or(1, |seed| seed.parse().expect("a seed"))
 }
 
-impl Dice {
+impl Rng {
     /// Creates the generator for one case, independent of all other cases.
     pub(crate) fn new(seed: u64, case: u64) -> Self {
-        let mut dice = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ case.rotate_left(32));
-        dice.next();
-        dice
+        let mut rng = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ case.rotate_left(32));
+        rng.next();
+        rng
     }
 
     pub(crate) fn next(&mut self) -> u64 {
@@ -40,7 +40,7 @@ impl Dice {
     }
 
     /// Returns true with probability `times / of`.
-    pub(crate) fn happens(&mut self, times: u64, of: u64) -> bool {
+    pub(crate) fn chance(&mut self, times: u64, of: u64) -> bool {
         self.next() % of < times
     }
 
