@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use stint_core::{Exit, ExitCause};
 use stint_declare::Container;
@@ -188,6 +188,7 @@ impl Watched<'_> {
         orders: &mut watch::Receiver<Orders>,
     ) -> Outcome {
         let mut exited = std::pin::pin!(self.created.wait());
+        let requires_fencing = self.context.containers.requires_fencing();
         loop {
             let until = match stop.due(Instant::now()) {
                 Due::Nothing(until) => until,
@@ -200,7 +201,7 @@ impl Watched<'_> {
             let is_signaling = !self.tasks.is_empty();
             tokio::select! {
                 biased;
-                said = last_word(&self.running.guardian.process) => {
+                said = last_word(&self.running.guardian.process, requires_fencing) => {
                     self.said = Some(said);
                     return Outcome::Ended(None);
                 }
@@ -250,7 +251,7 @@ async fn remove(context: &Context, mark: Mark, process: &Process, said: Option<F
     process.kill();
     let said = match said {
         Some(said) => said,
-        None => timeout(OBEY_MAX, last_word(process)).await.unwrap_or(Finish::Lost),
+        None => timeout(OBEY_MAX, last_word(process, false)).await.unwrap_or(Finish::Lost),
     };
     if said != Finish::Lost && process::gone(process, ENGINE_LOOK_MAX, &mut None).await {
         context.notes.end(mark.lease);
@@ -272,10 +273,25 @@ async fn wait_for_output(created: &Created, mut tasks: JoinSet<()>) {
 }
 
 /// Waits until the guardian ends the container, or has ended itself.
-async fn last_word(process: &Process) -> Finish {
+/// If fencing is required, a guardian that cannot trace the container fails the job.
+async fn last_word(process: &Process, requires_fencing: bool) -> Finish {
+    static WARNED: Once = Once::new();
     loop {
         match process.heard().await {
             Some(Report::Ended(end)) => return Finish::Ended(end),
+            Some(Report::Unfenced(error)) if requires_fencing => {
+                return Finish::Failed(format!(
+                    "its guardian cannot trace the container, which could outlive its lease: {error}; \
+                     allow ptrace, or set worker.containers.require_fencing = false"
+                ));
+            }
+            Some(Report::Unfenced(error)) => WARNED.call_once(|| {
+                tracing::warn!(
+                    error,
+                    "guardians cannot trace containers, so a container outlives a worker that is killed \
+                     together with its guardians, until `stint worker remove-containers` removes it"
+                );
+            }),
             Some(_) => {}
             None => return Finish::Lost,
         }

@@ -360,6 +360,10 @@ impl Run {
                 None => Ended::Code(status.code().unwrap_or_default()),
             };
             let (is_by_order, is_lapsed) = (self.is_by_order, self.is_lapsed);
+            let has_failed = how != Ended::Code(0) && !is_by_order && !is_lapsed;
+            if has_failed && self.launch.cgroup.has_memory_kills() {
+                self.report(&Report::OutOfMemory);
+            }
             self.report(&Report::Ended(End { how, is_by_order, is_lapsed }));
         }
     }
