@@ -10,11 +10,15 @@ use crate::harness::program::{Run, stint};
 use crate::harness::records::lines;
 use crate::harness::{Cluster, Options, wait_for};
 
+mod checks;
+mod conditions;
+mod delivery;
 mod killed;
 mod limits;
 mod mail;
 mod pruned;
 pub(crate) mod servers;
+mod storms;
 mod webhook;
 
 /// A cluster with a replica for each of these `[worker]` tables. They share their secrets.

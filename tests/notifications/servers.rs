@@ -31,6 +31,15 @@ pub(crate) struct Request {
 impl Receiver {
     /// One that refuses so many requests first, and repeats their heads as a careless server does.
     pub(crate) fn start(refusals: usize) -> Self {
+        Self::answering(move |count, head| {
+            (if count < refusals { "503 Busy" } else { "200 OK" }, head)
+        })
+    }
+
+    /// Starts one that gets its status and body from the number of earlier requests and the request's head.
+    pub(super) fn answering(
+        answer: impl Fn(usize, String) -> (&'static str, String) + Send + 'static,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let requests = Arc::new(Mutex::new(Vec::new()));
@@ -39,7 +48,7 @@ impl Receiver {
             for mut stream in listener.incoming().flatten() {
                 let Some((head, request)) = read(&stream) else { continue };
                 let mut kept = kept.lock().expect("nobody has panicked");
-                let status = if kept.len() < refusals { "503 Busy" } else { "200 OK" };
+                let (status, head) = answer(kept.len(), head);
                 kept.push(request);
                 let length = head.len();
                 let answer = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{head}");
@@ -47,6 +56,22 @@ impl Receiver {
             }
         });
         Self { url, requests }
+    }
+
+    /// Waits for a JSON message whose title contains all these parts, and returns it.
+    pub(super) fn titled(&self, parts: &[&str]) -> Value {
+        wait_for(&format!("a title with {parts:?}"), || {
+            let mut all = self.requests(0).into_iter().map(|request| request.body);
+            let has =
+                |body: &Value| parts.iter().all(|part| body["title"].to_string().contains(part));
+            all.find(has).ok_or_else(|| format!("{:?}", self.titles()))
+        })
+    }
+
+    /// Returns the titles of the JSON messages so far.
+    pub(super) fn titles(&self) -> Vec<String> {
+        let all = self.requests(0);
+        all.iter().filter_map(|request| request.body["title"].as_str().map(str::to_owned)).collect()
     }
 
     /// All requests, once there are so many.
@@ -69,7 +94,9 @@ fn read(stream: &TcpStream) -> Option<(String, Request)> {
         headers.map(|(name, value)| (name.to_lowercase(), value.to_owned())).collect();
     let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
     stream.read_exact(&mut body).ok()?;
-    Some((head, Request { headers, body: serde_json::from_slice(&body).expect("JSON") }))
+    let is_json = headers.get("content-type").is_some_and(|kind| kind == "application/json");
+    let body = if is_json { serde_json::from_slice(&body).expect("JSON") } else { Value::Null };
+    Some((head, Request { headers, body }))
 }
 
 /// Debian's aiosmtpd, at an address of the cluster: nobody else takes its port while it is down.

@@ -68,7 +68,7 @@ fn a_failure_is_told_once_with_all_that_one_needs_and_no_secret_is_shown() {
     let expected = json!({
         "id": refused["id"], "notifier": "chat", "event": "failure", "failing": true, "folded": 0,
         "title": "backup failed with exit code 3", "exit_code": 3, "detail": "exit code 3",
-        "action": "backup", "schedule": null, "check": null, "job": failed,
+        "action": "backup", "schedule": null, "check": null, "host": null, "job": failed,
         "at": told["at"],
         "output": lines, "link": link, "retry": retry,
     });

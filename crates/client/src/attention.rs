@@ -66,6 +66,33 @@ impl Client {
         self.change(Repeat::Harmless, ask).await
     }
 
+    /// Reports like [`Client::report_check`], for one of several runs that may overlap. Pass the same random
+    /// `run` with the start and the end of a run.
+    ///
+    /// ```no_run
+    /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
+    /// let (name, event) = ("old-backup".to_owned(), "start".to_owned());
+    /// let start = stint_client::v0::ReportCheckRequest { name, event, ..Default::default() };
+    /// client.report_check_run(start, 4711).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`crate::Code::NoSuchCheck`] if it is not declared.
+    pub async fn report_check_run(
+        &self,
+        report: v0::ReportCheckRequest,
+        run: u64,
+    ) -> Result<v0::Check, Error> {
+        let ask = |line| async {
+            let mut request = tonic::Request::new(report.clone());
+            request.metadata_mut().insert("stint-run-id", run.into());
+            client::checks(line).report_check(request).await
+        };
+        self.change(Repeat::Harmless, ask).await
+    }
+
     /// Creates the URL at which a check reports without a token; its former one stops working. It has the
     /// address of the replica that answered last, and works with that of any other.
     ///

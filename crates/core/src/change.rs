@@ -13,9 +13,11 @@ mod cancel;
 mod check;
 mod claim;
 mod compaction;
+mod conditions;
 mod cron;
 mod declare;
 mod disconnect;
+mod expected;
 mod family;
 mod finish;
 mod health;
@@ -103,7 +105,8 @@ impl State {
             Command::PutActionConfig(config) => action_config::put(self, t, config),
             Command::DeleteActionConfig { action } => action_config::delete(self, t, &action),
             Command::Declare(new) => declare::declare(self, t, *new),
-            Command::Report { check, report } => check::report(self, t, &check, report),
+            Command::Report { check, report, run } => check::report(self, t, &check, report, run),
+            Command::ReportConditions(all) => conditions::report(self, t, all),
             Command::SetCheckSecret { check, hash } => check::set_secret(self, &check, hash),
             Command::TestNotifier { notifier, job, drawn } => {
                 notify::test(self, t, &notifier, (job, drawn))

@@ -47,7 +47,9 @@ mod worker;
 pub use action::{
     ActionConfig, ActionOffer, ActionTraits, BUILT_IN_ACTIONS, Defaults, OnWorkerLoss,
 };
-pub use alert::{Alerts, Notifier, Notify, Occasion, SENDER_PREFIX, Subject};
+pub use alert::{
+    Alerts, ClusterAlerts, Notifier, Notify, Occasion, SENDER_EXIT_REFUSED, SENDER_PREFIX, Subject,
+};
 pub use backoff::Backoff;
 pub use bounds::offers_within_limits;
 pub use calendar::{Calendar, Day, KeptDays};
@@ -67,7 +69,7 @@ pub use disconnect::{
 pub use environment::{can_be_told, variable_of};
 pub use event::{Event, Topic};
 pub use family::{Children, Ending, Parent};
-pub use health::{Alarm, Failing, Health, LastRun, Report};
+pub use health::{Alarm, CheckRun, Failing, Health, LastRun, Report};
 pub use id::{
     ActionConfigId, CronId, Epoch, Generation, Incarnation, JobId, LeaseId, ParseIdError, TokenId,
     WorkerId,

@@ -6,6 +6,7 @@ mod rng;
 
 mod bounds {
     mod abuse;
+    mod alerts;
     mod batches;
     mod calendars;
     mod checkpoint;

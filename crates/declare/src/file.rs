@@ -116,7 +116,10 @@ impl File {
         let is_of_sixth = |action: &Action| {
             action.waits_for_background || action.traits.disconnect_timeout.is_some()
         };
-        if self.actions.values().any(is_of_sixth) {
+        if self.actions.values().any(is_of_sixth)
+            || self.rules.contains_key(&RuleKey::Cluster)
+            || self.senders.values().any(Sender::needs_sixth_level)
+        {
             return Level::SIXTH;
         }
         let is_of_fifth = |action: &Action| {

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::Deserialize;
-use stint_core::{ActionOffer, ActionTraits, Backoff, Defaults, OnWorkerLoss, Span, Timeout};
+use stint_core::{
+    ActionOffer, ActionTraits, Backoff, Defaults, OnWorkerLoss, Placement, Selector, Span, Timeout,
+};
 
 use crate::problem::Problem;
 use crate::wrong::Wrong;
@@ -48,6 +50,8 @@ pub struct Sender {
     pub page_url: Option<String>,
     /// Bytes of a job's output in a message, if fewer are wanted than the receiver takes.
     pub output_bytes_max: Option<usize>,
+    /// `where`: the workers that may send.
+    selector: Option<Selector>,
     retries: u32,
     backoff: Backoff,
     deadline: Timeout,
@@ -136,6 +140,29 @@ pub enum Form {
 }
 
 impl Sender {
+    /// Returns the sender that calls a heartbeat URL, which may name secrets.
+    ///
+    /// # Errors
+    /// Why the URL is invalid.
+    pub fn heartbeat(url: &str) -> Result<Self, String> {
+        let url = crate::toml_text::line(&read::url_with_secrets(url)?);
+        let keys =
+            format!("webhook = {{ url = {url}, template = 'ok', content_type = 'text/plain' }}");
+        Self::parse("heartbeat", &keys).map_err(|_| "it is not a valid URL".to_owned())
+    }
+
+    /// Returns how long one attempt may take.
+    pub fn deadline(&self) -> Span {
+        self.deadline.span()
+    }
+
+    /// Returns whether it uses a key or a placeholder that replicas below the sixth level cannot read.
+    pub(crate) fn needs_sixth_level(&self) -> bool {
+        self.selector.is_some()
+            || matches!(&self.destination, Destination::Webhook(Webhook { form: Form::Template(template), .. })
+                if template.text().contains("{host}"))
+    }
+
     /// Reads the keys of one table, as [`definition`](Self::definition) writes them.
     ///
     /// # Errors
@@ -166,6 +193,7 @@ impl Sender {
                 backoff: self.backoff,
                 has_children: false,
             },
+            placement: Placement::of(self.selector.clone(), None),
             description: format!("Sends notifications {way}."),
             defaults: Defaults {
                 deadline: Some(self.deadline.clone()),

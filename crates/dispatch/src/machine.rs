@@ -124,8 +124,8 @@ impl Reach for Remote {
             let answer =
                 self.ask(from_worker::Kind::Background(job.to_bytes().into()), false).await?;
             let to_worker::Kind::Background(answer) = answer else { return Err(unexpected()) };
-            let pb::Background { last_note, is_failing, output } = answer;
-            Ok(Background { last_note, is_failing, output })
+            let pb::Background { last_note, is_failing, output, cluster } = answer;
+            Ok(Background { last_note, is_failing, output, cluster })
         })
     }
 

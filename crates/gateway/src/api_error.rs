@@ -229,7 +229,8 @@ impl ApiError {
             | RuleKey::Pool(_)
             | RuleKey::Default(_)
             | RuleKey::Limits(_)
-            | RuleKey::Exclusive(_) => Self::InvalidParameters(message),
+            | RuleKey::Exclusive(_)
+            | RuleKey::Cluster => Self::InvalidParameters(message),
         }
     }
 

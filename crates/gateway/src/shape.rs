@@ -237,9 +237,11 @@ fn of_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
     match of {
         RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },
         RuleKey::Limits(action) => v0::WaitDetail { action: action.clone(), ..detail },
-        RuleKey::Notifier(_) | RuleKey::Default(_) | RuleKey::Alerts(_) | RuleKey::Exclusive(_) => {
-            detail
-        }
+        RuleKey::Notifier(_)
+        | RuleKey::Default(_)
+        | RuleKey::Alerts(_)
+        | RuleKey::Exclusive(_)
+        | RuleKey::Cluster => detail,
     }
 }
 

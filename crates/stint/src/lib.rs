@@ -14,6 +14,7 @@ mod args;
 mod backup;
 mod bench;
 mod certificates;
+mod cluster_alerts;
 mod command;
 mod config;
 mod dev;

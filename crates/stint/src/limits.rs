@@ -112,3 +112,18 @@ pub(crate) const UPGRADE_TRACES_MAX: Duration = Duration::from_millis(200);
 
 /// How long to wait for a pending signal before `exec`: one turn of the runtime.
 pub(crate) const UPGRADE_SIGNAL_WAIT: Duration = Duration::from_millis(1);
+
+/// How often a replica checks for conditions of the cluster.
+pub(crate) const ALERTS_POLL: Duration = Duration::from_secs(1);
+
+/// How often the leader repeats its report while a condition is open, to find out if a full disk has stopped the log.
+pub(crate) const ALERTS_REPORT_AGAIN: Duration = Duration::from_mins(1);
+
+/// The longest pause between two attempts to send a message directly.
+pub(crate) const ALERTS_RETRY_MAX: Duration = Duration::from_mins(1);
+
+/// Direct messages that wait for one notifier. Beyond this the oldest are dropped: the last gives the current state.
+pub(crate) const ALERTS_PENDING_MAX: usize = 4;
+
+/// Conditions about single workers. Further workers share one, so that losing a rack is not a thousand messages.
+pub(crate) const ALERTS_WORKERS_MAX: usize = 10;

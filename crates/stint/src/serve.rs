@@ -24,7 +24,9 @@ use crate::limits::{UPGRADE_GATEWAY_MAX, UPGRADE_REPLICA_MAX, UPGRADE_TRACES_MAX
 use crate::reload::Reload;
 use crate::stops::Reasons;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
-use crate::{config, first_token, init, logging, ownership, reset_admin, supervisor};
+use crate::{
+    cluster_alerts, config, first_token, init, logging, ownership, reset_admin, supervisor,
+};
 
 /// How long tasks that nobody waits for have at the very end.
 const LINGER: Duration = Duration::from_secs(1);
@@ -96,10 +98,13 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         supervisor::ready();
         let worker = parts.worker.as_ref().map(Worker::reloader);
         let reload = Reload::new(layers, fixed, worker, parts.replica.clone(), process_info);
+        let sender = parts.worker.as_ref().map(Worker::direct_sender);
+        let alerts = cluster_alerts::run(parts.replica.clone(), sender, parts.data_dir.clone());
         let (replica, watched) = (parts.replica.clone(), parts.replica.clone());
         tokio::select! {
             outcome = until_stopped(parts, reasons, &upgrades) => outcome,
             never = Requester::answer(requester) => match never {},
+            never = Box::pin(alerts) => match never {},
             never = reload.on(more_hang_ups) => match never {},
             never = supervisor::keep_watched(watched) => match never {},
             never = certificates::keep_fresh(certificates, replica, hang_ups) => match never {},

@@ -89,6 +89,8 @@ pub struct Background {
     pub is_failing: Option<bool>,
     /// The last lines of the job that it tells of; `None` if they cannot be read now.
     pub output: Option<String>,
+    /// The cluster's id in hexadecimal; `None` below the sixth level, where older workers still send.
+    pub cluster: Option<String>,
 }
 
 /// One step of a compaction.

@@ -55,6 +55,7 @@ pub use guardian::{guardian, role};
 pub use handover::{
     Adoption, Files, Handover, Parcel, block_signals, forward_sigterm, unblock_signals,
 };
+pub use notify::{DirectSender, NotSent};
 pub use preview::Preview;
 pub use simulated::{RunOutput, Runner};
 pub use stint_declare::{Action, CommandLine, Confinement, OutputLimits};

@@ -89,6 +89,10 @@ pub(crate) const WEBHOOK_TIMEOUT_MAX: Duration = Duration::from_mins(10);
 /// Bytes of a URL, as many as servers take.
 pub(crate) const WEBHOOK_URL_BYTES_MAX: usize = 4_096;
 
+/// How long one address of a webhook's host may stay silent before the next is tried beside it. The kernel repeats
+/// a lost SYN after this time.
+pub(crate) const WEBHOOK_NEXT_ADDRESS_AFTER: Duration = Duration::from_secs(1);
+
 /// Headers that a job adds to its webhook.
 pub(crate) const WEBHOOK_HEADERS_MAX: usize = 32;
 

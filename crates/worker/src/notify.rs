@@ -7,20 +7,22 @@
 use std::sync::Arc;
 
 use stint_core::{Attempt, Exit, ExitCause, Job, Line, Notification, Stream};
-use stint_declare::{Action, Destination, Sender};
+use stint_declare::{Action, Destination, Form, Sender};
 use stint_work::{Background, Cluster};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::limits::{
-    APPEND_RETRY_PAUSE, MESSAGE_BYTES_MAX, MESSAGE_READ_MAX, SENDING_GRACE, STOP_TIMEOUT_DEFAULT,
+    APPEND_RETRY_PAUSE, MESSAGE_BYTES_MAX, MESSAGE_READ_MAX, RECEIVER_ATTEMPTS_MAX, SENDING_GRACE,
+    STOP_TIMEOUT_DEFAULT,
 };
 use crate::orders::{self, Orders};
 use crate::pump::{Channel, Lost};
 use crate::run::{self, Context};
 use crate::stop::Stop;
-use crate::webhook::Answer;
+use crate::webhook::{Answer, RequestIds};
 
+mod direct;
 mod form;
 mod mail;
 mod message;
@@ -30,6 +32,7 @@ mod post;
 #[cfg(test)]
 mod tests;
 
+pub use direct::{DirectSender, NotSent};
 use message::Message;
 pub(crate) use outbox::Outbox;
 
@@ -49,11 +52,12 @@ pub(crate) async fn send(
     };
     let page_url = sender.page_url.as_deref().or(outbox.page_url.as_deref());
     let reading = gather(cluster, &job, what, page_url);
-    let (is_sent, mut message) = match unless_ordered(reading, &mut orders).await {
+    let (known, mut message) = match unless_ordered(reading, &mut orders).await {
         Ok(read) => read,
         Err(standing) => return standing.before_it_began(),
     };
-    if is_sent {
+    // An earlier attempt may have recorded its success, and lost its worker before it could end the job.
+    if known.as_ref().is_some_and(|known| known.last_note.as_deref() == Some(SENT)) {
         return Some(Exit { cause: ExitCause::Own, code: 0, signal: None });
     }
     if !context.lease.may_start(attempt.lease) {
@@ -61,7 +65,18 @@ pub(crate) async fn send(
     }
     message.keep_output(sender.output_bytes_max.unwrap_or(MESSAGE_BYTES_MAX));
     let mut stop = Stop::new(Instant::now(), run::deadline(&job), STOP_TIMEOUT_DEFAULT);
-    let sending = Box::pin(deliver(outbox, sender, &message, (&job, &attempt)));
+    let ids = RequestIds::of(&job, &attempt);
+    let can_wait = job.retries_left > 0 && ids.attempt < RECEIVER_ATTEMPTS_MAX;
+    let sending = Box::pin(async {
+        let is_paged = matches!(&sender.destination, Destination::Webhook(to) if matches!(to.form, Form::PagerDuty { .. }));
+        if is_paged && known.is_none() {
+            return Err(
+                "no replica has answered, and the key of an incident needs the cluster's id"
+                    .to_owned(),
+            );
+        }
+        deliver(outbox, sender, &message, (ids, can_wait)).await
+    });
     let mut answer = match with_grace(sending, &mut stop, &mut orders).await.ok()? {
         Some(answered) => answered.unwrap_or_else(Answer::failure),
         None if stop.cause() == ExitCause::Deadline => {
@@ -71,8 +86,8 @@ pub(crate) async fn send(
     };
     if answer.is_success {
         answer.lines.push(note(SENT));
-    } else if job.retries_left == 0 {
-        let (notifier, why) = (&message.what.notifier, answer.lines.first().map(|line| &line.text));
+    } else if job.retries_left == 0 || answer.is_refused {
+        let (notifier, why) = (&message.what.notifier, reason(&answer));
         tracing::warn!(notifier, job = %job.id, why, "a notification could not be sent");
     }
     answer.record(Channel::of(cluster, job.id, &attempt), job.line_count, &mut orders).await
@@ -102,14 +117,14 @@ async fn deliver(
     outbox: Outbox,
     sender: Arc<Sender>,
     message: &Message,
-    run: (&Job, &Attempt),
+    (ids, can_wait): (RequestIds, bool),
 ) -> Result<Answer, String> {
     let asked = Arc::clone(&sender);
     let permit = tokio::task::spawn_blocking(move || outbox.permit(&asked)).await;
     let permit = permit.map_err(|error| error.to_string())??;
     match &sender.destination {
-        Destination::Mail(mail) => mail::send(mail, &permit, message, run).await,
-        Destination::Webhook(webhook) => post::send(webhook, &permit, message, run).await,
+        Destination::Mail(mail) => Ok(mail::send(mail, &permit, message, can_wait).await),
+        Destination::Webhook(webhook) => post::send(webhook, &permit, message, ids).await,
     }
 }
 
@@ -147,24 +162,26 @@ pub(crate) fn notification(job: &Job) -> Option<Notification> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)
 }
 
-/// Whether an earlier attempt has recorded its success, and lost its worker before it could end the job; and the
-/// message, which goes without the job's lines rather than not at all.
+/// Returns what the replica knows of the notification, if it has answered; and the message, which goes without the
+/// job's lines rather than not at all.
 async fn gather(
     cluster: &Cluster,
     job: &Job,
     mut what: Notification,
     page_url: Option<&str>,
-) -> (bool, Message) {
-    let mut known = Background::default();
+) -> (Option<Background>, Message) {
+    let mut known = None;
     let reading = async {
         loop {
             match cluster.background(job.id).await {
-                Ok(background) => known = background,
+                Ok(background) => known = Some(background),
                 Err(error) => {
                     tracing::debug!(job = %job.id, %error, "its last lines are not read yet");
                 }
             }
-            if let Some(output) = known.output.take() {
+            if let Some(output) =
+                known.as_mut().and_then(|known: &mut Background| known.output.take())
+            {
                 return output;
             }
             tokio::time::sleep(APPEND_RETRY_PAUSE).await;
@@ -177,9 +194,16 @@ async fn gather(
     };
     // While a retry waited, later news may have overtaken it.
     if job.former.is_some() {
-        what.is_failing = known.is_failing.unwrap_or(what.is_failing);
+        what.is_failing =
+            known.as_ref().and_then(|known| known.is_failing).unwrap_or(what.is_failing);
     }
-    (known.last_note.as_deref() == Some(SENT), Message::new(job.first(), what, &output, page_url))
+    let cluster = known.as_ref().and_then(|known| known.cluster.clone());
+    (known, Message { cluster, ..Message::new(job.first(), what, &output, page_url) })
+}
+
+/// Returns the lines of a failed attempt as one line.
+fn reason(answer: &Answer) -> String {
+    answer.lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>().join("; ")
 }
 
 fn note(text: impl Into<String>) -> Line {

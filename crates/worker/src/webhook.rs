@@ -15,11 +15,11 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use stint_core::{
-    ActionOffer, Attempt, Declaration, Declarations, Exit, ExitCause, Job, Line, Span, Stream,
+    ActionOffer, Attempt, Declaration, Declarations, Exit, ExitCause, Job, Line,
+    SENDER_EXIT_REFUSED, Span, Stream,
 };
 use stint_declare::OutputLimits;
 use stint_tls::{Outgoing, Outward};
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -32,13 +32,14 @@ use crate::pump::{Channel, append_lines};
 use crate::run::{self, Context};
 use crate::stop::Stop;
 
+mod connect;
 mod request;
 mod retry_after;
 mod target;
 
 pub use target::Allowed;
 
-pub(crate) use request::{Delivery, Url};
+pub(crate) use request::{Delivery, RequestIds, Url};
 
 /// What an operator says of webhooks.
 #[derive(Debug, Default)]
@@ -142,6 +143,8 @@ pub(crate) async fn deliver(
 /// What came back.
 pub(crate) struct Answer {
     pub(crate) is_success: bool,
+    /// Whether a notifier's server has refused the message permanently, so that a retry is pointless.
+    pub(crate) is_refused: bool,
     /// How long it asks to wait before the next attempt, if it is no success.
     pub(crate) wait: Option<Duration>,
     pub(crate) lines: Vec<Line>,
@@ -150,7 +153,12 @@ pub(crate) struct Answer {
 impl Answer {
     /// Nothing came back, for this reason.
     pub(crate) fn failure(why: String) -> Self {
-        Self { is_success: false, wait: None, lines: vec![Line { stream: Stream::Err, text: why }] }
+        Self {
+            is_success: false,
+            is_refused: false,
+            wait: None,
+            lines: vec![Line { stream: Stream::Err, text: why }],
+        }
     }
 
     /// Makes it the output of a run from line `first` on, and its end; nothing if the lease was lost.
@@ -164,7 +172,8 @@ impl Answer {
         let cause = wait_ms.map_or(ExitCause::Own, |ms| ExitCause::AskedToWait(Span::from_ms(ms)));
         // The request has been made: nothing but the loss of the lease keeps that from being told.
         orders::unless_lost(append_lines(channel, first, self.lines), orders).await.ok()?.ok()?;
-        Some(Exit { cause, code: i32::from(!self.is_success), signal: None })
+        let code = if self.is_refused { SENDER_EXIT_REFUSED } else { i32::from(!self.is_success) };
+        Some(Exit { cause, code, signal: None })
     }
 }
 
@@ -172,7 +181,9 @@ async fn post(delivery: Delivery, webhooks: Arc<Webhooks>) -> Result<Answer, Str
     let (timeout, shown) = (delivery.timeout, delivery.shown.clone());
     let answer = tokio::time::timeout(timeout, exchange(delivery, webhooks)).await;
     let late = |_| Err(format!("no whole answer within {timeout:?}"));
-    answer.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))
+    let answer = answer.unwrap_or_else(late).map_err(|why| format!("POST {shown}: {why}"))?;
+    // The submitter of such a job decides about its retries.
+    Ok(Answer { is_refused: false, ..answer })
 }
 
 /// Makes the request, however long that takes.
@@ -180,7 +191,8 @@ pub(crate) async fn exchange(
     delivery: Delivery,
     webhooks: Arc<Webhooks>,
 ) -> Result<Answer, String> {
-    let stream = connect(&delivery, &webhooks.allow).await?;
+    let addresses = reachable(&delivery.host, delivery.port, &webhooks.allow).await?;
+    let stream = connect::first_to_answer(addresses).await?;
     let stream = if delivery.is_encrypted {
         // Reading the authorities of the system takes the disk.
         let loading = tokio::task::spawn_blocking(move || webhooks.connector()).await;
@@ -218,7 +230,8 @@ pub(crate) async fn exchange(
                 lines.push(Line { stream: Stream::Note, text });
             }
         }
-        Ok(Answer { is_success: status.is_success(), wait, lines })
+        let is_refused = is_permanent(status.as_u16());
+        Ok(Answer { is_success: status.is_success(), is_refused, wait, lines })
     };
     tokio::pin!(talk);
     tokio::select! {
@@ -228,16 +241,9 @@ pub(crate) async fn exchange(
     }
 }
 
-/// Connects to the host at one of the addresses that it may have.
-async fn connect(delivery: &Delivery, allow: &[Allowed]) -> Result<TcpStream, String> {
-    let mut failure = String::new();
-    for address in reachable(&delivery.host, delivery.port, allow).await? {
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = format!("{address}: {error}"),
-        }
-    }
-    Err(failure)
+/// Returns whether an HTTP status refuses the request itself: a 4xx other than a timeout or a rate limit.
+pub(crate) fn is_permanent(status: u16) -> bool {
+    (400..500).contains(&status) && ![408, 429].contains(&status)
 }
 
 /// The addresses of a host that may be connected to: at least one.

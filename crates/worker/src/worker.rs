@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::guardian::program::Program;
 use crate::handover::{Adoption, Handover, Parcel};
 use crate::lease::Lease;
+use crate::notify::DirectSender;
 use crate::orphans::Notes;
 use crate::run::Context;
 
@@ -112,6 +113,11 @@ impl Worker {
         let (reply, replied) = oneshot::channel();
         self.handovers.send(Request { parcel, reply }).await.ok();
         replied.await.unwrap_or_else(|_| Err(Error::Busy("the worker is stopping".to_owned())))
+    }
+
+    /// Returns a handle that sends messages without going through the log.
+    pub fn direct_sender(&self) -> DirectSender {
+        DirectSender(self.config.subscribe())
     }
 
     /// What changes its configuration while it works.

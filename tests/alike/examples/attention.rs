@@ -27,9 +27,10 @@ pub(super) fn of(operation: &str, cluster: &Cluster) -> Vec<Example> {
             vec![same(plain()), same(query([("after", "backup")])), same(query([("limit", "1")]))]
         }
         "ReportCheck" => vec![
-            report(json!({"event": "start"})).but(times),
             report(json!({"exitCode": 3, "output": "\u{20ac}".repeat(5_000)})).but(times),
             same(about("backup")).but(times),
+            // Last, because the two calls start two runs, and one end would leave the other running.
+            report(json!({"event": "start"})).but(times),
             report(json!({"event": "end"})).refused("INVALID_PARAMETERS"),
             report(json!({"exitCode": 256})).refused("INVALID_PARAMETERS"),
             report(json!({"event": "success", "exitCode": 1})).refused("INVALID_PARAMETERS"),

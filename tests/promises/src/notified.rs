@@ -44,8 +44,10 @@ impl Untold {
         }
         self.0.retain(|_, count| *count > 0);
         let storms = entry.storms.iter().filter_map(|storm| of_a_failure(&storm.last));
-        let held = storms.map(|(key, last)| (key, last.folded)).filter(|(_, count)| *count > 0);
-        let held = held.collect();
+        let mut held = BTreeMap::<_, u64>::new();
+        for (key, last) in storms.filter(|(_, last)| last.folded > 0) {
+            *held.entry(key).or_default() += last.folded;
+        }
         if self.0 != held {
             say(format!("failures are not told: {:?}, and storms hold {held:?}", self.0));
             self.0 = held;

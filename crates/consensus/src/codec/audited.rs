@@ -111,6 +111,7 @@ fn subject(command: &Command) -> (&'static str, String) {
         Command::DeleteActionConfig { action } => ("DeleteActionConfig", named(action)),
         Command::Declare(new) => ("Declare", summary(new)),
         Command::Report { check, .. } => ("ReportCheck", named(check)),
+        Command::ReportConditions(_) => ("ReportConditions", String::new()),
         Command::SetCheckSecret { check, .. } => ("SetCheckSecret", named(check)),
         Command::TestNotifier { notifier, .. } => ("TestNotifier", named(notifier)),
         Command::PutSettings(_) => ("PutSettings", String::new()),

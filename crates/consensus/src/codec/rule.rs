@@ -3,8 +3,8 @@
 use std::num::NonZeroU32;
 
 use stint_core::{
-    ActionLimits, Alerts, Bucket, CronId, DeclaredRule, KeyPart, Limit, Notifier, Notify, Occasion,
-    PerKey, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Timestamp,
+    ActionLimits, Alerts, Bucket, ClusterAlerts, CronId, DeclaredRule, KeyPart, Limit, Notifier,
+    Notify, Occasion, PerKey, Rate, RetainedRule, Rule, RuleKey, Span, Subject, Timestamp,
 };
 use stint_proto::log::v1 as pb;
 
@@ -20,6 +20,8 @@ pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
         RuleKey::Alerts(Subject::Schedule(cron)) => (5, &cron.action, cron.name.clone()),
         RuleKey::Alerts(Subject::Check(name)) => (6, name, None),
         RuleKey::Exclusive(set) => (7, set, None),
+        RuleKey::Cluster => (8, &String::new(), None),
+        RuleKey::Alerts(Subject::Condition(title)) => (9, title, None),
     };
     pb::RuleKey { kind, name: name.clone(), schedule: schedule.unwrap_or_default() }
 }
@@ -35,6 +37,8 @@ pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
         5 => RuleKey::Alerts(Subject::Schedule(cron::key_of(name, schedule))),
         6 => RuleKey::Alerts(Subject::Check(name)),
         7 => RuleKey::Exclusive(name),
+        8 => RuleKey::Cluster,
+        9 => RuleKey::Alerts(Subject::Condition(name)),
         other => return Err(Garbled::new("kind of a rule", other)),
     })
 }
@@ -60,6 +64,15 @@ pub(super) fn rule(set: &str, rule: &Rule) -> pb::Rule {
             ..rest
         },
         Rule::Exclusive(_) => rest,
+        Rule::Cluster(alerts) => {
+            let cluster = pb::ClusterAlerts {
+                notify: alerts.notify.iter().cloned().collect(),
+                grace_ms: alerts.grace.as_ms(),
+                heartbeat: alerts.heartbeat.clone(),
+                heartbeat_every_ms: alerts.heartbeat_every.as_ms(),
+            };
+            pb::Rule { cluster: Some(cluster), ..rest }
+        }
     }
 }
 
@@ -94,6 +107,15 @@ pub(super) fn rule_of(wire: pb::Rule) -> Decoded<DeclaredRule> {
             Rule::Alerts(subject, Alerts { notify, late, slow, expect_every })
         }
         RuleKey::Exclusive(set) => Rule::Exclusive(set),
+        RuleKey::Cluster => {
+            let cluster = wire.cluster.ok_or_else(|| missing("alerts of the cluster"))?;
+            Rule::Cluster(ClusterAlerts {
+                notify: cluster.notify.into_iter().collect(),
+                grace: Span::from_ms(cluster.grace_ms),
+                heartbeat: cluster.heartbeat,
+                heartbeat_every: Span::from_ms(cluster.heartbeat_every_ms),
+            })
+        }
     };
     Ok(DeclaredRule { set: wire.set, rule })
 }

@@ -150,6 +150,7 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
         Command::Machines(_) => "machines",
         Command::Declare(_) => "declare",
         Command::Report { .. } => "report",
+        Command::ReportConditions(_) => "report_conditions",
         Command::SetCheckSecret { .. } => "set_check_secret",
         Command::TestNotifier { .. } => "test_notifier",
         Command::PutSettings(_) => "put_settings",

@@ -59,6 +59,7 @@ fn may_be_repeated(command: &Command) -> bool {
         | Command::CreateToken(_)
         | Command::RevokeToken { .. }
         | Command::Report { .. }
+        | Command::ReportConditions(_)
         | Command::Disconnect(_)
         | Command::Compact(_) => false,
         Command::Tick

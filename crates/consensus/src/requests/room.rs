@@ -74,6 +74,7 @@ impl Need {
             | Command::DeleteActionConfig { .. }
             | Command::PutSettings(_)
             | Command::Report { .. }
+            | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
             | Command::Compact(_)
             | Command::Close { .. }

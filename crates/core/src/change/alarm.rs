@@ -2,7 +2,7 @@
 //!
 //! The instants are in the state, so an alarm is raised once, by whichever entry first carries a later time.
 
-use crate::change::notify;
+use crate::change::{expected, notify};
 use crate::record::{
     Alarm, Events, Job, JobId, Notification, Occasion, Subject, Timestamp, limits,
 };
@@ -52,6 +52,15 @@ fn raise_of_job(state: &mut State, events: &mut Events, id: JobId, at: Timestamp
 
 fn raise_of_subject(state: &mut State, events: &mut Events, subject: Subject, at: Timestamp) {
     let every = state.alerts(&subject).and_then(|alerts| alerts.expect_every).unwrap_or_default();
+    let has_due_worker = state
+        .health(&subject)
+        .is_some_and(|health| health.workers.values().any(|alarm| alarm.due() == Some(at)));
+    if has_due_worker {
+        let Some(host) = expected::raise(state, &subject, at) else { return };
+        let detail = format!("no success within {every} on {host}");
+        let what = Notification::new(Occasion::Missing, subject, at);
+        return notify::tell(state, events, &Notification { detail, host, ..what });
+    }
     let (occasion, detail) = state.healths.change(&subject, |health| {
         if health.missing.due() == Some(at) {
             health.missing = Alarm::Raised(at);

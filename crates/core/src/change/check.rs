@@ -3,18 +3,31 @@
 use crate::change::{health, notify};
 use crate::record::bounds::{at_most, count, shown};
 use crate::record::{
-    Alarm, Answer, Events, LastRun, Notification, Refusal, Reply, Report, RuleKey, Status, Subject,
-    TokenHash, limits,
+    Alarm, Answer, CheckRun, Events, Health, LastRun, Level, Notification, Refusal, Reply, Report,
+    RuleKey, Span, Status, Subject, Timestamp, TokenHash, limits,
 };
 use crate::state::State;
 
-pub(crate) fn report(state: &mut State, events: &mut Events, name: &str, report: Report) -> Answer {
+pub(crate) fn report(
+    state: &mut State,
+    events: &mut Events,
+    name: &str,
+    report: Report,
+    run: Option<String>,
+) -> Answer {
     let (subject, now) = (declared(state, name)?, state.now);
     if let Report::Failure { output, .. } = &report {
         at_most("output of a check", count(output.len()), count(limits::REPORT_OUTPUT_BYTES_MAX))?;
     }
+    let id_bytes = run.as_ref().map_or(0, String::len);
+    at_most("id of a run", count(id_bytes), count(limits::CHECK_RUN_ID_BYTES_MAX))?;
     let slow = state.span_of(&subject, |alerts| alerts.slow);
+    let tracked = slow.filter(|_| state.level >= Level::SIXTH);
     state.healths.change(&subject, |health| {
+        if let Some(slow) = tracked {
+            return track_run(health, (report == Report::Start, run), now, slow);
+        }
+        health.runs.clear();
         if report != Report::Start {
             (health.started_at, health.slow) = (None, Alarm::Off);
         } else if health.slow == Alarm::Off {
@@ -27,7 +40,7 @@ pub(crate) fn report(state: &mut State, events: &mut Events, name: &str, report:
         Report::Success => {
             let run = LastRun { job: None, at: now, status: Status::Done, exit_code: Some(0) };
             let recovered = health::succeed(state, &subject, run);
-            health::tell_success(state, events, subject, recovered, run);
+            health::tell_success(state, events, subject, recovered, (run, None));
         }
         Report::Failure { exit_code, output } => {
             let run = LastRun { job: None, at: now, status: Status::Error, exit_code };
@@ -39,6 +52,39 @@ pub(crate) fn report(state: &mut State, events: &mut Events, name: &str, report:
         }
     }
     Ok(Reply::Ok)
+}
+
+/// Records the start or the end of a run, and times `slow` from the oldest run that is left.
+fn track_run(
+    health: &mut Health,
+    (is_start, id): (bool, Option<String>),
+    now: Timestamp,
+    slow: Span,
+) {
+    let runs = &mut health.runs;
+    if runs.is_empty() {
+        // This run started before runs were tracked.
+        runs.extend(health.started_at.map(|started_at| CheckRun { id: None, started_at }));
+    }
+    let same = runs.iter().rposition(|run| run.id == id);
+    if !is_start {
+        // Without an id the newest run is taken to have ended, so that a short run cannot hide a hang.
+        let newest = || runs.iter().rposition(|run| id.is_none() || run.id.is_none());
+        if let Some(ended) = same.or_else(newest) {
+            runs.remove(ended);
+        }
+        // An overdue run has been reported. It may have crashed, and then its end never comes.
+        if health.slow.raised().is_some() {
+            runs.retain(|run| run.started_at.plus(slow) > now);
+        }
+        health.slow = Alarm::Off;
+    } else if (id.is_none() || same.is_none()) && runs.len() < limits::CHECK_RUNS_MAX {
+        runs.push(CheckRun { id, started_at: now });
+    }
+    health.started_at = runs.first().map(|run| run.started_at);
+    if health.slow == Alarm::Off {
+        health.slow = health.started_at.map_or(Alarm::Off, |at| Alarm::Set(at.plus(slow)));
+    }
 }
 
 /// Gives a check the secret of its URL, in the place of the former one.

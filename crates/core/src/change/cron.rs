@@ -12,7 +12,7 @@ use crate::record::{
 use crate::state::State;
 
 mod control;
-mod everywhere;
+pub(super) mod everywhere;
 mod fire;
 mod undecided;
 

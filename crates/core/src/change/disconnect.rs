@@ -139,6 +139,8 @@ pub(crate) fn notify_lost(state: &mut State, events: &mut Events, job: &Job, det
     if !state.alerts_in_effect(&subject).notify.contains_key(&Occasion::WorkerLost) {
         let names = state.notifiers_of(&subject, Occasion::Failure);
         let what = Notification::new(Occasion::WorkerLost, subject, state.now);
-        notify::tell_by(state, events, &names, &Notification { job: Some(job.id), detail, ..what });
+        let host = notify::host_of(state, job);
+        let what = Notification { job: Some(job.id), detail, host, ..what };
+        notify::tell_by(state, events, &names, &what);
     }
 }

@@ -6,7 +6,7 @@ use crate::change::{family, lease, submit};
 use crate::record::bounds::{count, result_within_limits};
 use crate::record::{
     Answer, AttemptEnd, Backoff, Ending, Epoch, Events, Exit, ExitCause, Finished, Job, JobId,
-    Reply, Span, Status, WorkerId, limits,
+    Level, Reply, SENDER_EXIT_REFUSED, SENDER_PREFIX, Span, Status, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -118,7 +118,11 @@ pub(crate) fn fail(state: &mut State, events: &mut Events, id: JobId) {
 pub(crate) fn retry_of(state: &State, failing: &Job) -> Option<JobId> {
     let is_due = failing.retries_left > 0 && failing.status != Status::CancelRequest;
     let has_worker = failing.policy.pinned_to().is_none_or(|id| state.workers.contains_key(&id));
-    (is_due && has_worker)
+    let end = failing.attempts.last().and_then(|run| run.end.as_ref());
+    let is_refused = state.level >= Level::SIXTH
+        && failing.spec.action.starts_with(SENDER_PREFIX)
+        && matches!(end, Some((_, AttemptEnd::Exited(SENDER_EXIT_REFUSED))));
+    (is_due && has_worker && !is_refused)
         .then(|| submit::free_id(state, failing.id, state.now, "retry".to_owned()))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::change::notify;
+use crate::change::{expected, notify};
 use crate::record::{
     Alarm, AttemptEnd, BUILT_IN_ACTIONS, Event, Events, Failing, Job, JobId, LastRun, Level,
     Notification, Occasion, Status, Subject, limits,
@@ -21,16 +21,21 @@ pub(crate) fn job_ended(state: &mut State, events: &mut Events, job: &Job) {
     let retried = retried.and_then(|former| state.healths.of_line(former.first));
     let subject = retried.cloned().unwrap_or_else(|| state.subject_of(job));
     let is_told = state.notification_of(job).is_none();
+    if job.status == Status::Done && !state.has_no_rules() {
+        expected::note_success(state, &subject, job);
+        expected::note_success(state, &subject.whole(), job);
+    }
     if job.status == Status::Done && !may_fail_elsewhere(state, &subject, job) {
         let recovered = succeed(state, &subject, run);
         if is_told {
-            tell_success(state, events, subject, recovered, run);
+            tell_success(state, events, subject, recovered, (run, Some(job)));
         }
     // The failure before a retry that has expired was not told, since it was not for good then.
     } else if job.has_failed_for_good() || job.is_expired && job.retry_from != job.id {
         let what = fail(state, subject, run, Some(job.first()));
         if is_told {
-            notify::tell(state, events, &Notification { detail: cause(job, end), ..what });
+            let host = notify::host_of(state, job);
+            notify::tell(state, events, &Notification { detail: cause(job, end), host, ..what });
         }
     } else {
         state.healths.change(&subject, |health| health.last = Some(run));
@@ -81,8 +86,11 @@ pub(crate) fn succeed(state: &mut State, subject: &Subject, run: LastRun) -> Vec
         state.healths.change(subject, |health| {
             let was_failing = health.is_failing();
             (health.last, health.last_success, health.failing) = (Some(run), Some(run.at), None);
-            health.missing = Alarm::after(run.at, every);
-            was_failing
+            // It stays missing for as long as one of its workers is.
+            if !health.workers.values().any(|alarm| alarm.raised().is_some()) {
+                health.missing = Alarm::after(run.at, every);
+            }
+            was_failing && !health.is_failing()
         })
     };
     std::iter::once(subject).chain(&action).filter(has_recovered).cloned().collect()
@@ -94,15 +102,20 @@ pub(crate) fn tell_success(
     events: &mut Events,
     subject: Subject,
     recovered: Vec<Subject>,
-    run: LastRun,
+    (run, job): (LastRun, Option<&Job>),
 ) {
     let mut others = state.notifiers_of(&subject, Occasion::Success);
+    let is_change = recovered.contains(&subject);
     for subject in recovered {
         let names = state.notifiers_of(&subject, Occasion::Recovery);
         others.retain(|name| !names.contains(name));
         notify::tell_by(state, events, &names, &about(Occasion::Recovery, subject, run));
     }
-    notify::tell_by(state, events, &others, &about(Occasion::Success, subject, run));
+    if !others.is_empty() {
+        let host = job.map(|job| notify::host_of(state, job)).unwrap_or_default();
+        let what = Notification { host, ..about(Occasion::Success, subject, run) };
+        notify::send_or_fold(state, events, &others, &what, is_change);
+    }
 }
 
 fn about(occasion: Occasion, subject: Subject, run: LastRun) -> Notification {
@@ -161,6 +174,7 @@ fn is_gone(state: &State, subject: &Subject) -> bool {
         Subject::Action(name) => state.offers(name) || BUILT_IN_ACTIONS.contains(&name.as_str()),
         Subject::Schedule(cron) => state.crons.get(cron).is_some(),
         Subject::Check(_) => state.alerts(subject).is_some(),
+        Subject::Condition(_) => state.cluster_alerts().is_some(),
     };
     // An unfinished job can still report a recovery.
     !is_there

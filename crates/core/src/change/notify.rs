@@ -2,14 +2,18 @@
 //!
 //! So there is exactly one, whoever leads, and it has retries, output and a history like any job. None is ever
 //! refused: what a storm or a full queue holds back is counted, and sent as one.
+//!
+//! From the sixth level on, changes of state are counted for each subject, so the storm of one schedule cannot swallow
+//! the failure or recovery of another. Only a flapping subject has its changes folded, and the last message about a
+//! subject always gives its current state.
 
 use std::collections::BTreeSet;
 
 use crate::change::submit;
 use crate::record::bounds::shown;
 use crate::record::{
-    Answer, Events, Job, JobId, JobSpec, Notification, Notifier, Occasion, Refusal, Reply, RuleKey,
-    Storm, Subject, limits,
+    Answer, Events, Job, JobId, JobSpec, Level, Notification, Notifier, Occasion, Refusal, Reply,
+    RuleKey, Storm, Subject, WorkerId, limits,
 };
 use crate::state::State;
 
@@ -29,8 +33,29 @@ pub(crate) fn tell_of(
 ) {
     if state.notification_of(job).is_none() {
         let what = Notification::new(occasion, state.subject_of(job), state.now);
-        tell(state, events, &Notification { job: Some(job.id), detail, ..what });
+        let host = host_of(state, job);
+        tell(state, events, &Notification { job: Some(job.id), detail, host, ..what });
     }
+}
+
+/// Returns the host of a job that is tied to one by `everywhere` or by `where`, or else an empty string.
+pub(crate) fn host_of(state: &State, job: &Job) -> String {
+    if state.level < Level::SIXTH || state.has_no_rules() {
+        return String::new();
+    }
+    let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
+    let mut placements = job.policy.placement.iter().chain(of_action);
+    let worker = placements.find(|one| one.is_for_one_host()).and_then(|placement| {
+        let selected = || state.workers().find(|worker| placement.allows(worker)).map(|it| it.id);
+        placement.worker.or(job.attempts.last().map(|run| run.worker)).or_else(selected)
+    });
+    worker.map(|id| host_name(state, id)).unwrap_or_default()
+}
+
+/// Returns the `host` label of a worker, or else its id.
+pub(crate) fn host_name(state: &State, id: WorkerId) -> String {
+    let label = state.workers.get(&id).and_then(|worker| worker.label("host"));
+    label.filter(|host| !host.is_empty()).map_or_else(|| id.to_string(), str::to_owned)
 }
 
 /// Tells by these notifiers.
@@ -40,36 +65,106 @@ pub(crate) fn tell_by(
     names: &BTreeSet<String>,
     what: &Notification,
 ) {
+    let failing = || state.health(&what.subject).and_then(|health| health.failing);
+    let is_change = matches!(what.occasion, Occasion::Missing | Occasion::Recovery)
+        || what.occasion == Occasion::Failure && failing().is_some_and(|all| all.count == 1);
+    send_or_fold(state, events, names, what, is_change);
+}
+
+/// Sends a notification with each of these notifiers, or counts it in a storm. `is_change` says whether it reports
+/// that its subject has begun to fail or has recovered.
+pub(crate) fn send_or_fold(
+    state: &mut State,
+    events: &mut Events,
+    names: &BTreeSet<String>,
+    what: &Notification,
+    is_change: bool,
+) {
+    let is_of_changes = is_change && state.level >= Level::SIXTH;
     for name in names {
         let notifier =
             state.notifier_in_force(name).expect("rules name notifiers that there are").clone();
         let mut last = Notification { notifier: name.clone(), ..what.clone() };
-        let (until, mut sent, folded) = match state.storms.take(&last) {
-            Some(storm) => (storm.until, storm.sent, storm.last.folded),
-            None => (state.now.plus(notifier.storm_within), 0, 0),
-        };
+        let Storm { until, mut sent, last: Notification { folded, .. }, .. } =
+            take_or_begin(state, &notifier, &last, is_of_changes);
         if folded == 0 && sent < notifier.storm_max.get() && has_room(state, &notifier) {
             sent += 1;
-            send(state, events, &notifier, &last);
+            if is_of_changes {
+                // It counts for the storm of its action too, which folds the repetitions.
+                let mut whole = take_or_begin(state, &notifier, &last, false);
+                whole.sent = whole.sent.saturating_add(1);
+                state.storms.put(whole);
+            }
+            send_in_order(state, events, &notifier, &last);
         } else {
             last.folded = folded + 1;
         }
-        state.storms.put(Storm { until, sent, last });
+        state.storms.put(Storm { until, sent, last, is_of_changes });
+    }
+}
+
+/// Removes the storm that a notification belongs to from the state, or returns a new one.
+fn take_or_begin(
+    state: &mut State,
+    notifier: &Notifier,
+    what: &Notification,
+    is_of_changes: bool,
+) -> Storm {
+    let until = state.now.plus(notifier.storm_within);
+    let new = || Storm { until, sent: 0, last: what.clone(), is_of_changes };
+    state.storms.take(what, is_of_changes).unwrap_or_else(new)
+}
+
+/// Sends a notification together with those that are held back about the health of the same subject. The ones that
+/// agree with its current state go last.
+fn send_in_order(state: &mut State, events: &mut Events, notifier: &Notifier, what: &Notification) {
+    const OF_HEALTH: [Occasion; 4] =
+        [Occasion::Failure, Occasion::Missing, Occasion::Recovery, Occasion::Success];
+    if state.level < Level::SIXTH || !OF_HEALTH.contains(&what.occasion) {
+        return send(state, events, notifier, what);
+    }
+    let is_bad = |occasion| matches!(occasion, Occasion::Failure | Occasion::Missing);
+    let is_failing = state.health(&what.subject).is_some_and(|health| health.is_failing());
+    let mut all = Vec::new();
+    for (occasion, is_change) in OF_HEALTH.into_iter().flat_map(|it| [(it, true), (it, false)]) {
+        let like = Notification::new(occasion, what.subject.clone(), what.at);
+        let like = Notification { notifier: what.notifier.clone(), ..like };
+        let Some(mut storm) = state.storms.take(&like, is_change) else { continue };
+        if storm.last.folded > 0 && storm.last.subject == what.subject {
+            all.push(storm.last.clone());
+            storm.last.folded = 0;
+        }
+        // The receiver is about to learn that the subject is well, so its next failure must not wait.
+        if is_change && is_bad(occasion) && !is_failing {
+            storm.sent = storm.sent.min(notifier.storm_max.get() - 1);
+        }
+        state.storms.put(storm);
+    }
+    all.push(what.clone());
+    all.sort_by_key(|one| (is_bad(one.occasion) == is_failing, one.at));
+    for one in &all {
+        send(state, events, notifier, one);
     }
 }
 
 /// Sends what was held back within a time that is over. A storm that goes on is one message for each such time.
 pub(crate) fn end_storms(state: &mut State, events: &mut Events) {
     for _ in 0..limits::ALARMS_PER_ENTRY_MAX {
-        let Some(Storm { mut last, .. }) = state.storms.take_ended(state.now) else { return };
+        let Some(Storm { mut last, is_of_changes, .. }) = state.storms.take_ended(state.now) else {
+            return;
+        };
         let notifier = state.notifier_in_force(&last.notifier).filter(|_| last.folded > 0);
         let Some(notifier) = notifier.cloned() else { continue };
         if has_room(state, &notifier) {
-            send(state, events, &notifier, &last);
+            send_in_order(state, events, &notifier, &last);
             last.folded = 0;
         }
         let until = state.now.plus(notifier.storm_within.max(limits::EVERY_MIN));
-        state.storms.put(Storm { until, sent: notifier.storm_max.get(), last });
+        let is_well = state.health(&last.subject).is_none_or(|health| !health.is_failing());
+        let is_bad = matches!(last.occasion, Occasion::Failure | Occasion::Missing);
+        // As in `send_in_order`, the next failure of a subject that is well must not wait.
+        let sent = notifier.storm_max.get() - u32::from(is_of_changes && is_bad && is_well);
+        state.storms.put(Storm { until, sent, last, is_of_changes });
     }
 }
 

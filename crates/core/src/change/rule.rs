@@ -55,7 +55,11 @@ fn expected_every(declared: &DeclaredRule) -> Option<Span> {
 fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
     match state.rule_in_force(key)? {
         Rule::Pool(_, own) | Rule::Limits(_, ActionLimits { own, .. }) => own.rate,
-        Rule::Notifier(..) | Rule::Default(..) | Rule::Alerts(..) | Rule::Exclusive(_) => None,
+        Rule::Notifier(..)
+        | Rule::Default(..)
+        | Rule::Alerts(..)
+        | Rule::Exclusive(_)
+        | Rule::Cluster(_) => None,
     }
 }
 
@@ -63,6 +67,8 @@ fn rate_of(state: &State, key: &RuleKey) -> Option<Rate> {
 fn expect(state: &mut State, subject: &Subject, every: Option<Span>) {
     let now = state.now;
     state.healths.change(subject, |health| {
+        // The next tick sets the deadlines of the workers again.
+        health.workers.clear();
         let alarm = Alarm::after(health.last_success.unwrap_or(now), every);
         if health.missing.raised().is_none() || alarm.due().is_none_or(|due| due > now) {
             health.missing = alarm;

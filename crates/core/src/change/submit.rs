@@ -109,10 +109,17 @@ fn twin_of<'a>(state: &'a State, new: &NewJob) -> Option<&'a Arc<Job>> {
 /// that its unique key is free.
 pub(crate) fn retry(state: &mut State, events: &mut Events, failed: &Job, id: JobId, wait: Span) {
     let former = (state.level() >= Level::SECOND).then(|| failed.tried());
+    let mut spec = failed.spec.clone();
+    if state.level >= Level::SIXTH
+        && spec.action.starts_with(SENDER_PREFIX)
+        && let (Some(parameters), Some(run)) = (&mut spec.parameters, failed.attempts.last())
+    {
+        parameters.insert(State::FAILED_ON.to_owned(), run.worker.to_string());
+    }
     let job = create(
         state,
         (id, failed.id, failed.parent),
-        (failed.spec.clone(), failed.policy.clone()),
+        (spec, failed.policy.clone()),
         (offer::Given::default(), former),
         state.now.plus(wait),
         (failed.retries_left - 1, failed.retries_total),

@@ -15,6 +15,8 @@ pub enum Subject {
     Schedule(CronKey),
     /// A job that runs elsewhere and reports in, by its name.
     Check(String),
+    /// A condition of the cluster itself, by its title, such as `replica 000000000002 is unreachable`.
+    Condition(String),
 }
 
 /// What can be told.
@@ -74,12 +76,28 @@ pub struct Notifier {
 /// and only the cluster creates their jobs.
 pub const SENDER_PREFIX: &str = "notify ";
 
+/// The exit code of a sender's job when the server has refused the message permanently. It is not retried.
+pub const SENDER_EXIT_REFUSED: i32 = 2;
+
+/// The `[cluster]` table: alerts about replicas, workers, disks and certificates.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterAlerts {
+    /// The notifiers that get a message when a condition starts and when it ends.
+    pub notify: BTreeSet<String>,
+    /// How long a condition must be present, or absent, before that is reported.
+    pub grace: Span,
+    /// The URL that replicas call while the cluster can commit. It may name secrets.
+    pub heartbeat: Option<String>,
+    /// The time between two such calls of one replica.
+    pub heartbeat_every: Span,
+}
+
 impl Subject {
     /// The action that it is, or belongs to.
     pub fn action(&self) -> Option<&str> {
         match self {
             Self::Action(action) | Self::Schedule(CronKey { action, .. }) => Some(action),
-            Self::Check(_) => None,
+            Self::Check(_) | Self::Condition(_) => None,
         }
     }
 
@@ -95,6 +113,7 @@ impl fmt::Display for Subject {
             Self::Action(action) => write!(f, "the action \"{action}\""),
             Self::Schedule(cron) => write!(f, "the {cron} of \"{}\"", cron.action),
             Self::Check(name) => write!(f, "the check \"{name}\""),
+            Self::Condition(title) => write!(f, "the condition \"{title}\""),
         }
     }
 }

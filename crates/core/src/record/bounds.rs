@@ -131,6 +131,12 @@ pub(crate) fn rule_within_limits(rule: &Rule) -> Result<(), Refusal> {
             parameters_within_limits(Some(&notifier.parameters))
         }
         Rule::Pool(..) | Rule::Exclusive(_) => Ok(()),
+        Rule::Cluster(alerts) => {
+            let url = alerts.heartbeat.as_ref().map_or(0, String::len);
+            at_most("heartbeat URL", count(url), count(limits::HEARTBEAT_URL_BYTES_MAX))?;
+            let names = count(alerts.notify.len());
+            at_most("list of notifiers to tell", names, count(limits::NOTIFY_NAMES_MAX))
+        }
         Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => {
             let most = notify.values().map(BTreeSet::len).max().unwrap_or(0);
             at_most("list of notifiers to tell", count(most), count(limits::NOTIFY_NAMES_MAX))

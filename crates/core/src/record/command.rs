@@ -210,7 +210,11 @@ pub enum Command {
         check: String,
         /// What it says.
         report: Report,
+        /// The id that matches the end of a run with its start; `None` below the sixth level.
+        run: Option<String>,
     },
+    /// The leader reports all current conditions of the cluster: the description of each, by its title.
+    ReportConditions(BTreeMap<String, String>),
     /// An administrator gives a check a URL, in the place of its former one.
     SetCheckSecret {
         /// The name of the check.

@@ -1,6 +1,8 @@
 //! How the runs of an action, a schedule or a check have ended lately, and the alarms that are set.
 
-use crate::record::{JobId, Span, Status, Subject, Timestamp, TokenHash};
+use std::collections::BTreeMap;
+
+use crate::record::{JobId, Span, Status, Subject, Timestamp, TokenHash, WorkerId};
 
 /// How a subject is doing. It outlives the jobs that it speaks of.
 ///
@@ -23,6 +25,20 @@ pub struct Health {
     pub slow: Alarm,
     /// Of a check that has a URL: the hash of the secret in it.
     pub secret: Option<TokenHash>,
+    /// The unfinished runs of a check that has `slow`, oldest first. Empty below the sixth level.
+    pub runs: Vec<CheckRun>,
+    /// With `everywhere` and `expect_every`, the deadline for each worker's next success. Empty below the
+    /// sixth level.
+    pub workers: BTreeMap<WorkerId, Alarm>,
+}
+
+/// A run of a check that has reported its start and not its end.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CheckRun {
+    /// The id that its client gave it, if any.
+    pub id: Option<String>,
+    /// When the start was reported.
+    pub started_at: Timestamp,
 }
 
 /// How a run has ended.
@@ -91,6 +107,8 @@ impl Health {
             started_at: None,
             slow: Alarm::Off,
             secret: None,
+            runs: Vec::new(),
+            workers: BTreeMap::new(),
         }
     }
 
@@ -106,7 +124,8 @@ impl Health {
 
     /// When the first of its alarms is due.
     pub(crate) fn due(&self) -> Option<Timestamp> {
-        self.missing.due().into_iter().chain(self.slow.due()).min()
+        let alarms = [&self.missing, &self.slow].into_iter().chain(self.workers.values());
+        alarms.filter_map(|alarm| alarm.due()).min()
     }
 }
 

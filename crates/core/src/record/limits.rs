@@ -300,6 +300,24 @@ pub const ALARMS_PER_ENTRY_MAX: usize = 256;
 /// Bytes of output that a check reports with a failure: fifty long lines.
 pub const REPORT_OUTPUT_BYTES_MAX: usize = 8 * 1024;
 
+/// Unfinished runs that are tracked for one check. Further starts are ignored: the oldest run decides `slow`.
+pub const CHECK_RUNS_MAX: usize = 64;
+
+/// Bytes of the id of a check's run: enough for a UUID or a SHA-256 in hexadecimal.
+pub const CHECK_RUN_ID_BYTES_MAX: usize = 64;
+
+/// Hosts that one `missing` notification names. The others are counted.
+pub const MISSING_HOSTS_MAX: usize = 5;
+
+/// Open conditions of the cluster: a few for each replica, and some for workers.
+pub const CONDITIONS_MAX: usize = 128;
+
+/// Bytes of the description of a condition, which is one line of a message.
+pub const CONDITION_DETAIL_BYTES_MAX: usize = 1_000;
+
+/// Bytes of the heartbeat URL, as for any webhook.
+pub const HEARTBEAT_URL_BYTES_MAX: usize = 4_096;
+
 /// Shared limits that one action uses. A claim asks each.
 pub const USES_MAX: usize = 16;
 

@@ -25,6 +25,8 @@ pub struct Notification {
     pub folded: u64,
     /// Whether the subject was failing or missing when the job that tells it was created.
     pub is_failing: bool,
+    /// The host of a job that is tied to one, or the hosts on which a success is missing; otherwise empty.
+    pub host: String,
 }
 
 /// The notifications of one notifier, action and occasion within one stretch of time.
@@ -36,6 +38,8 @@ pub struct Storm {
     pub sent: u32,
     /// The latest; its `folded` counts those that were not sent.
     pub last: Notification,
+    /// Whether it counts the changes of state of one subject, instead of the notifications of a whole action.
+    pub is_of_changes: bool,
 }
 
 impl Notification {
@@ -69,6 +73,7 @@ impl Notification {
             output: String::new(),
             folded: 0,
             is_failing: false,
+            host: String::new(),
         }
     }
 
@@ -78,6 +83,7 @@ impl Notification {
             Subject::Action(_) => ("action", "", ""),
             Subject::Schedule(cron) => ("schedule", cron.name.as_deref().unwrap_or(""), ""),
             Subject::Check(name) => ("check", "", name.as_str()),
+            Subject::Condition(_) => ("cluster", "", ""),
         };
         let values: [&str; Self::PARAMETERS.len()] = [
             &self.notifier,
@@ -94,7 +100,14 @@ impl Notification {
             &self.folded.to_string(),
             &self.is_failing.to_string(),
         ];
-        let all = Self::PARAMETERS.into_iter().zip(values);
+        // Only the sixth level creates these two, so jobs of earlier levels stay as they were.
+        let host = (!self.host.is_empty()).then_some(("job_host", self.host.as_str()));
+        let condition = if let Subject::Condition(title) = &self.subject {
+            Some(("condition", title.as_str()))
+        } else {
+            None
+        };
+        let all = Self::PARAMETERS.into_iter().zip(values).chain(host).chain(condition);
         all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
@@ -108,6 +121,7 @@ impl Notification {
                 Subject::Schedule(CronKey { action: text("action")?, name })
             }
             "check" => Subject::Check(text("check")?),
+            "cluster" => Subject::Condition(text("condition")?),
             _ => return None,
         };
         Some(Self {
@@ -121,6 +135,7 @@ impl Notification {
             output: text("output")?,
             folded: parameters.get("folded")?.parse().ok()?,
             is_failing: parameters.get("failing")?.parse().ok()?,
+            host: text("job_host").unwrap_or_default(),
         })
     }
 }

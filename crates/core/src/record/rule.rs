@@ -5,7 +5,9 @@
 
 use std::fmt;
 
-use crate::record::{ActionLimits, Alerts, KeyPart, Limit, Notifier, Notify, Subject};
+use crate::record::{
+    ActionLimits, Alerts, ClusterAlerts, KeyPart, Limit, Notifier, Notify, Subject,
+};
 
 /// One rule, with what it is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub enum Rule {
     /// Marks the set of this name as exclusive. The gateway refuses to move declarations to or from such a set,
     /// unless the caller asks to take them over.
     Exclusive(String),
+    /// Alerts about the cluster itself. A cluster has at most one such rule.
+    Cluster(ClusterAlerts),
 }
 
 /// The set of declarations that name none.
@@ -44,6 +48,8 @@ pub enum RuleKey {
     Alerts(Subject),
     /// Of [`Rule::Exclusive`].
     Exclusive(String),
+    /// Of [`Rule::Cluster`].
+    Cluster,
 }
 
 /// A rule as the cluster keeps it.
@@ -65,6 +71,7 @@ impl Rule {
             Self::Limits(action, _) => RuleKey::Limits(action.clone()),
             Self::Alerts(subject, _) => RuleKey::Alerts(subject.clone()),
             Self::Exclusive(set) => RuleKey::Exclusive(set.clone()),
+            Self::Cluster(_) => RuleKey::Cluster,
         }
     }
 
@@ -73,10 +80,12 @@ impl Rule {
         let names: Vec<&String> = match self {
             Self::Notifier(name, notifier) => vec![name, &notifier.action],
             Self::Pool(name, _) | Self::Exclusive(name) => vec![name],
+            Self::Cluster(alerts) => alerts.notify.iter().collect(),
             Self::Default(name, notify)
-            | Self::Alerts(Subject::Action(name) | Subject::Check(name), Alerts { notify, .. }) => {
-                notify.values().flatten().chain([name]).collect()
-            }
+            | Self::Alerts(
+                Subject::Action(name) | Subject::Check(name) | Subject::Condition(name),
+                Alerts { notify, .. },
+            ) => notify.values().flatten().chain([name]).collect(),
             Self::Alerts(Subject::Schedule(cron), Alerts { notify, .. }) => {
                 notify.values().flatten().chain([&cron.action]).chain(&cron.name).collect()
             }
@@ -97,6 +106,7 @@ impl Rule {
                 notify.values().flatten().cloned().map(RuleKey::Notifier).collect()
             }
             Self::Limits(_, limits) => limits.uses.iter().cloned().map(RuleKey::Pool).collect(),
+            Self::Cluster(alerts) => alerts.notify.iter().cloned().map(RuleKey::Notifier).collect(),
         }
     }
 }
@@ -110,6 +120,7 @@ impl fmt::Display for RuleKey {
             Self::Limits(action) => write!(f, "the action \"{action}\""),
             Self::Alerts(subject) => subject.fmt(f),
             Self::Exclusive(set) => write!(f, "the set \"{set}\""),
+            Self::Cluster => f.write_str("the cluster's alerts"),
         }
     }
 }

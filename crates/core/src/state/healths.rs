@@ -81,6 +81,14 @@ fn line_of(health: &Health) -> Option<JobId> {
 }
 
 impl State {
+    /// Returns the titles of the open conditions of the cluster.
+    pub fn conditions(&self) -> impl Iterator<Item = &str> {
+        let from = self.healths.by_subject.range(Subject::Condition(String::new())..);
+        from.filter_map(|(subject, _)| {
+            if let Subject::Condition(title) = subject { Some(title.as_str()) } else { None }
+        })
+    }
+
     /// Returns a subject's health, or `None` if it has never run and has no `expect_every`.
     pub fn health(&self, subject: &Subject) -> Option<&Arc<Health>> {
         self.healths.by_subject.get(subject)

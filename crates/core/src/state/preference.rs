@@ -4,9 +4,11 @@
 //! due for [`limits::PATIENCE`], and meanwhile workers are woken whenever the best of them may be another.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::record::{
-    Event, Events, Job, JobId, Level, Prefer, Span, Timestamp, Worker, WorkerId, limits,
+    Event, Events, Job, JobId, Level, Prefer, SENDER_PREFIX, Span, Timestamp, Worker, WorkerId,
+    limits,
 };
 use crate::state::{Shape, State};
 
@@ -19,6 +21,9 @@ pub(crate) struct Preferences {
 }
 
 impl State {
+    /// The parameter of a retried message that names the worker on which it failed.
+    pub(crate) const FAILED_ON: &str = "failed_on";
+
     /// Whether a job is kept from this worker, which has `runs` with what its claim has picked so far.
     pub(crate) fn is_kept_from(
         &self,
@@ -31,6 +36,15 @@ impl State {
             || patient_until(self.expect_job(job)) <= self.now
         {
             return false;
+        }
+        if let Some(failed_on) = failed_on(self.expect_job(job)) {
+            // Workers take turns: one may reach a server that the others cannot. Full workers send too.
+            let can_send = |other: &&Arc<Worker>| {
+                other.is_ready() && other.draining.is_none() && self.may_run(other, action)
+            };
+            let later = self.workers().filter(|other| other.id > failed_on);
+            let next = later.chain(self.workers()).find(can_send);
+            return next.is_some_and(|next| next.id != worker.id);
         }
         let could_take = |other: &Worker| {
             other.id != worker.id
@@ -65,7 +79,8 @@ impl State {
     pub(crate) fn begin_patience(&mut self, job: &Job) {
         let action = &job.spec.action;
         let own = job.policy.placement.as_ref().and_then(|placement| placement.prefer);
-        if job.policy.pinned_to().is_none() && own.or_else(|| self.prefer_of(action)).is_some() {
+        let prefers = own.or_else(|| self.prefer_of(action)).is_some() || failed_on(job).is_some();
+        if job.policy.pinned_to().is_none() && prefers {
             let until = self.preferences.patient.entry(action.clone()).or_default();
             *until = patient_until(job).max(*until);
         }
@@ -127,4 +142,10 @@ fn patient_until(job: &Job) -> Timestamp {
 fn look_after(at: Timestamp) -> Timestamp {
     let step_ms = limits::PATIENCE_LOOK.as_ms();
     at.plus(Span::from_ms(step_ms - at.as_ms() % step_ms))
+}
+
+/// Returns the worker on which the previous attempt to send this message failed.
+fn failed_on(job: &Job) -> Option<WorkerId> {
+    let is_message = job.spec.action.starts_with(SENDER_PREFIX);
+    job.spec.parameters.as_ref().filter(|_| is_message)?.get(State::FAILED_ON)?.parse().ok()
 }

@@ -147,7 +147,10 @@ impl State {
             Rule::Alerts(Subject::Schedule(schedule), _) => {
                 retained.crons.iter().any(|id| self.index.of_cron(&schedule.action, *id).is_some())
             }
-            Rule::Alerts(Subject::Check(_), _) | Rule::Default(..) | Rule::Exclusive(_) => false,
+            Rule::Alerts(Subject::Check(_) | Subject::Condition(_), _)
+            | Rule::Default(..)
+            | Rule::Exclusive(_)
+            | Rule::Cluster(_) => false,
         }
     }
 

@@ -5,8 +5,9 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::record::{
-    ActionLimits, Alerts, Bucket, DeclaredRule, Job, KeyPart, Limit, Notification, Notifier,
-    Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, Span, Subject, limits,
+    ActionLimits, Alerts, Bucket, ClusterAlerts, DeclaredRule, Job, KeyPart, Limit, Notification,
+    Notifier, Notify, Occasion, PerKey, Rule, RuleKey, SENDER_PREFIX, SET_DEFAULT, Span, Subject,
+    limits,
 };
 use crate::state::State;
 use crate::state::gates::Gates;
@@ -32,6 +33,12 @@ impl State {
     pub(crate) fn notifier_in_force(&self, name: &str) -> Option<&Notifier> {
         let rule = self.rule_in_force(&RuleKey::Notifier(name.to_owned()))?;
         if let Rule::Notifier(_, notifier) = rule { Some(notifier) } else { None }
+    }
+
+    /// Returns the `[cluster]` table, if it is declared.
+    pub fn cluster_alerts(&self) -> Option<&ClusterAlerts> {
+        let rule = &self.rule(&RuleKey::Cluster)?.rule;
+        if let Rule::Cluster(alerts) = rule { Some(alerts) } else { None }
     }
 
     /// Returns whether no rule is declared or retained.
@@ -122,7 +129,7 @@ impl State {
         let own = match subject {
             Subject::Schedule(cron) => self.crons.get(cron).and_then(|cron| cron.set.as_deref()),
             Subject::Action(name) => self.declared.of_jobs(name).map(|action| action.set.as_str()),
-            Subject::Check(_) => None,
+            Subject::Check(_) | Subject::Condition(_) => None,
         };
         own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
             let Subject::Action(name) = subject else { return None };
@@ -198,7 +205,11 @@ impl State {
             Rule::Notifier(_, Notifier { action, .. }) => {
                 action.starts_with(SENDER_PREFIX).then(|| (action.clone(), of_a_sender()))
             }
-            Rule::Pool(..) | Rule::Default(..) | Rule::Alerts(..) | Rule::Exclusive(_) => None,
+            Rule::Pool(..)
+            | Rule::Default(..)
+            | Rule::Alerts(..)
+            | Rule::Exclusive(_)
+            | Rule::Cluster(_) => None,
         });
         limits.collect()
     }

@@ -6,7 +6,8 @@ use crate::record::{Notification, Occasion, Storm, Subject, Timestamp};
 use crate::state::State;
 
 /// Notifier, action or check, and occasion: a storm of successes must not hold back the first failure.
-type Key = (String, Subject, Occasion);
+/// The flag is [`Storm::is_of_changes`]; such a storm is about one schedule, not about its action.
+type Key = (String, Subject, Occasion, bool);
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Storms {
@@ -16,21 +17,21 @@ pub(crate) struct Storms {
 
 impl Storms {
     pub(crate) fn put(&mut self, storm: Storm) {
-        let key = key_of(&storm.last);
+        let key = key_of(&storm.last, storm.is_of_changes);
         self.ending.insert((storm.until, key.clone()));
         self.by_key.insert(key, storm);
     }
 
     /// Takes out the one that a notification belongs to.
-    pub(crate) fn take(&mut self, notification: &Notification) -> Option<Storm> {
-        let (key, storm) = self.by_key.remove_entry(&key_of(notification))?;
+    pub(crate) fn take(&mut self, notification: &Notification, is_change: bool) -> Option<Storm> {
+        let (key, storm) = self.by_key.remove_entry(&key_of(notification, is_change))?;
         self.ending.remove(&(storm.until, key));
         Some(storm)
     }
 
     /// Returns whether notifications of this notifier are held back, to be sent as one later.
     pub(crate) fn holds_back(&self, notifier: &str) -> bool {
-        let first = (notifier.to_owned(), Subject::Action(String::new()), Occasion::Failure);
+        let first = (notifier.to_owned(), Subject::Action(String::new()), Occasion::Failure, false);
         let mut own = self.by_key.range(first..).take_while(|((name, ..), _)| name == notifier);
         own.any(|(_, storm)| storm.last.folded > 0)
     }
@@ -53,6 +54,8 @@ impl State {
     }
 }
 
-fn key_of(notification: &Notification) -> Key {
-    (notification.notifier.clone(), notification.subject.whole(), notification.occasion)
+fn key_of(notification: &Notification, is_change: bool) -> Key {
+    let Notification { notifier, subject, occasion, .. } = notification;
+    let subject = if is_change { subject.clone() } else { subject.whole() };
+    (notifier.clone(), subject, *occasion, is_change)
 }

@@ -35,21 +35,21 @@ fn schedule() -> Subject {
 }
 
 /// One in which `ops` is told of failures and recoveries.
-fn watched(storm_max: u64) -> Cluster {
+pub(super) fn watched(storm_max: u64) -> Cluster {
     let mut cluster = Cluster::with_notifier(storm_max);
     cluster.rule([put(Rule::Default(SET_DEFAULT.into(), by("ops", &[Failure, Recovery])))]);
     cluster
 }
 
 impl Cluster {
-    fn tells(&mut self, command: Command) -> Vec<String> {
+    pub(super) fn tells(&mut self, command: Command) -> Vec<String> {
         let (_, events) = self.ok(command);
         self.check();
         told(&events)
     }
 
     /// So long passes, and the leader would have looked by then if something is told.
-    fn tells_after(&mut self, ms: u64) -> Vec<String> {
+    pub(super) fn tells_after(&mut self, ms: u64) -> Vec<String> {
         self.now_ms += ms;
         let is_due = self.state.next_deadline().is_some_and(|at| at.as_ms() <= self.now_ms);
         let all = self.tells(Command::Tick);
@@ -66,7 +66,7 @@ impl Cluster {
         told(&self.finish(&job, exit(code)))
     }
 
-    fn job_exits(&mut self, code: i32) -> Vec<String> {
+    pub(super) fn job_exits(&mut self, code: i32) -> Vec<String> {
         self.submit(new_job(self.state.sequence()));
         self.next_exits(code)
     }
@@ -200,7 +200,7 @@ fn a_success_is_missed_even_if_its_cron_is_gone_until_its_rule_is() {
 #[test]
 fn a_check_fails_recovers_and_is_slow_however_often_it_starts() {
     let (mut cluster, check) = (watched(10), Subject::Check("old".into()));
-    let report = |report| Command::Report { check: "old".into(), report };
+    let report = |report| Command::Report { check: "old".into(), report, run: None };
     let unknown = Refusal::Undeclared(RuleKey::Alerts(check.clone()));
     assert_eq!(cluster.apply(report(Report::Start)).reply, Err(unknown));
     cluster.rule([put(Rule::Alerts(check, Alerts { slow: HOUR, ..Alerts::default() }))]);

@@ -105,6 +105,7 @@ impl Model {
             | Command::ReportSaturation { .. }
             | Command::Machines(_)
             | Command::Report { .. }
+            | Command::ReportConditions(_)
             | Command::SetCheckSecret { .. }
             | Command::TestNotifier { .. } => unreachable!("tests/bounds has their histories"),
             Command::Submit(new) => self.submit(new),

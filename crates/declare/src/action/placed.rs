@@ -9,7 +9,7 @@ use stint_core::{Prefer, Selector};
 
 /// The value of one of the two. An empty text says that the default does not hold here.
 #[derive(Debug, Clone)]
-pub(crate) struct Choice<T>(pub(super) Option<T>);
+pub(crate) struct Choice<T>(pub(crate) Option<T>);
 
 impl<'de, T: FromStr<Err: Display>> Deserialize<'de> for Choice<T> {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {

@@ -13,6 +13,8 @@ use super::{File, rules};
 pub enum Subject {
     /// The settings of the set of this name.
     Set(String),
+    /// The alerts about the cluster itself.
+    Cluster,
     /// Who is told by default in this set.
     Defaults(String),
     /// The notifier of this name.
@@ -106,6 +108,7 @@ impl Subject {
                 Some(action)
             }
             Self::Set(_)
+            | Self::Cluster
             | Self::Defaults(_)
             | Self::Notifier(_)
             | Self::Limit(_)
@@ -121,6 +124,7 @@ impl From<&RuleKey> for Subject {
         use stint_core::Subject as Of;
         match key.clone() {
             RuleKey::Exclusive(set) => Self::Set(set),
+            RuleKey::Cluster | RuleKey::Alerts(Of::Condition(_)) => Self::Cluster,
             RuleKey::Default(set) => Self::Defaults(set),
             RuleKey::Notifier(name) => Self::Notifier(name),
             RuleKey::Pool(name) => Self::Limit(name),
@@ -164,6 +168,7 @@ impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Set(name) => write!(f, "set {name}"),
+            Self::Cluster => f.write_str("cluster alerts"),
             Self::Defaults(set) => write!(f, "defaults of set {set}"),
             Self::Notifier(name) => write!(f, "notifier {name}"),
             Self::Limit(name) => write!(f, "limit {name}"),

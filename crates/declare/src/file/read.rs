@@ -100,11 +100,12 @@ const KEYS: &[&str] = &[
     "notifiers",
     "limits",
     "checks",
+    "cluster",
 ];
 
 /// Those of a replica's own file, which may have actions as well.
 const KEYS_OF_A_REPLICA: &[&str] =
-    &["replica", "cluster", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
+    &["replica", "machine", "tls", "raft", "worker", "webhook", "log", "traces"];
 
 impl Reading {
     fn source(&mut self, source: &Source) {
@@ -132,6 +133,7 @@ impl Reading {
                 match &**key.get_ref() {
                     "set" => self.set(&value, &mut wrongs),
                     "exclusive" => self.exclusive(&value, &mut wrongs),
+                    "cluster" => self.cluster(value, &mut wrongs),
                     "actions" => each(value, "actions", &mut wrongs, |name, value, wrongs| {
                         self.action(name, value, zone.as_deref(), wrongs);
                     }),

@@ -18,6 +18,7 @@ use crate::names::is_name;
 use crate::sender::{self, Sender};
 use crate::wrong::Wrong;
 
+pub(super) mod cluster;
 mod values;
 mod write;
 
@@ -265,8 +266,15 @@ pub fn misplaced(root: &DeTable<'_>) -> Option<Wrong> {
             Some((found.span(), format!("actions.{name}.{key}")))
         })
     });
-    let (place, key) =
-        tables.chain(limits).chain(of_actions).min_by_key(|(place, _)| place.start)?;
+    let of_cluster =
+        ["notify", "grace", "heartbeat", "heartbeat_every"].into_iter().filter_map(|key| {
+            Some((within("cluster")?.get_key_value(key)?.0.span(), format!("cluster.{key}")))
+        });
+    let (place, key) = tables
+        .chain(of_cluster)
+        .chain(limits)
+        .chain(of_actions)
+        .min_by_key(|(place, _)| place.start)?;
     let what = format!(
         "{key}: this is for the whole cluster, not for one replica: move it to a file of its own, and \
          declare that with `stint apply`"

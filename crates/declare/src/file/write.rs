@@ -43,7 +43,8 @@ pub fn write(file: &File) -> String {
                     table(&left_behind(cron, rule), "");
                 }
             }
-            Rule::Default(..) | Rule::Exclusive(_) => {}
+            Rule::Cluster(_) => table("[cluster]", &rules::keys(rule)),
+            Rule::Default(..) | Rule::Exclusive(_) | Rule::Alerts(Subject::Condition(_), _) => {}
         }
     }
     for name in file.calendars.keys() {

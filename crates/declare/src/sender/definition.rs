@@ -11,7 +11,16 @@ impl Sender {
     /// The keys of its table, without a header. Tables within it are written with dots, so that it can stand
     /// below any.
     pub fn definition(&self) -> String {
-        let Self { destination, ca, page_url, output_bytes_max, retries, backoff, deadline } = self;
+        let Self {
+            destination,
+            ca,
+            page_url,
+            output_bytes_max,
+            selector,
+            retries,
+            backoff,
+            deadline,
+        } = self;
         let mut keys = Keys::default();
         let ca_key = match destination {
             Destination::Mail(table) => {
@@ -24,6 +33,7 @@ impl Sender {
             }
         };
         keys.add_some(ca_key, ca.as_ref(), |file| line(&file.to_string_lossy()));
+        keys.add_some("where", selector.as_ref(), |selector| line(selector.text()));
         keys.add_some("page_url", page_url.as_deref(), line);
         keys.add_some("output_bytes_max", *output_bytes_max, |bytes| bytes.to_string());
         keys.add_if(*retries != RETRIES, "retries", || retries.to_string());

@@ -92,6 +92,7 @@ pub(crate) fn sender(name: &str, written: Spanned<Written>) -> Result<Sender, Ve
         ca,
         page_url,
         output_bytes_max: written.output_bytes_max,
+        selector: written.selector.and_then(|choice| choice.0),
         retries: written.retries.map_or(RETRIES, Spanned::into_inner),
         backoff,
         deadline: written.deadline.map_or_else(usual, |time| time.into_inner().0),
@@ -166,12 +167,7 @@ fn host_and_port(authority: &Authority) -> Option<(String, Option<u16>)> {
 }
 
 fn webhook(reading: &mut Reading<'_>, written: &written::Webhook) -> Option<Webhook> {
-    let url = reading.read("webhook.url", &written.url, |text| {
-        // A digit fits wherever a secret may stand: in the host, the port or the path.
-        let sample = template::with_sample(text, "1")?;
-        let scheme = if template::begins_with_secret(text) { "https://" } else { "" };
-        url(&format!("{scheme}{sample}")).map(|()| text.to_owned())
-    });
+    let url = reading.read("webhook.url", &written.url, url_with_secrets);
     let form = form(reading, written);
     let headers = headers(reading, &written.headers);
     let sign = reading.read("webhook.sign", &written.sign, secret);
@@ -250,6 +246,13 @@ pub fn is_reserved_header(name: &str) -> bool {
     const RESERVED: &str = "host content-length transfer-encoding connection upgrade te trailer \
                             keep-alive proxy-connection expect idempotency-key";
     name.starts_with("stint-") || RESERVED.split(' ').any(|reserved| name == reserved)
+}
+
+pub(super) fn url_with_secrets(text: &str) -> Result<String, String> {
+    // A digit fits wherever a secret may stand: in the host, the port or the path.
+    let sample = template::with_sample(text, "1")?;
+    let scheme = if template::begins_with_secret(text) { "https://" } else { "" };
+    url(&format!("{scheme}{sample}")).map(|()| text.to_owned())
 }
 
 pub(super) fn url(text: &str) -> Result<(), String> {

@@ -56,9 +56,10 @@ pub enum Field {
     Retry,
     Folded,
     Failing,
+    Host,
 }
 
-const FIELDS: [(&str, Field); 17] = [
+const FIELDS: [(&str, Field); 18] = [
     ("id", Field::Id),
     ("notifier", Field::Notifier),
     ("event", Field::Event),
@@ -76,6 +77,7 @@ const FIELDS: [(&str, Field); 17] = [
     ("retry", Field::Retry),
     ("folded", Field::Folded),
     ("failing", Field::Failing),
+    ("host", Field::Host),
 ];
 
 impl Template {

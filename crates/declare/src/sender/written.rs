@@ -6,10 +6,11 @@ use std::fmt;
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use stint_core::Selector;
 use toml::Spanned;
 
 use super::MailTls;
-use crate::action::WrittenBackoff;
+use crate::action::{Choice, WrittenBackoff};
 use crate::text::Time;
 
 /// One `[notifiers.NAME]` without an `action`, and without its `storm`.
@@ -20,6 +21,8 @@ pub(crate) struct Written {
     pub(super) webhook: Option<Webhook>,
     pub(super) page_url: Option<Spanned<String>>,
     pub(super) output_bytes_max: Option<usize>,
+    #[serde(rename = "where")]
+    pub(super) selector: Option<Choice<Selector>>,
     pub(super) retries: Option<Spanned<u32>>,
     pub(super) backoff: Option<Spanned<WrittenBackoff>>,
     pub(super) deadline: Option<Spanned<Time>>,

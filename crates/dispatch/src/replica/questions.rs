@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use stint_consensus::Replica;
-use stint_core::{Job, JobId, Stream, WorkerId};
+use stint_core::{Job, JobId, Level, State, Stream, Subject, WorkerId};
 use stint_work::{Background, Catalog, Error, Listed};
 
 use super::failed;
@@ -54,6 +54,9 @@ pub(super) async fn background(
         let job = state.job(id).filter(|job| job.run().is_some_and(|run| run.worker == worker))?;
         let what = state.notification_of(job)?;
         let is_failing = state.health(&what.subject).map(|health| health.is_failing());
+        // A condition that has ended leaves no record.
+        let is_failing =
+            is_failing.or(matches!(what.subject, Subject::Condition(_)).then_some(false));
         Some((Arc::clone(job), what.job, is_failing))
     });
     let Some((job, about, is_failing)) = held else {
@@ -65,7 +68,9 @@ pub(super) async fn background(
         Some(about) => last_lines(replica, about).await.ok().map(|lines| lines.join("\n")),
         None => Some(String::new()),
     };
-    Ok(Background { last_note: last_note(replica, &job).await, is_failing, output })
+    let cluster = (replica.with_state(State::level) >= Level::SIXTH)
+        .then(|| format!("{:032x}", u128::from_be_bytes(replica.cluster())));
+    Ok(Background { last_note: last_note(replica, &job).await, is_failing, output, cluster })
 }
 
 async fn last_note(replica: &Replica, job: &Job) -> Option<String> {

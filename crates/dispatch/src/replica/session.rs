@@ -152,8 +152,8 @@ impl Session {
             }),
             Some(from_worker::Kind::Background(id)) => self.begin(call, CALLS_MAX, async move {
                 let found = questions::background(&hub.replica, me, job_id(&id)?).await;
-                let Background { last_note, is_failing, output } = found?;
-                Ok(Kind::Background(pb::Background { last_note, is_failing, output }))
+                let Background { last_note, is_failing, output, cluster } = found?;
+                Ok(Kind::Background(pb::Background { last_note, is_failing, output, cluster }))
             }),
             Some(from_worker::Kind::Compact(id)) => self.begin(call, CALLS_MAX, async move {
                 let step = compaction::step(&hub.replica, me, job_id(&id)?).await?;

@@ -119,7 +119,7 @@ impl Attention {
         self.add_overdue(state, &overdue);
         self.add_paused(state, &overdue);
         self.add_workers(state, status);
-        for description in warnings::calendars(state) {
+        for description in warnings::calendars(state).chain(notifiers::outage_gap(state, status)) {
             let item = || AttentionItem { subject: "cluster", description, ..Default::default() };
             self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, item);
         }
@@ -270,6 +270,7 @@ impl AttentionItem {
                 ("schedule", key.name.as_deref().unwrap_or_default(), state.cron(key))
             }
             Subject::Check(name) => ("check", name.as_str(), None),
+            Subject::Condition(_) => ("cluster", "", None),
         };
         let description = match kind {
             "notifier" => format!("the notifier \"{name}\" {says}"),

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
-use stint_core::{Command, DeclaredRule, Health, Report, Rule, RuleKey, Span, State, Subject};
+use stint_core::limits::{CHECK_RUN_ID_BYTES_MAX, REPORT_OUTPUT_BYTES_MAX};
+use stint_core::{
+    Command, DeclaredRule, Health, Level, Report, Rule, RuleKey, Span, State, Subject,
+};
 use subtle::ConstantTimeEq as _;
 
 use super::{Api, ApiError, Caller, Whence};
@@ -52,11 +54,12 @@ impl Api {
         &self,
         caller: &Caller,
         name: &str,
-        form: ReportForm,
+        (form, run): (ReportForm, &[u8]),
     ) -> Result<CheckView, ApiError> {
-        let report = form.read()?;
+        let (report, run) = (form.read()?, run_id(run)?);
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
-        self.order(caller, Command::Report { check, report }).await?;
+        let run = run.filter(|_| self.replica.with_state(State::level) >= Level::SIXTH);
+        self.order(caller, Command::Report { check, report, run }).await?;
         self.replica.with_state(|state| CheckView::named(state, name))
     }
 
@@ -148,4 +151,14 @@ impl ReportForm {
 fn end(output: &str) -> String {
     let from = output.ceil_char_boundary(output.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
     output.get(from..).unwrap_or_default().to_owned()
+}
+
+/// Validates the id of a run. An empty id means that the client gave none.
+fn run_id(id: &[u8]) -> Result<Option<String>, ApiError> {
+    if id.len() > CHECK_RUN_ID_BYTES_MAX || !id.iter().all(u8::is_ascii_graphic) {
+        return Err(ApiError::InvalidParameters(format!(
+            "the id of a run has at most {CHECK_RUN_ID_BYTES_MAX} ASCII characters without spaces, such as a UUID"
+        )));
+    }
+    Ok((!id.is_empty()).then(|| String::from_utf8_lossy(id).into_owned()))
 }

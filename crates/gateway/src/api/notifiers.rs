@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use stint_consensus::{List, PageStart};
+use stint_consensus::{ClusterStatus, List, PageStart};
 use stint_core::limits::WAIT_NAMES_MAX;
 use stint_core::{
     Command, Filter, Health, Job, JobId, ListKey, Notification, Notifier, Order, QueueStatus, Rule,
@@ -156,4 +156,23 @@ pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
     } else {
         format!("no live worker offers the action \"{action}\"")
     })
+}
+
+/// Returns a warning if `[cluster]` is declared and no replica could send what only replicas can send.
+pub(super) fn outage_gap(state: &State, status: &ClusterStatus) -> Option<String> {
+    let alerts = state.cluster_alerts()?;
+    let workers = || status.members.iter().filter_map(|member| state.worker(member.id));
+    let actions = alerts.notify.iter().filter_map(|name| Some(&state.notifier(name)?.action));
+    let mut senders = actions.filter(|action| action.starts_with(SENDER_PREFIX));
+    let can_notify = senders.any(|action| workers().any(|worker| state.may_run(worker, action)));
+    let what = if !alerts.notify.is_empty() && !can_notify {
+        "report a lost majority: that needs a mail or webhook notifier in `notify`, and its secrets"
+    } else if alerts.heartbeat.is_some() && workers().all(|worker| worker.declared.is_none()) {
+        "call the heartbeat URL: that needs the URL's secrets"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "[cluster]: no replica can {what}, on replicas with `notifiers = true` in [worker]"
+    ))
 }

@@ -53,9 +53,11 @@ impl Service {
         request: Request<v0::ReportCheckRequest>,
     ) -> Result<Response<v0::Check>, Status> {
         let caller = caller(&request)?;
+        let run = request.metadata().get("stint-run-id").map(|id| id.as_encoded_bytes().to_vec());
+        let run = run.unwrap_or_default();
         let v0::ReportCheckRequest { name, event, exit_code, output } = request.into_inner();
         let form = ReportForm { event, exit_code, output };
-        Ok(Response::new(shape::check(&self.0.report_check(&caller, &name, form).await?)))
+        Ok(Response::new(shape::check(&self.0.report_check(&caller, &name, (form, &run)).await?)))
     }
 
     async fn create_check_url(

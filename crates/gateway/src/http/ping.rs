@@ -7,6 +7,7 @@ use axum::response::{IntoResponse as _, Response};
 use http::{HeaderValue, Method, header};
 use stint_core::limits::REPORT_OUTPUT_BYTES_MAX;
 
+use super::query::Query;
 use super::{body, status};
 use crate::api::{Api, ApiError, PING_PATH, ReportForm, Whence};
 use crate::identity::Secret;
@@ -19,7 +20,7 @@ pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Resp
         Ok(()) => "ok\n".into_response(),
         Err(error) => status::response(&error),
     };
-    response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET,POST"));
+    response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET,HEAD,POST"));
     // A proxy that answered a GET from its cache would swallow the report.
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response.extensions_mut().insert(Operation::ReportCheck);
@@ -28,7 +29,7 @@ pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Resp
 
 async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiError> {
     let (head, body) = request.into_parts();
-    if ![Method::GET, Method::POST].contains(&head.method) {
+    if ![Method::GET, Method::HEAD, Method::POST].contains(&head.method) {
         return Err(ApiError::NotAllowed(shown(head.method.as_str()).to_owned()));
     }
     let path = head.uri.path().strip_prefix(PING_PATH).unwrap_or_default();
@@ -39,15 +40,24 @@ async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiEr
     let (event, exit_code) = match (end, end.parse::<u8>()) {
         ("start", _) => ("start", None),
         ("fail", _) => ("failure", None),
+        // Clients of healthchecks.io send progress here. It changes no state, and is not kept.
+        ("log", _) => {
+            body::end(body, REPORT_OUTPUT_BYTES_MAX).await;
+            return Ok(());
+        }
         (_, Ok(code)) => ("", Some(code.into())),
         (_, Err(_)) => {
-            let why = "the URL of a check takes /start, /fail or an exit code from /0 to /255";
+            let why =
+                "the URL of a check takes /start, /fail, /log or an exit code from /0 to /255";
             return Err(ApiError::InvalidParameters(why.to_owned()));
         }
     };
     let output = body::end(body, REPORT_OUTPUT_BYTES_MAX).await;
     let form = ReportForm { event: event.to_owned(), exit_code, output };
-    api.report_check(&caller, name, form).await.map(drop)
+    // Other parameters were always ignored, so a query that cannot be decoded still is.
+    let query = Query::parse(head.uri.query().unwrap_or_default());
+    let run = query.as_ref().map_or("", |query| query.text("rid"));
+    api.report_check(&caller, name, (form, run.as_bytes())).await.map(drop)
 }
 
 /// A path as the log may have it: up to what may be a secret, also in a URL that is mistyped.

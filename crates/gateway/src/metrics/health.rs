@@ -25,7 +25,7 @@ impl Healths {
     pub(super) fn of(state: &State) -> Self {
         let (mut shown, mut left_out) = (Vec::new(), 0);
         let mut healthy = BTreeMap::<_, usize>::new();
-        for health in state.healths() {
+        for health in state.healths().filter(|one| !matches!(one.subject, Subject::Condition(_))) {
             let count = healthy.entry(kind(&health.subject)).or_default();
             *count += usize::from(!health.is_troubled());
             if health.is_troubled() || *count <= METRICS_HEALTHY_MAX {
@@ -65,6 +65,7 @@ fn kind(subject: &Subject) -> &'static str {
         Subject::Action(_) => "action",
         Subject::Schedule(_) => "schedule",
         Subject::Check(_) => "check",
+        Subject::Condition(_) => "cluster",
     }
 }
 
@@ -72,7 +73,7 @@ fn labels(subject: &Subject) -> Labels {
     let mut labels = vec![("kind", kind(subject).to_owned())];
     labels.extend(subject.action().map(|action| ("action", action.to_owned())));
     labels.extend(match subject {
-        Subject::Action(_) => None,
+        Subject::Action(_) | Subject::Condition(_) => None,
         Subject::Schedule(cron) => cron.name.clone().map(|name| ("schedule", name)),
         Subject::Check(name) => Some(("check", name.clone())),
     });

@@ -65,6 +65,7 @@ fn whole(message: &Message) -> Value {
         "retry": field(Field::Retry),
         "folded": message.what.folded,
         "failing": message.what.is_failing,
+        "host": field(Field::Host),
     })
 }
 
@@ -124,18 +125,17 @@ fn teams(message: &Message) -> Value {
 fn pagerduty(message: &Message, routing_key: &str) -> Value {
     let is_of_health = message.is_of_failure() || message.is_of_success();
     let key = dedup_key(message, is_of_health);
-    if is_of_health && !message.what.is_failing {
+    if resolves(message) {
         return json!({"routing_key": routing_key, "event_action": "resolve", "dedup_key": key});
     }
     let lesser = if message.what.occasion == Occasion::Test { "info" } else { "warning" };
-    let again = if message.is_of_success() { ", and has failed again" } else { "" };
     let open = |url| json!({"href": url, "text": "Open in stint"});
     json!({
         "routing_key": routing_key,
         "event_action": "trigger",
         "dedup_key": key,
         "payload": {
-            "summary": message.title() + again,
+            "summary": message.title(),
             "source": "stint",
             "severity": if is_of_health { "error" } else { lesser },
             "timestamp": message.field(Field::At),
@@ -146,18 +146,26 @@ fn pagerduty(message: &Message, routing_key: &str) -> Value {
     })
 }
 
+/// Returns whether a message closes the incident of its subject.
+pub(super) fn resolves(message: &Message) -> bool {
+    (message.is_of_failure() || message.is_of_success()) && !message.what.is_failing
+}
+
 /// What no recovery resolves has an incident of its own, which cannot swallow a failure. Names have no blanks.
 fn dedup_key(message: &Message, is_of_health: bool) -> String {
     let subject = match &message.what.subject {
         _ if message.what.occasion == Occasion::Test => message.id.to_string(),
         Subject::Action(name) => format!("action {name}"),
         Subject::Check(name) => format!("check {name}"),
+        Subject::Condition(title) => format!("cluster {title}"),
         Subject::Schedule(cron) => {
             format!("schedule {} {}", cron.action, cron.name.as_deref().unwrap_or_default())
         }
     };
     let occasion = if is_of_health { Occasion::Failure } else { message.what.occasion };
-    format!("stint {} {}", occasion.name(), subject.trim_end())
+    // Two clusters may share a service, and have actions with the same name.
+    let cluster = message.cluster.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
+    format!("stint {cluster}{} {}", occasion.name(), subject.trim_end())
 }
 
 fn ntfy(message: &Message) -> Body {

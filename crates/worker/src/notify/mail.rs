@@ -5,6 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use lettre::Address;
 use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
@@ -14,37 +16,60 @@ use lettre::transport::smtp::{Error, commands};
 use mail_builder::MessageBuilder;
 use mail_builder::headers::address::Address as Named;
 use mail_builder::headers::raw::Raw;
-use stint_core::{Attempt, Job, Line, Occasion, Stream};
+use stint_core::{Line, Occasion, Stream};
 use stint_declare::{Mail, MailTls, Mailbox};
 
 use super::message::Message;
 use super::note;
 use super::outbox::Permit;
-use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX, RECEIVER_ATTEMPTS_MAX};
+use crate::limits::{MAIL_CONNECT_MAX, MAIL_QUIT_MAX, MESSAGE_BYTES_MAX};
 use crate::webhook::{Answer, reachable};
 
+/// Why a mail was not sent.
+struct Failure {
+    why: String,
+    /// Whether the server has answered with a 5xx, which a retry would not change.
+    is_permanent: bool,
+}
+
+impl From<String> for Failure {
+    fn from(why: String) -> Self {
+        Self { why, is_permanent: false }
+    }
+}
+
+/// Sends a message. With `can_wait`, a receiver that is deferred fails the attempt instead of being left out.
 pub(super) async fn send(
     mail: &Mail,
     permit: &Permit,
     message: &Message,
-    (job, attempt): (&Job, &Attempt),
-) -> Result<Answer, String> {
+    can_wait: bool,
+) -> Answer {
     let of_server = |what: String| format!("mail server {}: {what}", mail.server());
-    let can_wait = job.retries_left > 0 && job.attempt_in_line(attempt) < RECEIVER_ATTEMPTS_MAX;
-    let mut session = Session::open(mail, permit).await.map_err(of_server)?;
+    let failed = |Failure { why, is_permanent }| Answer {
+        is_refused: is_permanent,
+        ..Answer::failure(of_server(why))
+    };
+    let mut session = match Session::open(mail, permit).await {
+        Ok(session) => session,
+        Err(failure) => return failed(failure),
+    };
     let sent = session.send(&letter(mail, message), can_wait).await;
     // The message is taken or not, whatever becomes of the goodbye.
     tokio::time::timeout(MAIL_QUIT_MAX, session.connection.abort()).await.ok();
-    let (reply, refused) = sent.map_err(of_server)?;
+    let (reply, refused) = match sent {
+        Ok(sent) => sent,
+        Err(failure) => return failed(failure),
+    };
     // Who tries a notifier wants to hear of each wrong address.
     let is_success = refused.is_empty() || message.what.occasion != Occasion::Test;
     let mut lines = Vec::new();
-    for why in refused {
+    for Failure { why, .. } in refused {
         tracing::warn!(notifier = message.what.notifier, why, "a receiver gets no mail");
         lines.push(Line { stream: Stream::Err, text: of_server(why) });
     }
     lines.push(note(of_server(reply)));
-    Ok(Answer { is_success, wait: None, lines })
+    Answer { is_success, is_refused: false, wait: None, lines }
 }
 
 /// A connection to a mail server.
@@ -56,7 +81,7 @@ struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Connects, and encrypts as it is declared.
-    async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, String> {
+    async fn open(mail: &'a Mail, permit: &'a Permit) -> Result<Self, Failure> {
         let said = |error: Error| permit.redact(&error.to_string(), &[]);
         let addresses = reachable(&mail.host, mail.port, &permit.reach.allow).await?;
         let tls = || tls(mail.host.clone(), permit.reach.ca.clone());
@@ -65,10 +90,14 @@ impl<'a> Session<'a> {
         let patience = Some(MAIL_CONNECT_MAX);
         let connecting =
             AsyncSmtpConnection::connect_tokio1(&*addresses, patience, &hello, implicit, None);
-        let mut connection = connecting.await.map_err(said)?;
+        let mut connection = connecting
+            .await
+            .map_err(|error| Failure { is_permanent: error.is_permanent(), why: said(error) })?;
         if mail.tls == MailTls::Starttls {
             if !connection.can_starttls() {
-                return Err("it does not offer STARTTLS; tls = \"none\" sends without".to_owned());
+                return Err("it does not offer STARTTLS; tls = \"none\" sends without"
+                    .to_owned()
+                    .into());
             }
             let secured = connection.starttls(tls().await?, &hello).await;
             secured.map_err(|error| format!("no encrypted connection: {}", said(error)))?;
@@ -81,7 +110,7 @@ impl<'a> Session<'a> {
         &mut self,
         letter: &[u8],
         can_wait: bool,
-    ) -> Result<(String, Vec<String>), String> {
+    ) -> Result<(String, Vec<Failure>), Failure> {
         self.log_in().await?;
         let from = commands::Mail::new(Some(address(&self.mail.from)?), Vec::new());
         let reply = self.connection.command(from).await;
@@ -100,7 +129,8 @@ impl<'a> Session<'a> {
             }
         }
         if refused.len() == self.mail.to.len() {
-            return Err(refused.swap_remove(0));
+            let is_permanent = refused.iter().all(|one| one.is_permanent);
+            return Err(Failure { is_permanent, ..refused.swap_remove(0) });
         }
         let reply = self.connection.command(commands::Data).await;
         self.expect("the message", reply, &[354])?;
@@ -108,21 +138,32 @@ impl<'a> Session<'a> {
         Ok((self.expect("the message", reply, &[250])?, refused))
     }
 
-    async fn log_in(&mut self) -> Result<(), String> {
+    async fn log_in(&mut self) -> Result<(), Failure> {
         let Self { connection, mail, permit } = self;
         let Some(password) = &mail.password else { return Ok(()) };
         let user = mail.user.as_ref().unwrap_or(&mail.from.address);
-        let credentials = Credentials::new(permit.fill(user)?, permit.fill(password)?);
-        // The words of the reply are left out: they may repeat the password in Base64.
-        let why = match connection.auth(DEFAULT_MECHANISMS, &credentials).await {
-            Ok(_) => return Ok(()),
-            Err(error) => match error.status() {
-                Some(code) => format!("it answers {code}; check `user` and {password}"),
-                None if error.is_client() => "it offers neither AUTH PLAIN nor LOGIN".to_owned(),
-                None => "the connection broke".to_owned(),
-            },
+        let (name, secret) = (permit.fill(user)?, permit.fill(password)?);
+        let credentials = Credentials::new(name.clone(), secret.clone());
+        let Err(error) = connection.auth(DEFAULT_MECHANISMS, &credentials).await else {
+            return Ok(());
         };
-        Err(format!("cannot log in as {user}: {why}"))
+        let why = match error.status() {
+            Some(code) => {
+                // The reply may repeat what was sent, which is Base64.
+                let sent = [format!("\0{name}\0{secret}"), name, secret];
+                let sent = sent.map(|text| BASE64_STANDARD.encode(text));
+                let reply = std::error::Error::source(&error).map(ToString::to_string);
+                let reply =
+                    permit.redact(&reply.unwrap_or_default(), &sent.each_ref().map(String::as_str));
+                format!("it answers {code} {reply}; check `user` and {password}")
+            }
+            None if error.is_client() => "it offers neither AUTH PLAIN nor LOGIN".to_owned(),
+            None => "the connection broke".to_owned(),
+        };
+        Err(Failure {
+            why: format!("cannot log in as {user}: {why}"),
+            is_permanent: error.is_permanent(),
+        })
     }
 
     /// The words of a reply that has one of these codes.
@@ -131,14 +172,19 @@ impl<'a> Session<'a> {
         what: &str,
         reply: Result<Response, Error>,
         codes: &[u16],
-    ) -> Result<String, String> {
+    ) -> Result<String, Failure> {
+        let is_permanent = reply.as_ref().is_err_and(Error::is_permanent);
         let is_good = reply.as_ref().is_ok_and(|reply| codes.contains(&reply.code().into()));
         let words = match reply {
             Ok(reply) => format!("{} {}", reply.code(), reply.first_line().unwrap_or_default()),
             Err(error) => error.to_string(),
         };
         let words = self.permit.redact(&words, &[]);
-        if is_good { Ok(words) } else { Err(format!("{what} is not accepted: {words}")) }
+        if is_good {
+            Ok(words)
+        } else {
+            Err(Failure { why: format!("{what} is not accepted: {words}"), is_permanent })
+        }
     }
 }
 

@@ -16,6 +16,8 @@ pub(super) struct Message {
     pub(super) what: Notification,
     /// Where the page shows it.
     pub(super) link: Option<String>,
+    /// The cluster's id, from the sixth level on.
+    pub(super) cluster: Option<String>,
 }
 
 impl Message {
@@ -28,7 +30,7 @@ impl Message {
         let path = job.map(|job| format!("jobs/{job}")).unwrap_or_default();
         let link = page_url.map(|page| format!("{page}/{path}"));
         let (output, detail) = (lines.join("\n"), cleaned(&what.detail));
-        Self { id, what: Notification { detail, output, ..what }, link }
+        Self { id, what: Notification { detail, output, ..what }, link, cluster: None }
     }
 
     /// Leaves out the first lines of the output until it has at most so many bytes.
@@ -44,8 +46,12 @@ impl Message {
             | Subject::Check(name)
             | Subject::Schedule(CronKey { action: name, name: None }) => name.clone(),
             Subject::Schedule(CronKey { action, name: Some(name) }) => format!("{action} ({name})"),
+            Subject::Condition(title) => title.clone(),
         };
+        let is_condition = matches!(subject, Subject::Condition(_));
         let title = match (occasion, exit_code) {
+            (Occasion::Recovery, _) if is_condition => format!("Resolved: {name}"),
+            _ if is_condition => format!("Cluster alert: {name}"),
             (Occasion::Failure, Some(code)) if *code != 0 => {
                 format!("{name} failed with exit code {code}")
             }
@@ -60,7 +66,17 @@ impl Message {
             (Occasion::Test, _) => format!("Test of the notifier {notifier}"),
         };
         let count = if *folded > 1 { format!(" (the last of {folded})") } else { String::new() };
-        plain::line(&(title + &count))
+        let host = &self.what.host;
+        let on = if host.is_empty() { String::new() } else { format!(" on {host}") };
+        // A message that was held back or retried must not leave a stale state as the last word.
+        let since = match (self.what.is_failing, is_condition) {
+            (false, true) if self.is_of_failure() => ", resolved since",
+            (true, true) if self.is_of_success() => ", but it is back",
+            (false, false) if self.is_of_failure() => ", and has recovered since",
+            (true, false) if self.is_of_success() => ", but has failed again",
+            _ => "",
+        };
+        plain::line(&format!("{title}{on}{count}{since}"))
     }
 
     /// A line like `Action: backup` for each thing that is known.
@@ -74,6 +90,7 @@ impl Message {
             ("Action", said_if(*occasion != Occasion::Test, &self.field(Field::Action))),
             ("Schedule", self.field(Field::Schedule) + &said_if(is_unnamed, "(unnamed)")),
             ("Check", self.field(Field::Check)),
+            ("Host", self.field(Field::Host)),
             ("When", self.at().format("%F %T UTC").to_string()),
             ("Reason", said_if(*detail != format!("exit code {exit_code}"), detail)),
             ("Exit code", exit_code),
@@ -104,7 +121,7 @@ impl Message {
     pub(super) fn field(&self, field: Field) -> String {
         let what = &self.what;
         let (schedule, check) = match &what.subject {
-            Subject::Action(_) => (None, None),
+            Subject::Action(_) | Subject::Condition(_) => (None, None),
             Subject::Schedule(cron) => (cron.name.as_ref(), None),
             Subject::Check(name) => (None, Some(name)),
         };
@@ -127,6 +144,7 @@ impl Message {
             Field::Retry => failed.map(|job| format!("stint job retry {job}")).unwrap_or_default(),
             Field::Folded => what.folded.to_string(),
             Field::Failing => what.is_failing.to_string(),
+            Field::Host => what.host.clone(),
         }
     }
 

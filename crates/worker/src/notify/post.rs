@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use stint_core::{Attempt, Job, Line, Stream};
-use stint_declare::Webhook;
+use stint_core::{Line, Stream};
+use stint_declare::{Form, Webhook};
 
-use super::form::Body;
+use super::form::{self, Body};
 use super::message::Message;
 use super::outbox::Permit;
-use crate::webhook::{Answer, Delivery, Url, exchange};
+use crate::webhook::{Answer, Delivery, RequestIds, Url, exchange, is_permanent};
+
+/// Teams connectors answer 200 even if they have dropped the message. The body then has this, and the real status.
+const TEAMS_ERROR: &str = "Microsoft Teams endpoint returned HTTP error ";
 
 /// Whether its secrets are fit for the places where they stand.
 pub(super) fn check(webhook: &Webhook, permit: &Permit) -> Result<(), String> {
@@ -21,16 +24,32 @@ pub(super) async fn send(
     webhook: &Webhook,
     permit: &Permit,
     message: &Message,
-    run: (&Job, &Attempt),
+    ids: RequestIds,
 ) -> Result<Answer, String> {
-    let body = Body::of(&webhook.form, message, &|name| permit.secret(name))?;
+    let body = |message: &Message| Body::of(&webhook.form, message, &|name| permit.secret(name));
+    let answer = post(webhook, permit, body(message)?, ids).await?;
+    let is_paged = matches!(webhook.form, Form::PagerDuty { .. });
+    if !(answer.is_success && is_paged && form::resolves(message) && message.cluster.is_some()) {
+        return Ok(answer);
+    }
+    // The incident may have been opened before keys had the cluster's id. PagerDuty drops an unmatched resolve.
+    let without_id = Message { cluster: None, ..message.clone() };
+    post(webhook, permit, body(&without_id)?, ids).await
+}
+
+async fn post(
+    webhook: &Webhook,
+    permit: &Permit,
+    body: Body,
+    ids: RequestIds,
+) -> Result<Answer, String> {
     let mut headers = headers(webhook, permit)?;
     for (name, text) in &body.headers {
         headers.entry(*name).or_insert(value(name, text)?);
     }
     let key = webhook.sign.as_deref().map(|name| permit.fill(name)).transpose()?;
     let key = key.as_ref().map(String::as_bytes);
-    let mut delivery = Delivery::new(place(webhook, permit)?, (headers, body.text), key, run)?;
+    let mut delivery = Delivery::new(place(webhook, permit)?, (headers, body.text), key, ids)?;
     let (shown, path) = origin_and_path(&webhook.url);
     shown.clone_into(&mut delivery.shown);
     let host = delivery.host.clone();
@@ -40,6 +59,10 @@ pub(super) async fn send(
     })?;
     let reply = answer.lines.extract_if(.., |line| line.stream == Stream::Out);
     let reply: Vec<_> = reply.map(|line| line.text).collect();
+    if let Some((_, rest)) = reply.iter().find_map(|line| line.split_once(TEAMS_ERROR)) {
+        let status = rest.get(..3).and_then(|digits| digits.parse().ok());
+        (answer.is_success, answer.is_refused) = (false, status.is_some_and(is_permanent));
+    }
     if !answer.is_success && !reply.is_empty() {
         let private: Vec<_> = webhook.headers.values().map(String::as_str).chain([path]).collect();
         let text = permit.redact(&reply.join("\n"), &private);

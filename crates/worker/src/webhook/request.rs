@@ -8,7 +8,7 @@ use http::{HeaderMap, Method, Request, Uri};
 use http_body_util::Full;
 use hyper::body::Bytes;
 use sha2::Sha256;
-use stint_core::{Attempt, Job, Parameters};
+use stint_core::{Attempt, Job, JobId, Parameters};
 use stint_declare::is_reserved_header;
 
 use super::{Secret, Webhooks};
@@ -30,6 +30,22 @@ pub(crate) struct Delivery {
     pub(crate) shown: String,
     /// Masks the signing key, which the receiver has too and may repeat in an error.
     pub(super) mask: Mask,
+}
+
+/// The ids that a request carries in its headers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RequestIds {
+    pub(crate) job: JobId,
+    /// The same for all attempts and retries.
+    pub(crate) first: JobId,
+    /// Counted from 1 over all retries.
+    pub(crate) attempt: u32,
+}
+
+impl RequestIds {
+    pub(crate) fn of(job: &Job, run: &Attempt) -> Self {
+        Self { job: job.id, first: job.first(), attempt: job.attempt_in_line(run) }
+    }
 }
 
 impl Delivery {
@@ -54,7 +70,8 @@ impl Delivery {
                 format!("the parameter \"secret\": this worker has no secret called \"{name}\"")
             })
         });
-        let delivery = Self::new(place, (headers, payload), secret.transpose()?, (job, run))?;
+        let delivery =
+            Self::new(place, (headers, payload), secret.transpose()?, RequestIds::of(job, run))?;
         Ok(Self { timeout: timeout(given("timeout"))?, ..delivery })
     }
 
@@ -63,14 +80,14 @@ impl Delivery {
         Url { uri, host, port, is_encrypted }: Url,
         (mut headers, payload): (HeaderMap, String),
         secret: Option<&[u8]>,
-        (job, run): (&Job, &Attempt),
+        ids: RequestIds,
     ) -> Result<Self, String> {
         // Many receivers want it of a POST without a body, too, where it would be left out.
         headers.insert(CONTENT_LENGTH, payload.len().into());
-        headers.insert("stint-job-id", value("url", &job.id.to_string())?);
-        headers.insert("stint-attempt", job.attempt_in_line(run).into());
+        headers.insert("stint-job-id", value("url", &ids.job.to_string())?);
+        headers.insert("stint-attempt", ids.attempt.into());
         // The same for each attempt and each retry: a receiver can drop what it has already.
-        headers.insert("idempotency-key", value("url", &job.first().to_string())?);
+        headers.insert("idempotency-key", value("url", &ids.first.to_string())?);
         let stint = HeaderValue::from_static(concat!("stint/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(stint);
         if let Some(secret) = secret {

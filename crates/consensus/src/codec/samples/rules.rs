@@ -45,7 +45,7 @@ pub(crate) fn commands() -> Vec<(&'static str, Command)> {
     let put = rules().into_iter().map(|rule| DeclaredChange::PutRule(Box::new(rule)));
     let changes = put.chain([DeclaredChange::RemoveRule(RuleKey::Alerts(weekly()))]).collect();
     let declare = Declare { set: "studio".into(), revision: 7, changes };
-    let report = |report| Command::Report { check: "old".into(), report };
+    let report = |report| Command::Report { check: "old".into(), report, run: None };
     vec![
         ("declare", Command::Declare(Box::new(declare))),
         ("start", report(Report::Start)),
@@ -60,7 +60,6 @@ pub(crate) fn parts() -> Parts {
     let at = Timestamp::from_ms;
     let last = LastRun { job: Some(JOB), at: at(1), status: Status::Error, exit_code: Some(3) };
     let health = Health {
-        subject: weekly(),
         last: Some(LastRun { job: None, exit_code: None, ..last }),
         last_success: Some(at(2)),
         failing: Some(Failing { since: at(3), count: 4, last, line: Some(JOB) }),
@@ -68,6 +67,7 @@ pub(crate) fn parts() -> Parts {
         started_at: Some(at(6)),
         slow: Alarm::Set(at(7)),
         secret: Some(TokenHash([8; 32])),
+        ..Health::new(weekly())
     };
     let last = Notification {
         notifier: "ops".into(),
@@ -87,7 +87,7 @@ pub(crate) fn parts() -> Parts {
         rules: rules().into_iter().map(declared).collect(),
         buckets: vec![Bucket { of, full_at_us: 13, opens_at: Some(at(14)) }],
         healths: vec![Arc::new(health)],
-        storms: vec![Storm { until: at(15), sent: 10, last }],
+        storms: vec![Storm { until: at(15), sent: 10, last, is_of_changes: false }],
         ..Parts::default()
     }
 }

@@ -8,7 +8,7 @@ use crate::record::{
 use crate::state::State;
 
 /// The workers that are meant to run the action, each with why it gets no job now.
-pub(super) fn workers(state: &State, action: &str) -> Vec<(WorkerId, Option<SkipReason>)> {
+pub(crate) fn workers(state: &State, action: &str) -> Vec<(WorkerId, Option<SkipReason>)> {
     let all = state.workers().filter_map(|worker| {
         let offers = offers(state, worker, action)?;
         let is_starting = !offers && !worker.is_confirmed;

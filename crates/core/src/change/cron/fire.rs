@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::everywhere::{self, Budget};
-use crate::change::{cancel, notify, submit};
+use crate::change::{cancel, expected, notify, submit};
 use crate::record::bounds::{at_most, count};
 use crate::record::{
-    Answer, Cron, CronLink, Events, Fate, Firing, JobId, Missed, NewJob, Notification, Occasion,
-    Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, WorkerId, limits,
+    Answer, Cron, CronLink, Events, Fate, Firing, JobId, Level, Missed, NewJob, Notification,
+    Occasion, Overlap, Passed, Reply, Skip, SkipReason, Subject, TickRecord, Timestamp, WorkerId,
+    limits,
 };
 use crate::state::State;
 
@@ -37,8 +38,16 @@ fn carry_out(state: &mut State, events: &mut Events, cron: &Cron, firing: &Firin
         decide(state, events, cron, firing)
     };
     events.extend(records.iter().map(|record| cron.ticked(*record)));
-    for what in records.iter().filter_map(|record| skipped(cron, record)) {
-        notify::tell(state, events, &what);
+    for record in &records {
+        let Some(what) = skipped(cron, record) else { continue };
+        let worker = record.worker.filter(|_| state.level >= Level::SIXTH);
+        let host = worker.map(|id| notify::host_name(state, id)).unwrap_or_default();
+        notify::tell(state, events, &Notification { host, ..what });
+    }
+    if cron.policy.everywhere {
+        let schedule = Subject::Schedule(cron.key());
+        expected::update_workers(state, &schedule.whole());
+        expected::update_workers(state, &schedule);
     }
     state.crons.change(&firing.cron, |cron| {
         cron.last_tick = firing.last();

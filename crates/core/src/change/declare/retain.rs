@@ -85,7 +85,7 @@ fn candidate(state: &State, change: &DeclaredChange) -> Option<RetainedRule> {
             key @ (RuleKey::Notifier(_) | RuleKey::Pool(_) | RuleKey::Limits(_)),
         ) => state.rule(key)?.rule.clone(),
         DeclaredChange::RemoveRule(
-            RuleKey::Alerts(_) | RuleKey::Default(_) | RuleKey::Exclusive(_),
+            RuleKey::Alerts(_) | RuleKey::Default(_) | RuleKey::Exclusive(_) | RuleKey::Cluster,
         )
         | DeclaredChange::PutAction { .. }
         | DeclaredChange::PutCron(_)
@@ -153,7 +153,7 @@ fn release_with_dependencies(state: &mut State, mut keys: Vec<RuleKey>) {
             Rule::Limits(action, _) => state.drop_limits(action),
             Rule::Pool(..) => state.gates.remove_shared(&key),
             Rule::Alerts(subject, _) => health::forget_if_gone(state, subject),
-            Rule::Default(..) | Rule::Exclusive(_) => {}
+            Rule::Default(..) | Rule::Exclusive(_) | Rule::Cluster(_) => {}
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::record::{
-    ActionOffer, Bulk, Change, Command, ExitCause, Finished, Firing, Level, NewJob, Previous,
-    Profile,
+    ActionOffer, Bulk, Change, Command, DeclaredChange, ExitCause, Finished, Firing, Level, NewJob,
+    Previous, Profile, RuleKey, Subject,
 };
 
 impl Command {
@@ -12,7 +12,11 @@ impl Command {
     /// only lower ones would not know it, or would understand it otherwise.
     pub fn needs_level(&self) -> Level {
         match self {
-            Self::ReportSaturation { .. } | Self::Disconnect(_) => Level::SIXTH,
+            Self::ReportSaturation { .. }
+            | Self::Disconnect(_)
+            | Self::ReportConditions(_)
+            | Self::Report { run: Some(_), .. } => Level::SIXTH,
+            Self::Declare(new) if new.changes.iter().any(is_of_cluster_alerts) => Level::SIXTH,
             Self::Register(new) if new.previous != Previous::default() => Level::SIXTH,
             Self::Register(new) if has_disconnect(new.profile.as_deref(), &new.actions) => {
                 Level::SIXTH
@@ -111,4 +115,11 @@ fn has_disconnect(profile: Option<&Profile>, actions: &BTreeMap<String, ActionOf
 
 fn has_lost_its_lease(run: &Finished) -> bool {
     run.exit.cause == ExitCause::LeaseLost
+}
+
+fn is_of_cluster_alerts(change: &DeclaredChange) -> bool {
+    let is_new =
+        |key: &RuleKey| matches!(key, RuleKey::Cluster | RuleKey::Alerts(Subject::Condition(_)));
+    matches!(change, DeclaredChange::PutRule(rule) if is_new(&rule.key()))
+        || matches!(change, DeclaredChange::RemoveRule(key) if is_new(key))
 }

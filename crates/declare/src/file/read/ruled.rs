@@ -20,6 +20,13 @@ impl Reading {
         }
     }
 
+    pub(super) fn cluster(&mut self, value: Spanned<DeValue<'_>>, wrongs: &mut Vec<Wrong>) {
+        let name = Spanned::new(value.span(), String::new());
+        if let Some(alerts) = rules::cluster::read(value, wrongs) {
+            self.rule(Rule::Cluster(alerts), "cluster", &name, wrongs);
+        }
+    }
+
     pub(super) fn notifier(
         &mut self,
         name: &Spanned<String>,
@@ -91,7 +98,8 @@ impl Reading {
             | Rule::Pool(..)
             | Rule::Default(..)
             | Rule::Alerts(..)
-            | Rule::Exclusive(_) => "it",
+            | Rule::Exclusive(_)
+            | Rule::Cluster(_) => "it",
         };
         if self.rules.insert(rule.key(), rule).is_some() {
             wrongs.push(Wrong::new(

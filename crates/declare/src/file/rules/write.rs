@@ -35,6 +35,7 @@ pub(in crate::file) fn keys(rule: &Rule) -> String {
             keys.add_if(!notify.is_empty(), "notify", || told(notify));
         }
         Rule::Exclusive(_) => keys.add("exclusive", "true"),
+        Rule::Cluster(alerts) => super::cluster::write(&mut keys, alerts),
     }
     keys.into_text()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stint_core::{Failing, Health, SENDER_PREFIX, State, Status, Subject, Timestamp};
 
 use super::{Attention, AttentionItem, Trouble};
+use crate::api::warnings::workers;
 use crate::limits::FAILED_SHOWN_FOR;
 
 impl Attention {
@@ -29,6 +30,8 @@ fn trouble(health: &Health, now: Timestamp) -> Option<Trouble> {
     let is_by_hand =
         matches!(&health.subject, Subject::Action(name) if !name.starts_with(SENDER_PREFIX));
     match health.failing {
+        // Replicas and workers are listed from their current state.
+        _ if matches!(health.subject, Subject::Condition(_)) => None,
         Some(_) if !is_by_hand => Some(Trouble::Failing),
         Some(failing) if now < failing.last.at.plus(FAILED_SHOWN_FOR) => Some(Trouble::Failed),
         _ if health.missing.raised().is_some() => Some(Trouble::Missing),
@@ -73,9 +76,16 @@ fn failures(failing: &Failing) -> String {
 }
 
 fn missing(state: &State, subject: &Subject) -> Option<String> {
-    state.health(subject)?.missing.raised()?;
+    let health = state.health(subject)?;
+    health.missing.raised()?;
+    let gone = health.workers.iter().filter(|(_, alarm)| alarm.raised().is_some());
+    let mut gone = gone.filter_map(|(id, _)| state.worker(*id));
+    let on = gone.next().map_or_else(String::new, |first| match gone.count() {
+        0 => format!(" on worker {}", workers::name(first)),
+        more => format!(" on worker {} and {more} more", workers::name(first)),
+    });
     Some(match state.alerts(subject).and_then(|alerts| alerts.expect_every) {
-        Some(every) => format!("has not succeeded within {every}"),
+        Some(every) => format!("has not succeeded within {every}{on}"),
         None => "has not succeeded in time".to_owned(),
     })
 }

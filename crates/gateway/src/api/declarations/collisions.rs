@@ -99,6 +99,7 @@ fn is_shared(there: &There, wanted: &File, subject: &Subject) -> bool {
             })
         }
         Subject::Set(_)
+        | Subject::Cluster
         | Subject::Defaults(_)
         | Subject::Check(_)
         | Subject::Action(_)
@@ -122,6 +123,7 @@ fn leave_out(file: &mut File, subject: &Subject) {
 fn keys_of(subject: &Subject) -> Vec<&str> {
     match subject {
         Subject::Set(_) => vec!["set"],
+        Subject::Cluster => vec!["cluster"],
         Subject::Defaults(_) => vec!["defaults"],
         Subject::Notifier(name) => vec!["notifiers", name],
         Subject::Limit(name) => vec!["limits", name],

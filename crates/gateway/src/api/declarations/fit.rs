@@ -69,7 +69,14 @@ impl<'a> Then<'a> {
 
     fn rule(&mut self, rule: &'a Rule) {
         let (table, notify) = match rule {
-            Rule::Pool(..) | Rule::Exclusive(_) => return,
+            Rule::Pool(..) | Rule::Exclusive(_) | Rule::Alerts(Subject::Condition(_), _) => return,
+            Rule::Cluster(alerts) => {
+                for name in &alerts.notify {
+                    let key = RuleKey::Notifier(name.clone());
+                    self.needs_rule(&["cluster", "notify"], &key, "notifiers", name);
+                }
+                return;
+            }
             Rule::Notifier(name, _) if self.wanted.senders.contains_key(name) => return,
             Rule::Notifier(name, notifier) => {
                 let keys = ["notifiers", name, "action"];
@@ -236,7 +243,7 @@ fn takes_notifications(
         let values: &[&str] = match name {
             "notifier" => &[notifier],
             "event" => &events,
-            "kind" => &["action", "schedule", "check"],
+            "kind" => &["action", "schedule", "check", "cluster"],
             "failing" => &["true", "false"],
             // What the others will be is not known.
             _ => continue,

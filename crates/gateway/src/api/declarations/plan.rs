@@ -21,7 +21,7 @@ use crate::limits;
 pub(crate) struct Difference {
     /// `add`, `change` or `remove`.
     pub(crate) change: &'static str,
-    /// `set`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
+    /// `set`, `cluster`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
     pub(crate) kind: &'static str,
     /// Empty for what belongs to none.
     pub(crate) action: String,
@@ -106,6 +106,7 @@ impl Difference {
     fn of(difference: &stint_declare::Difference, jobs: Option<(u64, String)>) -> Self {
         let (kind, action, name) = match difference.subject.clone() {
             Subject::Set(name) => ("set", String::new(), Some(name)),
+            Subject::Cluster => ("cluster", String::new(), None),
             Subject::Defaults(name) => ("defaults", String::new(), Some(name)),
             Subject::Notifier(name) => ("notifier", String::new(), Some(name)),
             Subject::Limit(name) => ("limit", String::new(), Some(name)),
@@ -216,7 +217,11 @@ fn change(
     first_runs: &mut FirstRuns,
 ) -> Result<Option<DeclaredChange>, ApiError> {
     Ok(Some(match subject {
-        Subject::Set(_) | Subject::Defaults(_) | Subject::Limit(_) | Subject::Check(_) => {
+        Subject::Set(_)
+        | Subject::Cluster
+        | Subject::Defaults(_)
+        | Subject::Limit(_)
+        | Subject::Check(_) => {
             return Ok(None);
         }
         Subject::Notifier(notifier) => {

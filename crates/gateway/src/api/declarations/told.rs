@@ -45,9 +45,11 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
     let of_rules = file.rules.keys().filter_map(|key| match key {
         RuleKey::Limits(action) => Some(Subject::Action(action.clone())),
         RuleKey::Alerts(subject) => Some(subject.clone()),
-        RuleKey::Notifier(_) | RuleKey::Pool(_) | RuleKey::Default(_) | RuleKey::Exclusive(_) => {
-            None
-        }
+        RuleKey::Notifier(_)
+        | RuleKey::Pool(_)
+        | RuleKey::Default(_)
+        | RuleKey::Exclusive(_)
+        | RuleKey::Cluster => None,
     });
     let schedules = file.schedules.iter().map(|schedule| Subject::Schedule(schedule.key()));
     file.actions.keys().cloned().map(Subject::Action).chain(schedules).chain(of_rules).collect()
@@ -59,7 +61,7 @@ fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
     let own = match subject {
         Subject::Schedule(cron) => there.cron(cron).and_then(|cron| cron.set.as_deref()),
         Subject::Action(name) => there.action(name).map(|action| action.set.as_str()),
-        Subject::Check(_) => None,
+        Subject::Check(_) | Subject::Condition(_) => None,
     };
     own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {
         let Subject::Action(name) = subject else { return None };
@@ -70,7 +72,11 @@ fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
 fn notify(rule: &Rule) -> Option<&Notify> {
     match rule {
         Rule::Default(_, notify) | Rule::Alerts(_, Alerts { notify, .. }) => Some(notify),
-        Rule::Notifier(..) | Rule::Pool(..) | Rule::Limits(..) | Rule::Exclusive(_) => None,
+        Rule::Notifier(..)
+        | Rule::Pool(..)
+        | Rule::Limits(..)
+        | Rule::Exclusive(_)
+        | Rule::Cluster(_) => None,
     }
 }
 

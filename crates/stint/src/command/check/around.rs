@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::ffi::{OsStr, OsString};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, ErrorKind, IsTerminal as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::pin::pin;
@@ -40,7 +41,8 @@ pub(super) async fn run(
 ) -> anyhow::Result<Exit> {
     // A handler for SIGHUP would undo a `nohup` for the command.
     let mut signals = Signals::but_hang_up()?;
-    let reporter = Reporter { caller: Caller::new(global), name };
+    let run = RandomState::new().hash_one(std::process::id());
+    let reporter = Reporter { caller: Caller::new(global), name, run };
     let mut command = Command::new(program);
     command.args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = match command.spawn() {
@@ -126,6 +128,8 @@ fn keep(end: &mut Vec<u8>, piece: &[u8]) {
 struct Reporter<'a> {
     caller: anyhow::Result<Caller>,
     name: &'a str,
+    /// A random id that distinguishes this run from overlapping ones.
+    run: u64,
 }
 
 impl Reporter<'_> {
@@ -144,7 +148,12 @@ impl Reporter<'_> {
     async fn send(&self, what: &str, report: ReportCheckRequest) {
         let report = ReportCheckRequest { name: self.name.to_owned(), ..report };
         let why = match &self.caller {
-            Ok(caller) => caller.client.report_check(report).await.err().map(|why| why.to_string()),
+            Ok(caller) => caller
+                .client
+                .report_check_run(report, self.run)
+                .await
+                .err()
+                .map(|why| why.to_string()),
             Err(error) => Some(format!("{error:#}")),
         };
         if let Some(why) = why {

@@ -1,0 +1,95 @@
+//! Alerts about the cluster itself, as `[cluster]` declares them.
+//!
+//! The leader reports conditions through the log, which turns each start and end into one notification. When the log
+//! cannot commit, `outage` sends without it. When no replica is left to do even that, `heartbeat` falls silent.
+
+mod conditions;
+mod heartbeat;
+mod outage;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use stint_consensus::Replica;
+use stint_core::{ClusterAlerts, Command, Span};
+use stint_worker::DirectSender;
+use tokio::time::{Instant, sleep};
+
+use crate::limits::{ALERTS_POLL, ALERTS_REPORT_AGAIN};
+
+/// Why the leader's last report could not be committed.
+type CommitError = RefCell<Option<String>>;
+
+/// Runs for as long as the replica does. `sender` is `None` on a replica without a worker.
+pub(crate) async fn run(
+    replica: Replica,
+    sender: Option<DirectSender>,
+    data_dir: PathBuf,
+) -> Infallible {
+    let commit_error = CommitError::default();
+    let Some(sender) = sender else { return report_conditions(&replica, &commit_error).await };
+    tokio::select! {
+        never = report_conditions(&replica, &commit_error) => never,
+        never = outage::run(&replica, &sender, &data_dir, &commit_error) => never,
+        never = heartbeat::run(&replica, &sender) => never,
+    }
+}
+
+/// On the leader, reports each condition that has been present, or absent, for the grace period.
+async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Infallible {
+    // The conditions that differ from the state, and since when.
+    let mut changing = BTreeMap::<String, Instant>::new();
+    let mut reported_at = Instant::now();
+    loop {
+        sleep(ALERTS_POLL).await;
+        let Some(alerts) =
+            declared(replica).filter(|it| !it.notify.is_empty() && replica.is_leader())
+        else {
+            changing.clear();
+            commit_error.take();
+            continue;
+        };
+        let (status, now) = (replica.status(), Instant::now());
+        if status.silence.is_some() {
+            changing.clear();
+            continue;
+        }
+        let (open, seen) = replica.with_state(|state| {
+            let open: BTreeSet<_> = state.conditions().map(str::to_owned).collect();
+            let seen = conditions::observe(&status, state, &open);
+            (open, seen)
+        });
+        let titles: BTreeSet<_> = seen.keys().cloned().collect();
+        changing = titles
+            .symmetric_difference(&open)
+            .map(|title| (title.clone(), changing.get(title).copied().unwrap_or(now)))
+            .collect();
+        let due = changing.iter().filter(|(_, since)| now - **since >= duration(alerts.grace));
+        let due: BTreeSet<_> = due.map(|(title, _)| title.clone()).collect();
+        let is_probe_due = commit_error.borrow().is_some()
+            || !open.is_empty() && now - reported_at >= ALERTS_REPORT_AGAIN;
+        if due.is_empty() && !is_probe_due {
+            continue;
+        }
+        let with_detail =
+            |title: &String| (title.clone(), seen.get(title).cloned().unwrap_or_default());
+        let current = open.symmetric_difference(&due).map(with_detail).collect();
+        reported_at = now;
+        let outcome = replica.propose(Command::ReportConditions(current)).await;
+        if let Ok(Err(refusal)) = &outcome {
+            tracing::error!(%refusal, "the report of the cluster's conditions was refused");
+        }
+        commit_error.replace(outcome.err().map(|error| error.to_string()));
+    }
+}
+
+fn declared(replica: &Replica) -> Option<ClusterAlerts> {
+    replica.with_state(|state| state.cluster_alerts().cloned())
+}
+
+fn duration(span: Span) -> Duration {
+    Duration::from_millis(span.as_ms())
+}

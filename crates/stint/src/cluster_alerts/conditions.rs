@@ -1,0 +1,102 @@
+//! Finds the current conditions of the cluster in the leader's view of it.
+//!
+//! A title identifies its condition in the state and in incident keys, so it has nothing that changes over time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use stint_consensus::{ClusterStatus, MemberStatus};
+use stint_core::limits::{CONDITION_DETAIL_BYTES_MAX, CONDITIONS_MAX, NAME_BYTES_MAX};
+use stint_core::{State, WORKER_REFUSED, Worker, WorkerStatus};
+
+use crate::limits::ALERTS_WORKERS_MAX;
+
+/// A title and a description.
+type Condition = (String, String);
+
+/// Returns the description of each current condition by its title. `open` are those that have been reported.
+pub(super) fn observe(
+    status: &ClusterStatus,
+    state: &State,
+    open: &BTreeSet<String>,
+) -> BTreeMap<String, String> {
+    let mut all: Vec<_> = status.members.iter().flat_map(|one| of_replica(one, open)).collect();
+    let remote = state.workers().filter(|worker| worker.machine.is_some() && !worker.is_revoked());
+    let (mut single, new): (Vec<_>, Vec<_>) =
+        remote.filter_map(|worker| of_worker(worker)).partition(|(title, _)| open.contains(title));
+    single.extend(new);
+    let rest = single.split_off(single.len().min(ALERTS_WORKERS_MAX));
+    all.extend(single);
+    if let Some((example, _)) = rest.first() {
+        let detail =
+            format!("{} more, for example: {example}. See `stint worker list`", rest.len());
+        all.push(("many workers need attention".to_owned(), detail));
+    }
+    // Half of the limit, because conditions that are ending stay in the report for the grace period.
+    let all = all.into_iter().take(CONDITIONS_MAX / 2);
+    all.map(|(title, detail)| (title, cut(detail, CONDITION_DETAIL_BYTES_MAX))).collect()
+}
+
+fn of_replica(member: &MemberStatus, open: &BTreeSet<String>) -> Vec<Condition> {
+    let name = format!("replica {}", member.id);
+    let unreachable = format!("{name} is unreachable");
+    let mut all = Vec::new();
+    let is_down = member.is_reachable == Some(false);
+    if let Some(own) = member.condition.as_ref().filter(|_| !is_down) {
+        // Any stranger can cause a refused worker.
+        let warnings = own.warnings.iter().filter(|text| !text.starts_with(WORKER_REFUSED));
+        all.extend(warnings.map(|text| (format!("{name} {}", topic(text)), text.clone())));
+        all.extend(member.clock_ahead_ms.map(|ms| {
+            (format!("{name} has a wrong clock"), format!("it is off by {ms} ms; check its NTP"))
+        }));
+    } else {
+        // Nothing is known about its disk and certificates, so their conditions stay as they are.
+        let kept = open.iter().filter(|title| title.starts_with(&name) && **title != unreachable);
+        all.extend(kept.map(|title| (title.clone(), String::new())));
+    }
+    if is_down {
+        let address = &member.member.peer_address;
+        let detail = format!(
+            "the leader gets no answer from {address}; start it, or remove it from the cluster"
+        );
+        all.push((unreachable, detail));
+    }
+    all
+}
+
+/// Returns the condition of a remote worker. A worker that was stopped is not missed.
+fn of_worker(worker: &Worker) -> Option<Condition> {
+    let (what, detail) = match worker.status {
+        WorkerStatus::Shutdown => return None,
+        WorkerStatus::Dead => (
+            "is dead",
+            format!("its lease has expired; start it, or run `stint worker revoke {}`", worker.id),
+        ),
+        WorkerStatus::Running => {
+            let mut warnings = worker.profile.as_ref()?.warnings.iter();
+            (CERTIFICATE, warnings.find(|text| topic(text) == CERTIFICATE)?.clone())
+        }
+    };
+    let host =
+        worker.label("host").map(|host| format!(" ({})", cut(host.to_owned(), NAME_BYTES_MAX / 2)));
+    Some((format!("worker {}{} {what}", worker.id, host.unwrap_or_default()), detail))
+}
+
+const CERTIFICATE: &str = "has an expiring certificate";
+
+/// Classifies a warning. Replicas and workers send their warnings as text.
+fn topic(warning: &str) -> &'static str {
+    if warning.contains("certificate") && warning.contains("expire") {
+        CERTIFICATE
+    } else if warning.contains("disk") {
+        "has a disk problem"
+    } else if warning.contains("memory") {
+        "is low on memory"
+    } else {
+        "has a warning"
+    }
+}
+
+fn cut(mut text: String, bytes_max: usize) -> String {
+    text.truncate(text.floor_char_boundary(bytes_max));
+    text
+}

@@ -1,0 +1,146 @@
+//! Reports that the cluster cannot commit, and that it can again, without going through the log.
+//!
+//! Replicas cannot agree on who sends, so each one that notices does, with the notifiers that it last applied. A file
+//! in the data directory remembers the alert, so that the end is also reported after a restart.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use futures_util::future::join_all;
+use stint_consensus::Replica;
+use stint_core::{
+    ClusterAlerts, Command, JobId, Notification, Occasion, SENDER_PREFIX, Subject, Timestamp,
+};
+use stint_declare::Sender;
+use stint_worker::DirectSender;
+use tokio::time::{Instant, sleep};
+
+use super::{CommitError, declared, duration};
+use crate::limits::{ALERTS_PENDING_MAX, ALERTS_POLL, ALERTS_RETRY_MAX};
+
+const TITLE: &str = "the cluster has no working majority";
+
+/// The file that exists from the alert until its end has been sent.
+const MARKER: &str = "outage-reported";
+
+/// A message that has not been accepted yet.
+struct Pending {
+    sender: Arc<Sender>,
+    what: Notification,
+    id: JobId,
+    attempts: u32,
+    due: Instant,
+}
+
+/// The pending messages of each notifier, in order.
+type Queues = BTreeMap<String, VecDeque<Pending>>;
+
+pub(super) async fn run(
+    replica: &Replica,
+    direct: &DirectSender,
+    data_dir: &Path,
+    commit_error: &CommitError,
+) -> Infallible {
+    let marker = data_dir.join(MARKER);
+    let mut has_marker = tokio::fs::try_exists(&marker).await.unwrap_or(false);
+    // Whether an outage was last reported. After a restart in an outage that is not known, and either state is sent.
+    let mut reported = if has_marker { None } else { Some(false) };
+    let (mut is_down, mut since, mut queues) = (false, Instant::now(), Queues::new());
+    loop {
+        sleep(ALERTS_POLL).await;
+        let Some(alerts) = declared(replica).filter(|_| direct.is_enabled()) else {
+            queues.clear();
+            since = Instant::now();
+            continue;
+        };
+        let silence = replica.status().silence.map(|silence| silence.to_string());
+        let why = silence.or_else(|| commit_error.borrow().clone());
+        if is_down != why.is_some() {
+            (is_down, since) = (why.is_some(), Instant::now());
+        }
+        if reported != Some(is_down)
+            && since.elapsed() >= duration(alerts.grace)
+            && (is_down || replica.propose(Command::Tick).await.is_ok())
+        {
+            reported = Some(is_down);
+            enqueue(replica, &alerts, why.as_deref(), &mut queues);
+        }
+        join_all(queues.values_mut().map(|queue| send_due(replica, direct, queue))).await;
+        // After the first attempt: the disk may be what hangs.
+        if reported == Some(true) && !has_marker {
+            has_marker = tokio::fs::write(&marker, "").await.is_ok();
+        } else if reported == Some(false) && has_marker && queues.values().all(VecDeque::is_empty) {
+            tokio::fs::remove_file(&marker).await.ok();
+            has_marker = false;
+        }
+    }
+}
+
+/// Adds a message for each mail and webhook notifier that this replica may use. Without `why` the outage has ended.
+fn enqueue(replica: &Replica, alerts: &ClusterAlerts, why: Option<&str>, queues: &mut Queues) {
+    let me = replica.id();
+    // The cluster's clock needs a majority.
+    let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let at = Timestamp::from_ms(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
+    let (occasion, detail) = match why {
+        Some(why) => (
+            Occasion::Failure,
+            format!("replica {me} reports: {why}. No job is accepted or started there"),
+        ),
+        None => (Occasion::Recovery, format!("replica {me} can commit again")),
+    };
+    for name in &alerts.notify {
+        let definition = replica.with_state(|state| {
+            let action = state.notifier(name).filter(|it| it.action.starts_with(SENDER_PREFIX))?;
+            let declared = state.declared_action(&action.action)?;
+            let mut placements = declared.offer.placement.iter();
+            let is_allowed = placements.all(|it| state.worker(me).is_some_and(|me| it.allows(me)));
+            is_allowed.then(|| declared.definition.clone())
+        });
+        let Some(sender) = definition.and_then(|text| Sender::parse(name, &text).ok()) else {
+            continue;
+        };
+        let what = Notification {
+            notifier: name.clone(),
+            detail: detail.clone(),
+            is_failing: why.is_some(),
+            ..Notification::new(occasion, Subject::Condition(TITLE.to_owned()), at)
+        };
+        let id = JobId::from_bytes(replica.cluster()).derive(at, &format!("outage {me} {name}"));
+        let queue = queues.entry(name.clone()).or_default();
+        if queue.len() >= ALERTS_PENDING_MAX {
+            queue.pop_front();
+        }
+        queue.push_back(Pending {
+            sender: Arc::new(sender),
+            what,
+            id,
+            attempts: 0,
+            due: Instant::now(),
+        });
+    }
+}
+
+/// Makes an attempt with the first message of a notifier, if that is due.
+async fn send_due(replica: &Replica, direct: &DirectSender, queue: &mut VecDeque<Pending>) {
+    let Some(first) = queue.front_mut().filter(|first| first.due <= Instant::now()) else { return };
+    first.attempts = first.attempts.saturating_add(1);
+    let (sender, ids) = (Arc::clone(&first.sender), (first.id, first.attempts));
+    let sent = direct.send(sender, first.what.clone(), ids, replica.cluster()).await;
+    let (notifier, event) = (&first.what.notifier, first.what.occasion.name());
+    match sent {
+        Ok(()) => tracing::info!(notifier, event, "sent a cluster alert directly"),
+        Err(failure) => {
+            tracing::warn!(notifier, event, why = failure.why, "a cluster alert could not be sent");
+            if !failure.is_permanent {
+                let pause = Duration::from_secs(2_u64.saturating_pow(first.attempts));
+                first.due = Instant::now() + pause.min(ALERTS_RETRY_MAX);
+                return;
+            }
+        }
+    }
+    queue.pop_front();
+}

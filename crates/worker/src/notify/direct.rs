@@ -1,0 +1,59 @@
+//! Sends a message without a job, for a replica whose cluster cannot commit. The worker's rules for notifiers apply.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_core::{JobId, Notification};
+use stint_declare::Sender;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::{Message, Outbox, deliver, reason};
+use crate::config::Config;
+use crate::webhook::RequestIds;
+
+/// A handle that sends with the current configuration of a worker.
+#[derive(Debug, Clone)]
+pub struct DirectSender(pub(crate) watch::Receiver<Config>);
+
+/// A failed attempt to send.
+#[derive(Debug, Clone)]
+pub struct NotSent {
+    /// The reason, without secrets.
+    pub why: String,
+    /// Whether the server has refused the message permanently.
+    pub is_permanent: bool,
+}
+
+impl DirectSender {
+    /// Returns whether the worker's configuration lets it send at all.
+    pub fn is_enabled(&self) -> bool {
+        Outbox::of(&self.0.borrow()).is_open()
+    }
+
+    /// Makes one attempt, within the sender's deadline. `id` is the same for all attempts of a message.
+    ///
+    /// # Errors
+    /// Why the message was not accepted.
+    pub async fn send(
+        &self,
+        sender: Arc<Sender>,
+        what: Notification,
+        (id, attempt): (JobId, u32),
+        cluster: [u8; 16],
+    ) -> Result<(), NotSent> {
+        let outbox = Outbox::of(&self.0.borrow());
+        let page_url = sender.page_url.as_deref().or(outbox.page_url.as_deref());
+        let cluster = Some(format!("{:032x}", u128::from_be_bytes(cluster)));
+        let message = Message { cluster, ..Message::new(id, what, "", page_url) };
+        let deadline = Duration::from_millis(sender.deadline().as_ms());
+        let ids = RequestIds { job: id, first: id, attempt };
+        let sending = Box::pin(deliver(outbox, sender, &message, (ids, false)));
+        let late = |_| Err(format!("the server has not answered within {deadline:?}"));
+        match timeout(deadline, sending).await.unwrap_or_else(late) {
+            Ok(answer) if answer.is_success => Ok(()),
+            Ok(answer) => Err(NotSent { why: reason(&answer), is_permanent: answer.is_refused }),
+            Err(why) => Err(NotSent { why, is_permanent: false }),
+        }
+    }
+}
