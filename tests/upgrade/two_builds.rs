@@ -80,7 +80,7 @@ fn notches(cluster: &Cluster, i: usize) -> u64 {
 fn is_refused(cluster: &Cluster, i: usize) {
     let answer = cluster.post(i, NOTCHES, "").expect("an answer");
     assert_eq!(answer.status, 503, "{answer:?}");
-    assert!(answer.body.contains("needs feature level 7, and the cluster has 6"), "{answer:?}");
+    assert!(answer.body.contains("needs feature level 7, but the cluster has 6"), "{answer:?}");
 }
 
 #[test]
@@ -96,7 +96,8 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
 
     restart_as(&mut cluster, first, &new);
     let id = cluster.replicas[leader].id.clone();
-    let seen = wait_for_warning(&cluster, first, "the feature level stays at 6, and 7 is known");
+    let seen =
+        wait_for_warning(&cluster, first, "the feature level stays at 6 although 7 is available");
     assert!(warnings(&seen).contains(&format!("replica {id} runs version")), "{seen}");
     assert!(warnings(&seen).contains("replicas run different versions"), "{seen}");
     assert_eq!((&seen["featureLevel"], &seen["newestFeatureLevel"]), (&6.into(), &7.into()));
@@ -119,7 +120,7 @@ fn a_cluster_rises_to_a_new_level_once_all_replicas_run_the_version_that_knows_i
     // Away is not the same as gone.
     assert_eq!(cluster.stop(leader), Some(0));
     std::thread::sleep(A_WHILE);
-    wait_for_warning(&cluster, first, "is known: replica");
+    wait_for_warning(&cluster, first, "is available: replica");
     wait_for_level(&cluster, first, 6);
 
     cluster.replicas[leader].program.clone_from(&new);
@@ -158,7 +159,7 @@ fn the_older_version_is_refused(cluster: &mut Cluster, i: usize, (old, new): (&P
     let code = cluster.wait_until_ended(i);
     let log = cluster.log_tail(i);
     assert!(code != Some(0) && log.contains("feature level 7 is needed"), "{code:?} {log}");
-    assert!(log.contains("knows levels up to 6"), "{log}");
+    assert!(log.contains("supports levels up to 6"), "{log}");
     assert_eq!(files(&dir), left, "nothing in it was touched");
 
     new.clone_into(&mut cluster.replicas[i].program);
@@ -178,8 +179,8 @@ fn an_older_newcomer_is_refused(
     let invitation = cluster.invite(by, "5m");
     let run = cluster.join(newcomer, &invitation);
     assert!(run.code != Some(0) && run.err.contains("the cluster has feature level 7"), "{run:?}");
-    assert!(run.err.contains("knows levels up to 6"), "{run:?}");
-    let is_told = (0..3).any(|i| cluster.log(i).contains("a new replica runs too old a version"));
+    assert!(run.err.contains("supports levels up to 6"), "{run:?}");
+    let is_told = (0..3).any(|i| cluster.log(i).contains("the new replica's version is too old"));
     assert!(is_told, "the member that refused it says so, too");
     assert_eq!(cluster.members(by).expect("members").len(), 3);
 

@@ -1,7 +1,8 @@
-//! Agreement: turns a proposal on any replica into one entry that is applied on all.
+//! Raft consensus: turns a proposal on any replica into one log entry that all replicas apply.
 //!
-//! The rest of the program sees only [`Replica`]. It knows no HTTP and starts no process; what a
-//! command means is `stint-core`'s, what stands on disk is `stint-storage`'s. Start at [`Replica`].
+//! This crate has no HTTP and starts no processes. `stint-core` defines what commands mean, and
+//! `stint-storage` owns the on-disk layout. Start reading at [`Replica`], the handle that the rest of the
+//! program uses.
 #![deny(missing_docs)]
 
 mod apply;

@@ -1,4 +1,4 @@
-//! The handle on one replica: start, propose, follow, stop. What is read of its jobs stands in `requests`.
+//! The public handle of a replica: start, propose, subscribe and shut down. Job reads are in `requests`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,18 +36,17 @@ use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
 use crate::{limits, members, raft, tasks};
 
-/// One replica of the cluster. Clones are the same replica.
+/// A handle to one replica of the cluster. Clones refer to the same replica.
 #[derive(Clone)]
 pub struct Replica(Arc<Handle>);
 
-/// What clones share. Only here is `inner` kept for as long as somebody has the replica: all others
-/// let go of it when it stops.
+/// The data that clones share. This is the only reference to `inner` that survives a shutdown.
 struct Handle {
     inner: Arc<Inner>,
     tasks: Mutex<Option<Tasks>>,
 }
 
-/// Everything that runs, and what stops it.
+/// The background tasks of a replica.
 struct Tasks {
     running: JoinSet<()>,
     peer_service: JoinHandle<()>,
@@ -60,14 +59,14 @@ impl std::fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Opens the log, restores the state, listens to peers and takes part in elections.
+    /// Opens the log, restores the state, starts the peer service and joins elections.
     ///
-    /// If the log is empty, the founders found the cluster. Returns before there is a leader.
+    /// An initial member with an empty log bootstraps the cluster. Returns without waiting for a leader.
     pub async fn start(config: Config, store: Store) -> Result<Self, Error> {
         Self::start_seen(config, store, None).await
     }
 
-    /// The same, where somebody is to see each entry as it is applied.
+    /// Like [`Self::start`], with an observer for every applied entry.
     pub async fn start_seen(
         config: Config,
         store: Store,
@@ -136,21 +135,21 @@ impl Replica {
         &self.0.inner
     }
 
-    /// The replica's id.
+    /// Returns the replica's ID.
     pub fn id(&self) -> WorkerId {
         self.0.inner.id
     }
 
-    /// Has `command` carried out by the cluster, on whichever replica leads, and gives its answer
-    /// once the entry is applied there *and* here: what this replica shows afterwards includes it.
+    /// Proposes `command` through the leader. Returns its answer once the entry is applied on both the leader
+    /// and this replica, so later local reads include it.
     ///
-    /// Waits for a leader for as long as [`crate::Timing::request`], if one was heard of lately. A command
-    /// is proposed anew only where it is known not to be in the log, or where twice changes nothing.
+    /// Waits up to [`crate::Timing::request`] for a leader, if there was recent contact with one. A command
+    /// is retried only if it is known not to be in the log, or is idempotent.
     pub async fn propose(&self, command: Command) -> Result<Result<Reply, Refusal>, Error> {
         self.0.inner.propose(command, None).await
     }
 
-    /// The same for a client: the audit log keeps who it was, and how it ended.
+    /// Like [`Self::propose`], but records the client and the outcome in the audit log.
     pub async fn propose_for(
         &self,
         origin: &Origin,
@@ -159,75 +158,75 @@ impl Replica {
         self.0.inner.propose(command, Some(origin)).await
     }
 
-    /// The time as this replica would stamp an entry now: the cluster's clock, but no instant before
-    /// the last entry. For what has to be worked out before it is proposed, such as a cron's first tick.
+    /// Returns the timestamp that a new entry would get: cluster time, but not before the last entry. Use it
+    /// for values computed before proposing, such as a cron's first tick.
     pub fn now(&self) -> Timestamp {
         let now = self.0.inner.clock.now().unwrap_or_else(|| self.0.inner.clock.wall());
         now.max(self.with_state(State::now))
     }
 
-    /// Looks at the applied state of this replica, which may lag behind. Must not block.
+    /// Calls a closure with the locally applied state, which may be stale. The closure must not block.
     pub fn with_state<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         look(&self.0.inner.applied.read().state)
     }
 
-    /// Returns once this replica has applied all that was committed anywhere when it was called:
-    /// what [`Self::with_state`] shows next is linearizable.
+    /// Waits until this replica has applied everything committed before the call. A following
+    /// [`Self::with_state`] is then linearizable.
     pub async fn barrier(&self) -> Result<(), Error> {
         self.0.inner.barrier().await
     }
 
-    /// What this replica applies from the entry of index `from` on, or from now on. The latest of what it
-    /// has applied is kept in memory; it is the same on every replica.
+    /// Subscribes to applied events from index `from`, or from now. Recent events are kept in memory, and are
+    /// identical on every replica.
     pub fn events(&self, from: Option<u64>) -> Events {
         let inner = &self.0.inner;
         Events::new(Arc::clone(&inner.applied.feed), from, inner.failure.stopping())
     }
 
-    /// The cluster's id, as the configurations of its replicas have it, also of those that are to join;
-    /// by which lineage a restored one is known they learn when they do.
+    /// Returns the cluster ID that configurations use, including those of joining replicas. These learn a
+    /// restored cluster's lineage when they join.
     pub fn cluster(&self) -> [u8; 16] {
         self.0.inner.cluster_named
     }
 
-    /// What this replica knows of its cluster.
+    /// Returns this replica's view of the cluster.
     pub fn status(&self) -> ClusterStatus {
         members::status::of(&self.0.inner)
     }
 
-    /// Has the status say these things too, in place of those that were said of this topic before:
-    /// what is wrong with this process, and not with its disk or Raft. It is as ready as it was.
+    /// Replaces the status warnings for `topic`. Use it for problems of this process other than its disk or
+    /// Raft. It does not affect readiness.
     pub fn notice(&self, topic: &'static str, notices: Vec<String>) {
         self.0.inner.health.notices.lock().insert(topic, notices);
     }
 
-    /// For how long its disk has not taken what was written, if that is so long that it seems to hang.
+    /// Returns the age of the oldest pending log write, if it is so old that the disk appears to hang.
     pub fn disk_hangs_for(&self) -> Option<Duration> {
         Some(self.0.inner.log.waits_for()).filter(|waits| *waits >= limits::DISK_SLOW)
     }
 
-    /// What it has counted since its start, and what its log and its disk are like now.
+    /// Returns the current metrics.
     pub fn measures(&self) -> Measures {
         crate::measures::of(&self.0.inner)
     }
 
-    /// Who has led when it last heard of it. Cheap enough to be asked for each request.
+    /// Returns the last known leader. This is cheap enough to call for every request.
     pub fn leader(&self) -> Option<WorkerId> {
         self.0.inner.metrics().current_leader.and_then(WorkerId::new)
     }
 
-    /// Whether it leads, as far as it knows.
+    /// Returns whether this replica believes that it is the leader.
     pub fn is_leader(&self) -> bool {
         self.0.inner.raft.is_leader()
     }
 
-    /// Returns when the replica has failed by itself (disk, Raft, impossible state), with why.
+    /// Waits for a fatal error, such as a disk failure, a Raft failure or a corrupt state.
     pub async fn failed(&self) -> Error {
         self.0.inner.failure.wait().await
     }
 
-    /// Hands leadership over if it has it, stops taking part, and returns when all is on disk.
-    /// When the last handle is dropped after that, the data directory is free.
+    /// Transfers leadership if necessary, stops the replica and flushes its data. The data directory is
+    /// unlocked when the last handle is dropped afterwards.
     pub async fn shutdown(&self) -> Result<(), Error> {
         let tasks = self.0.tasks.lock().take();
         let Some(Tasks { mut running, mut peer_service }) = tasks else { return Ok(()) };
@@ -246,7 +245,9 @@ impl Replica {
 }
 
 fn listen(bound: BoundListener) -> Result<Listener, Error> {
-    bound.listen().map_err(|error| Error::Failed(format!("the peer address: {error}")))
+    bound
+        .listen()
+        .map_err(|error| Error::Failed(format!("cannot listen on the peer address: {error}")))
 }
 
 fn spawn(
@@ -273,10 +274,10 @@ fn spawn(
             .add_service(service)
             .serve_with_incoming_shutdown(incoming, stop);
         if let Err(error) = server.await {
-            failure.note(Error::Failed(format!("the peer service: {error}")));
+            failure.note(Error::Failed(format!("the peer service failed: {error}")));
         }
     });
-    // Whoever waits for these is answered while Raft stops.
+    // These two keep running during shutdown, so that pending callers get an answer while Raft stops.
     running.spawn(Arc::clone(inner).forward(to_forward));
     running.spawn(Arc::clone(inner).answer_barriers(to_answer));
     let tasks: [BoxFuture<'static, ()>; 11] = [

@@ -1,4 +1,4 @@
-//! A replica's end: one task follows the log for all workers that are attached to it, its own among them.
+//! The replica's side: one task follows the log for all attached workers, including the local one.
 
 mod admission;
 mod compaction;
@@ -31,30 +31,30 @@ use line::SeatId;
 use renewals::Renewals;
 use seats::Seats;
 
-/// Serves the workers of one replica. It works for as long as it, a link or a service of it is kept.
+/// Serves the workers of one replica. It runs until it and all its links and services are dropped.
 #[derive(Clone)]
 pub struct Dispatcher {
     hub: Arc<Hub>,
     _tasks: Arc<JoinSet<()>>,
 }
 
-/// What its tasks and all its workers share.
+/// The state shared by the dispatcher's tasks and sessions.
 struct Hub {
     replica: Replica,
-    /// Locked before the state is.
+    /// Lock this before the replica's state.
     seats: Mutex<Seats>,
-    /// A worker wants something, or is gone.
+    /// Notified when a worker asks for an offer or detaches.
     stirred: Notify,
     renewals: Renewals,
     refusals: Mutex<Refusals>,
-    /// Bytes of machines' output on their way into the log.
+    /// Limits the bytes of remote workers' output in flight to the log.
     output: Arc<Semaphore>,
-    /// Where clients reach the replicas.
+    /// The client addresses of the replicas.
     addresses: watch::Sender<Vec<String>>,
 }
 
 impl Dispatcher {
-    /// Must be called within a runtime.
+    /// Starts the dispatcher. Must be called within a Tokio runtime.
     pub fn start(replica: Replica) -> Self {
         let mut tasks = JoinSet::new();
         let events = replica.events(None);
@@ -71,13 +71,13 @@ impl Dispatcher {
         Self { hub, _tasks: Arc::new(tasks) }
     }
 
-    /// The link of the replica's own worker.
+    /// Returns the link for the replica's own worker.
     pub fn link(&self) -> Link {
         let (seat, news) = self.seat(self.hub.replica.id());
         Link { cluster: Arc::new(local::Local(seat)), news }
     }
 
-    /// What machines call, to be served on the client port.
+    /// Returns the gRPC service for remote workers, to be served on the client port.
     pub fn service(&self) -> Routes {
         service::routes(self.clone())
     }
@@ -96,7 +96,8 @@ impl Hub {
         let mut happened = Ok(Vec::new());
         loop {
             let now = Instant::now();
-            // Told before the first offer of that level: a worker's labels have to be known by then.
+            // Announce the level before its first offer, because a worker's labels must be registered by
+            // then.
             let level = self.replica.with_state(State::level);
             if level > known_level && level >= Level::FIFTH {
                 known_level = level;
@@ -121,8 +122,8 @@ impl Hub {
         }
     }
 
-    /// Tells what has happened, or all anew if that is not known, and makes offers. Returns when the first of
-    /// those lapses.
+    /// Sends updates for new events, or resynchronizes all workers if events were missed, then makes offers.
+    /// Returns when the first offer expires.
     fn dispatch(&self, happenings: Option<&[Happening]>, now: Instant) -> Option<Instant> {
         let (time, is_leader) = (self.replica.now(), self.replica.is_leader());
         let mut seats = self.seats.lock();
@@ -156,7 +157,8 @@ impl Hub {
     }
 }
 
-/// However the task ends, a panic included: no worker goes on renewing leases of which it hears nothing.
+/// Closes all sessions when the task ends, even by a panic, so that no worker keeps renewing leases without
+/// getting updates.
 struct Closing<'a>(&'a Hub);
 
 impl Drop for Closing<'_> {
@@ -165,7 +167,7 @@ impl Drop for Closing<'_> {
     }
 }
 
-/// One worker's place at a replica, until it is dropped.
+/// A worker's attachment to a replica, which ends on drop.
 struct Seat {
     dispatcher: Dispatcher,
     id: SeatId,
@@ -189,8 +191,8 @@ impl Drop for Seat {
     }
 }
 
-/// A replica's error as its workers take it.
-#[expect(clippy::needless_pass_by_value, reason = "it is for map_err")]
+/// Converts a replica error for a worker.
+#[expect(clippy::needless_pass_by_value, reason = "used with map_err")]
 fn failed(error: stint_consensus::Error) -> Error {
     if matches!(error, stint_consensus::Error::ShuttingDown) {
         Error::ReplicaStopped

@@ -1,4 +1,4 @@
-//! The few things we do to directories and small files: lock, write, rename, sync, ask for room.
+//! File system helpers: locking, atomic writes, renames, syncs and free space checks.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -20,7 +20,7 @@ use crate::{
     reserve,
 };
 
-/// The exclusive right to a data directory, given back when the last part that uses it is dropped.
+/// The exclusive lock on a data directory. It is released when the last store component is dropped.
 #[derive(Debug)]
 pub(crate) struct DirLock {
     _file: File,
@@ -53,7 +53,7 @@ impl DirLock {
     }
 }
 
-/// Whether a process works with the data directory `dir`.
+/// Returns whether a process has locked the data directory `dir`.
 pub fn is_in_use(dir: &Path) -> bool {
     let lock = File::options().write(true).open(dir.join("LOCK"));
     lock.is_ok_and(|lock| matches!(lock.try_lock(), Err(TryLockError::WouldBlock)))
@@ -66,7 +66,7 @@ pub(crate) fn io_error(what: &'static str, path: &Path, error: io::Error) -> Err
     Error::Io { what, path: path.to_owned(), source: Arc::new(error) }
 }
 
-/// Makes created, renamed and removed names of `dir` durable.
+/// Syncs a directory, which makes file creations, renames and removals in it durable.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), Error> {
     File::open(dir)
         .and_then(|file| file.sync_all())
@@ -95,7 +95,7 @@ fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<(), Error> {
     sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
-/// Replaces `path` by `content`: the old or the new content is there after a crash, never a mix.
+/// Atomically replaces the contents of `path`. A crash leaves either the old or the new contents.
 pub(crate) fn write_file(path: &Path, content: &[u8]) -> Result<(), Error> {
     let beside = beside(path, "new");
     failpoint!("storage::file::write")?;
@@ -110,18 +110,18 @@ pub(crate) fn write_file(path: &Path, content: &[u8]) -> Result<(), Error> {
     rename(&beside, path)
 }
 
-/// Moves a file or directory within its directory, durably.
+/// Durably renames a file or directory within its directory.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), Error> {
     fs::rename(from, to).map_err(|error| io_error("rename", from, error))?;
     sync_dir(to.parent().unwrap_or(Path::new(".")))
 }
 
-/// Removes a file if it is there. Not durable before the directory is synced.
+/// Removes a file if it exists. The removal is not durable until the directory is synced.
 pub(crate) fn remove_file(path: &Path) -> Result<(), Error> {
     absent_is_fine(fs::remove_file(path)).map_err(|error| io_error("remove", path, error))
 }
 
-/// Removes a directory and all that is in it, if it is there.
+/// Removes a directory recursively, if it exists.
 pub(crate) fn remove_dir(path: &Path) -> Result<(), Error> {
     absent_is_fine(fs::remove_dir_all(path)).map_err(|error| io_error("remove", path, error))
 }
@@ -133,7 +133,7 @@ fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// `path` with an extension added: `state.redb` becomes `state.redb.new`.
+/// Appends an extension to `path`: `state.redb` becomes `state.redb.new`.
 pub(crate) fn beside(path: &Path, extension: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
@@ -141,7 +141,7 @@ pub(crate) fn beside(path: &Path, extension: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
-/// The names in a directory, in order; those that are not UTF-8 are none of ours.
+/// Returns the sorted names in a directory. Names that are not UTF-8 are not ours, and are skipped.
 pub(crate) fn names(dir: &Path) -> Result<Vec<String>, Error> {
     let read = || -> io::Result<Vec<String>> {
         let mut names = Vec::new();
@@ -154,8 +154,8 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>, Error> {
     read().map_err(|error| io_error("list the directory", dir, error))
 }
 
-/// Refuses when only the last of the room is left, which is for votes and for what frees space. `path` lies in
-/// the data directory, which may hold some of it.
+/// Fails if only the reserve is left, which is kept for votes and for operations that free space. `path` is
+/// inside the data directory, whose reserve file counts as free space.
 pub(crate) fn check_reserve(path: &Path) -> Result<(), Error> {
     let held = path.parent().map_or(0, reserve::bytes);
     if free_bytes(path)? + held < RESERVE_BYTES {
@@ -168,10 +168,10 @@ pub(crate) fn free_bytes(path: &Path) -> Result<u64, Error> {
     Ok(room(path)?.0)
 }
 
-/// What is free on the disk for those who are not root, and what there is in all, in bytes.
+/// Returns the bytes available to unprivileged users, and the total size of the file system.
 pub(crate) fn room(path: &Path) -> Result<(u64, u64), Error> {
     let stat = rustix::fs::statvfs(path)
-        .map_err(|error| io_error("ask for free space of", path, error.into()))?;
+        .map_err(|error| io_error("read the free space", path, error.into()))?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
     Ok((bytes(stat.f_bavail), bytes(stat.f_blocks)))
 }

@@ -1,22 +1,22 @@
-//! What one replica keeps on its disk. Bytes and keys; it knows neither Raft nor what a job means.
-//! Durable means fdatasync returned.
+//! The on-disk storage of one replica. It stores opaque keys and bytes, and knows nothing about Raft or jobs.
+//! "Durable" means that `fdatasync` has returned.
 //!
-//! Start at [`Store`]: it holds the directory's lock and gives out three parts, each a cheap handle
-//! that is `Clone`, `Send` and `Sync`, and each synchronous (call them from your own threads).
+//! Start at [`Store`], which locks the data directory and exposes three components. Each is a cheap `Clone +
+//! Send + Sync` handle with a blocking API.
 //!
-//! - [`Log`] (`log/`): numbered entries, and small named values such as the vote. One writer
-//!   thread groups what is queued into one write and one sync.
-//! - [`StateStore`] (`state.redb`): the checkpoint of the hot state, the history of finished jobs
-//!   with its indexes, and the snapshot stream made of both.
-//! - [`Output`] (`output/`): the lines that jobs printed, in sled, one database per period. What is
-//!   lost there is reported by [`Output::losses`] and can be fetched again from a peer.
+//! - [`Log`] (`log/`): numbered entries, and small named values such as the vote. One writer thread commits
+//!   queued changes in groups, with one write and one sync each.
+//! - [`StateStore`] (`state.redb`): the checkpoint of the in-memory state, the indexed history of finished
+//!   jobs, and the snapshot stream that contains both.
+//! - [`Output`] (`output/`): job output, in one sled database per period. [`Output::losses`] reports lost
+//!   output, which can be fetched again from a peer.
 //!
-//! # What an error means
+//! # Errors
 //!
-//! [`Error::Failed`] is final: the disk did not keep a promise (a sync failed, a file broke), every
-//! later call on that part answers the same, and the replica should stop. [`Error::DiskFull`] is
-//! not: nothing was changed, and the same call succeeds once there is room again. Ask
-//! [`Store::has_room`] before taking new work; it says no while the log still has a reserve.
+//! [`Error::Failed`] is permanent. A sync failed or a file broke, every later call on that component returns
+//! the same error, and the replica should stop. [`Error::DiskFull`] is temporary. Nothing was changed, and
+//! the same call succeeds once there is space. Check [`Store::has_room`] before accepting new work; it
+//! returns false while the log still has space in reserve.
 
 mod backup;
 mod checked;

@@ -1,6 +1,6 @@
-//! The replica's log: numbered entries, and small named values that live beside them.
+//! The replica's log: numbered entries, and small named values stored alongside them.
 //!
-//! `writer` groups what is queued, `segments` keeps it on the disk, `replay` finds it there again.
+//! `writer` batches queued changes, `segments` stores them, and `replay` recovers them at startup.
 
 mod contents;
 #[cfg(test)]
@@ -44,46 +44,46 @@ use self::{
     writer::{Done, Shared, Task, Work},
 };
 
-/// When a named value is on the disk.
+/// When a named value becomes durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Durable {
     /// Before the call returns.
     Now,
-    /// With the next commit that takes all that is queued, whatever causes it; so never before an entry
-    /// that was queued ahead of it. Readers see it at once. It costs no sync, and is lost if the process
-    /// is killed before, or a commit fails. Refused if the last commit found the disk full.
+    /// With the next commit that drains the queue, so never before an entry that was queued earlier. Readers
+    /// see the value immediately. It costs no sync, and is lost if the process is killed first or a commit
+    /// fails. It is rejected if the last commit found the disk full.
     Later,
 }
 
-/// The log. Clones share it; the last one closes it, after writing what was queued.
+/// The log. Clones share it, and dropping the last one flushes the queue and closes it.
 ///
-/// Entries are contiguous. What was queued by [`Log::append`] is visible to [`Log::read`] and
-/// [`Log::last_index`] at once, and durable when its `done` is called.
+/// Entries are contiguous. An entry queued by [`Log::append`] is visible to [`Log::read`] and
+/// [`Log::last_index`] immediately, and is durable when its `done` callback runs.
 #[derive(Clone)]
 pub struct Log {
     handle: Arc<Handle>,
 }
 
-/// Ends the writer thread when the last clone of the log is gone.
+/// Stops the writer thread when the last clone of the log is dropped.
 struct Handle {
     shared: Arc<Shared>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Log {
-    /// Creates an empty log at a path where none is, closed again and synced.
+    /// Durably creates an empty log at a path that does not exist yet.
     pub(crate) fn create(path: &Path) -> Result<(), Error> {
         Segments::create(path)
     }
 
-    /// Whether a log was created and never used.
+    /// Returns whether a log was created but never written to.
     pub(crate) fn is_blank(path: &Path) -> Result<bool, Error> {
         let segments = Segments::open(path, None)?;
         let contents = segments.contents();
         Ok(contents.bounds == Bounds::default() && contents.values.is_empty())
     }
 
-    /// Reads all of it, and finds what is damaged or missing.
+    /// Opens the log and verifies all of it, failing on corrupt or missing data.
     pub(crate) fn open(
         path: &Path,
         lock: Arc<DirLock>,
@@ -96,12 +96,14 @@ impl Log {
                 let shared = Arc::clone(&shared);
                 move || shared.run()
             })
-            .map_err(|error| crate::directory::io_error("start the writer of", path, error))?;
+            .map_err(|error| {
+                crate::directory::io_error("start the log writer thread", path, error)
+            })?;
         let thread = Mutex::new(Some(thread));
         Ok(Self { handle: Arc::new(Handle { shared, thread }) })
     }
 
-    /// The same without a thread: `pace` says when what is queued is written.
+    /// Opens the log without a writer thread. `pace` decides when queued changes are written.
     pub(crate) fn open_paced(
         path: &Path,
         lock: Arc<DirLock>,
@@ -121,34 +123,33 @@ impl Log {
         Ok(Arc::new(Shared::new(Segments::open(path, tap)?, lock, pace)))
     }
 
-    /// The last entry, queued ones included; `None` if there is none (also when all are purged).
+    /// Returns the last index, including queued entries, or `None` if the log is empty or fully purged.
     pub fn last_index(&self) -> Option<u64> {
         self.shared().window().last()
     }
 
-    /// The first entry that was not purged; `None` if there is none.
+    /// Returns the first index that was not purged, or `None` if there is none.
     pub fn first_index(&self) -> Option<u64> {
         self.shared().window().first()
     }
 
-    /// What its files take.
+    /// Returns the total size of the segment files.
     pub(crate) fn bytes(&self) -> u64 {
         self.shared().segments.contents().segments.values().sum()
     }
 
-    /// The last purged index and the marker that was given with it.
+    /// Returns the last purged index and the marker stored with it.
     pub fn purged(&self) -> Option<(u64, Vec<u8>)> {
         self.shared().window().purged().cloned()
     }
 
-    /// Queues entries, which must follow the last one (after a purge: the purged index; in an
-    /// empty log: anything). `done` is called once, by the writer thread and in the order of the
-    /// appends, when the entries are durable, or with the reason why none of them is in the log.
-    /// An append that is refused at once (not contiguous, too large) calls it from here. `done`
-    /// must be short, since it holds up the next group, and must not wait for this log.
+    /// Queues entries. They must directly follow the last entry or the purged index; in a new log any index
+    /// is allowed. The writer thread calls `done` once, in append order, when the entries are durable or none
+    /// of them was stored. For entries that are not contiguous or too large, this function calls `done`
+    /// itself. `done` delays the next group commit, so it must be quick and must not wait for this log.
     ///
-    /// After a failure the log ends where it ended before, and everything queued behind the
-    /// failed append is answered with the same error. Waits while a large amount is queued.
+    /// After a failure the log ends where it did before, and all later queued changes fail with the same
+    /// error. Blocks while the queue is full.
     pub fn append(
         &self,
         entries: Vec<(u64, Vec<u8>)>,
@@ -169,12 +170,12 @@ impl Log {
         self.shared().queued_bytes() > QUEUE_BYTES_MAX / 2
     }
 
-    /// The entries of `from..to_exclusive` in order, without gap, as many as fit `bytes_max` but
-    /// at least one. Fewer than asked for if the log ends before; empty if it ends before `from`.
+    /// Reads the consecutive entries in `from..to_exclusive` that fit `bytes_max`, but at least one. Stops at
+    /// the end of the log, and returns nothing if that is before `from`.
     ///
     /// # Errors
-    /// [`Error::Purged`] if `from` was purged, and one that [is damage](Error::is_damage) if it, or
-    /// what lies near it on the disk, is not as it was written.
+    /// [`Error::Purged`] if `from` was purged, or a [corruption error](Error::is_damage) if that entry or the
+    /// data near it is corrupt.
     pub fn read(
         &self,
         from: u64,
@@ -184,8 +185,8 @@ impl Log {
         self.shared().read(from, to_exclusive, bytes_max)
     }
 
-    /// Removes the entries from `index` on, durably, after all appends queued before. Nothing to
-    /// remove is fine.
+    /// Durably removes the entries from `index` on, after all earlier queued appends. Succeeds if there are
+    /// none.
     ///
     /// # Errors
     /// [`Error::Purged`] if `index` was purged.
@@ -193,16 +194,15 @@ impl Log {
         self.queue_and_wait(Task::Truncate(index))
     }
 
-    /// Removes the entries up to and including `index`, which may lie beyond the last one, and
-    /// remembers `marker`. When it returns, the mark is durable and the entries are invisible;
-    /// their space is freed bit by bit behind it, also after a crash. An index that is purged
-    /// already changes nothing.
+    /// Removes the entries up to and including `index`, which may be past the last entry, and stores
+    /// `marker`. On return the purge is durable and the entries are invisible. Their space is freed
+    /// gradually, even after a crash. Does nothing if `index` is already purged.
     pub fn purge_to(&self, index: u64, marker: &[u8]) -> Result<(), Error> {
         fits("a purge marker", marker, VALUE_BYTES_MAX)?;
         self.queue_and_wait(Task::Purge(index, marker.to_vec()))
     }
 
-    /// Stores a small named value over its former one. Works on the reserve of a full disk.
+    /// Sets a small named value. This may use the reserve of a full disk.
     pub fn put(&self, key: &'static str, value: &[u8], durable: Durable) -> Result<(), Error> {
         fits("a named value", value, VALUE_BYTES_MAX)?;
         match durable {
@@ -211,12 +211,12 @@ impl Log {
         }
     }
 
-    /// The value last put, durable or not.
+    /// Returns the latest value for `key`, whether or not it is durable.
     pub fn get(&self, key: &str) -> Result<Option<Vec<u8>>, Error> {
         self.shared().get(key)
     }
 
-    /// How long its commits took, each until fdatasync had returned.
+    /// Returns the distribution of commit latencies, including `fdatasync`.
     pub fn commits(&self) -> Distribution {
         self.shared().commits()
     }
@@ -238,7 +238,7 @@ impl Drop for Handle {
         self.shared.close();
         self.shared.write_if_paced();
         let thread = held(&self.thread).take();
-        // The last clone may be dropped by a `done`, on the writer thread itself.
+        // A `done` callback may drop the last clone on the writer thread, which cannot join itself.
         if let Some(thread) = thread.filter(|thread| thread.thread().id() != thread::current().id())
             && thread.join().is_err()
         {
@@ -250,7 +250,7 @@ impl Drop for Handle {
 fn waiter() -> (Done, Receiver<Result<(), Error>>) {
     let (sender, receiver) = mpsc::sync_channel(1);
     let done = move |result| {
-        // The one who waits is gone only if its thread died.
+        // The receiver is gone only if the waiting thread died.
         drop(sender.send(result));
     };
     (Box::new(done), receiver)

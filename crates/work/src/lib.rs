@@ -1,8 +1,8 @@
-//! All that a worker knows of its cluster: it proposes as itself, hears what concerns it, and asks about its
-//! own jobs.
+//! The interface between a worker and its cluster. A worker proposes commands under its own ID, receives the
+//! updates that concern it, and queries its own jobs.
 //!
-//! It does not say how: in a replica that is a call, elsewhere a stream, and `stint-dispatch` has both. Start
-//! at [`Link`].
+//! The transport is a direct call inside a replica and a stream elsewhere; `stint-dispatch` implements both.
+//! Start at [`Link`].
 #![deny(missing_docs)]
 
 mod news;
@@ -17,47 +17,47 @@ use tokio::sync::mpsc;
 pub use news::{News, Standing};
 pub use reach::{Background, Call, Catalog, Compacted, Host, Listed, Reach, Removed, Want};
 
-/// The cluster, as one worker reaches it.
+/// A worker's handle to its cluster.
 pub type Cluster = Arc<dyn Reach>;
 
-/// Both directions between one worker and its cluster.
+/// A worker's two-way connection to its cluster.
 pub struct Link {
-    /// What the worker says and asks.
+    /// The handle for proposals and queries.
     pub cluster: Cluster,
-    /// What it hears, in the order of the log.
+    /// The updates for this worker, in log order.
     pub news: mpsc::Receiver<News>,
 }
 
-/// A renewal waits for others for this part of its lease,
+/// A renewal is delayed by at most its lease divided by this.
 const RENEWAL_WAIT_PART: u32 = 20;
 
-/// and at most for so long.
+/// The maximum delay of a renewal.
 const RENEWAL_WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// How long a replica keeps a machine's renewal back, so that others ride in the same entry.
+/// Returns how long a replica delays a remote worker's renewal to batch it with others.
 pub fn renewal_wait(lease: Duration) -> Duration {
     (lease / RENEWAL_WAIT_PART).min(RENEWAL_WAIT_MAX)
 }
 
-/// There is no answer. A refusal of the log is not here: it is one.
+/// The call failed. A rejected command is a `Refusal`, not an error.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum Error {
-    /// It may or may not have been carried out; a later try may succeed. All others are final.
+    /// The call may or may not have taken effect, and a retry may succeed. All other errors are permanent.
     #[error("{0}")]
     Unavailable(String),
-    /// The replica that the worker is part of has stopped.
+    /// The replica that hosts this worker has stopped.
     #[error("the worker's replica has stopped")]
     ReplicaStopped,
     /// An administrator has revoked the worker.
     #[error("this worker was revoked; to join again it needs a new invitation")]
     Revoked,
-    /// The cluster has no worker of this identity.
+    /// The cluster has no worker with this identity.
     #[error(
-        "the cluster does not know this worker: it was revoked, or was gone for so long that it was \
-         forgotten; to join again it needs a new invitation"
+        "the cluster does not know this worker: it was revoked, or was forgotten after a long \
+         absence; to join again it needs a new invitation"
     )]
     Forgotten,
-    /// The cluster does not take its invitation, version or certificate, or is another cluster.
+    /// The cluster rejected the worker's invitation, version or certificate, or is a different cluster.
     #[error("{0}")]
     Refused(String),
 }

@@ -1,9 +1,9 @@
-//! From a backup to the data directory of a replica that has not started yet.
+//! Creates a replica's data directory from a backup.
 //!
-//! The founders of the new cluster are each restored from the same file, with the same configuration:
-//! their directories then say the same. Nobody has to be first, and none of them founds an empty
-//! cluster. They know each other by the lineage, a hash of all that they have to have in common; a
-//! replica that was prepared in another way is a stranger to them.
+//! Every initial member of the new cluster is restored from the same file with the same configuration, which
+//! gives equivalent directories. They can start in any order, and none of them bootstraps an empty cluster.
+//! They recognize each other by the lineage, a hash of everything that they must have in common, and reject a
+//! replica that was prepared differently.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -32,41 +32,41 @@ use crate::limits::{INDEXES_PASSED_OVER, RESTORED_BYTES_UNSYNCED};
 use crate::raft::log_store::VOTE;
 use crate::requests::backup::{ABOUT, OUTPUT, SNAPSHOT, SUMMARY};
 
-/// What a backup is of, and what is in it.
+/// A summary of a backup file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupInfo {
-    /// The cluster that it is of.
+    /// The ID of the cluster that was backed up.
     pub cluster: [u8; 16],
-    /// The replica that made it.
+    /// The replica that created the backup.
     pub replica: u64,
-    /// The version of the program that made it.
+    /// The version that created the backup.
     pub version: String,
     /// The feature level of the cluster.
     pub level: Level,
-    /// The cluster's time when it was made.
+    /// The cluster time of the backup.
     pub at: Timestamp,
-    /// The last entry that is in it.
+    /// The index of the last entry in the backup.
     pub index: u64,
     /// The term of that entry.
     pub term: u64,
-    /// Jobs that were not over.
+    /// The number of unfinished jobs.
     pub jobs_live: u64,
-    /// Jobs of the history, deleted ones included.
+    /// The number of jobs in history, including deleted ones.
     pub jobs_over: u64,
-    /// Lines of output.
+    /// The number of output lines.
     pub lines: u64,
-    /// Lines that no replica that answered had.
+    /// The number of output lines that no reachable replica had.
     pub lines_missing: u64,
     /// The size of the file.
     pub bytes: u64,
-    /// A hash of what it says of itself.
+    /// A hash of the backup's metadata.
     digest: [u8; 32],
 }
 
-/// Reads a backup to its end, and checks each checksum.
+/// Reads a whole backup and verifies its checksums.
 ///
 /// # Errors
-/// [`Error::Storage`] says which part of it is damaged.
+/// [`Error::Storage`] names the corrupt part.
 /// [`Error::TooOld`] if this version cannot restore it.
 pub fn read_backup(file: &Path) -> Result<BackupInfo, Error> {
     let info = verify_backup(file)?;
@@ -97,17 +97,17 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
                         .map_err(|error| garbled(&error))?,
                 );
             }
-            _ => return Err(unfit(format!("a block of kind {kind} is in the wrong place"))),
+            _ => return Err(unfit(format!("the backup has an unexpected block of kind {kind}"))),
         }
     }
     let bytes = reader.bytes();
     digest.update(bytes.to_le_bytes());
     let (about, summary) =
-        about.zip(summary).ok_or_else(|| unfit("it does not say what is in it"))?;
+        about.zip(summary).ok_or_else(|| unfit("the backup has no header or no summary"))?;
     let level = Level::new(about.level);
     let applied = about.applied.as_ref().map(log_id_of);
     Ok(BackupInfo {
-        cluster: about.cluster.try_into().map_err(|_| unfit("it does not name its cluster"))?,
+        cluster: about.cluster.try_into().map_err(|_| unfit("the backup has no cluster id"))?,
         replica: about.replica,
         version: about.version,
         at: Timestamp::from_ms(about.at_ms),
@@ -123,12 +123,12 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
     })
 }
 
-/// Makes the directory of one founder of a new cluster out of a backup. The jobs that ran are lost
-/// by their workers as soon as the cluster works; that is the first entry of its log.
+/// Creates the data directory of one initial member of a new cluster from a backup. The first entry of the
+/// new log marks all running jobs as lost by their workers.
 ///
 /// # Errors
-/// [`Error::Unfit`] if it is the cluster of the backup that would be founded, [`Error::Storage`] if the
-/// backup is damaged or the directory not empty.
+/// [`Error::Unfit`] if the new cluster has the backup's cluster ID; [`Error::Storage`] if the backup is
+/// corrupt or the directory is not empty.
 pub fn restore(
     file: &Path,
     dir: &Path,
@@ -138,15 +138,15 @@ pub fn restore(
     let info = read_backup(file)?;
     if info.cluster == identity.cluster {
         return Err(unfit(
-            "the configuration has the cluster id of the cluster that was backed up. What is restored \
-             is another cluster, and replicas of the former must not take part in it: put a new id \
-             into the configuration of each replica (openssl rand -hex 16)",
+            "the configuration has the cluster id of the cluster that was backed up. A restore creates a \
+             new cluster, which the old replicas must not join: put a new id into the configuration of \
+             each replica (openssl rand -hex 16)",
         ));
     }
     if !founders.keys().any(|id| id.get() == identity.replica) {
         return Err(unfit(format!(
-            "replica {:012x} is not in cluster.members of its configuration: the replicas of a \
-             restored cluster are those",
+            "replica {:012x} is not in cluster.members of its configuration, which must list every \
+             replica of the restored cluster",
             identity.replica
         )));
     }
@@ -175,14 +175,14 @@ fn lineage(
     first_half(hash)
 }
 
-/// A hash that is long enough for an id.
+/// Truncates a hash to the length of an ID.
 pub(crate) fn first_half(hash: Sha256) -> Lineage {
     let hash: [u8; 32] = hash.finalize().into();
-    let (half, _) = hash.split_first_chunk().expect("16 are fewer than 32");
+    let (half, _) = hash.split_first_chunk().expect("a 32-byte hash has 16 bytes");
     *half
 }
 
-/// Writes state, history and output, and answers the time of the state.
+/// Writes the state, history and output, and returns the state's log time.
 fn fill(
     store: &Store,
     file: &Path,
@@ -193,13 +193,14 @@ fn fill(
     let (mut now, mut unsynced) = (Timestamp::from_ms(0), 0);
     while let Some((kind, content)) = reader.next_block()? {
         if kind == SNAPSHOT {
-            let writer = incoming.as_mut().ok_or_else(|| unfit("its state comes too late"))?;
+            let writer =
+                incoming.as_mut().ok_or_else(|| unfit("the backup has state after its output"))?;
             writer.write_frame(&content)?;
         } else if kind == OUTPUT {
             let output =
                 pb::BackupOutput::decode(content.as_slice()).map_err(|error| garbled(&error))?;
             for pb::BackupLines { period, job, first, count, batch } in output.batches {
-                let job = job.try_into().map_err(|_| unfit("it names no job"))?;
+                let job = job.try_into().map_err(|_| unfit("the backup has an invalid job id"))?;
                 store.output.append(period, &job, first, count, &batch)?;
             }
             unsynced += content.len();
@@ -217,7 +218,7 @@ fn fill(
     Ok(now)
 }
 
-/// Puts the state in its place, further on in the log and under the new membership.
+/// Installs the state at a later log position, with the new membership.
 fn install(
     store: &Store,
     writer: SnapshotWriter,
@@ -227,7 +228,7 @@ fn install(
         founders.iter().map(|(id, member)| (id.get(), member.clone())).collect();
     let voters = nodes.keys().copied().collect();
     let membership = Membership::new(vec![voters], nodes)
-        .map_err(|error| unfit(format!("the members: {error}")))?;
+        .map_err(|error| unfit(format!("invalid membership: {error}")))?;
     let mut now = Timestamp::from_ms(0);
     let received = writer.finish_as(|former| {
         let moved = (|| {
@@ -247,13 +248,13 @@ fn install(
     Ok(now)
 }
 
-/// The place in the log at which the new life begins: all before it is in the checkpoint.
+/// Returns the log ID at which the restored cluster starts. The checkpoint covers everything up to it.
 fn begin(former: Option<LogId>) -> LogId {
     let (term, index) = former.map_or((0, 0), |id| (id.leader_id.term, id.index));
     LogId::new(LeaderId::new(term + 1, NOBODY), index.saturating_add(INDEXES_PASSED_OVER))
 }
 
-/// No replica has it: the entries with which a cluster begins anew are nobody's.
+/// The leader ID of the entries that a restore or repair writes. No replica has this ID.
 pub(crate) const NOBODY: u64 = 0;
 
 fn begin_log(store: &Store, info: &BackupInfo, now: Timestamp) -> Result<(), Error> {
@@ -266,7 +267,7 @@ fn begin_log(store: &Store, info: &BackupInfo, now: Timestamp) -> Result<(), Err
     put_vote(store, last.leader_id)
 }
 
-/// The entry with which nobody holds anything any more.
+/// Builds the `Refound` entry, which ends all leases.
 pub(crate) fn refound(id: LogId, now: Timestamp, why: &str) -> Entry {
     let origin = Origin { request_id: why.to_owned(), ..Origin::default() };
     let command = with_origin(&encode_command(&Command::Refound), &origin);
@@ -278,14 +279,14 @@ pub(crate) fn append(store: &Store, entries: &[Entry]) -> Result<(), Error> {
     let entries = entries.iter().map(|entry| (entry.log_id.index, encode_entry(entry))).collect();
     let (written, is_written) = std::sync::mpsc::channel();
     store.log.append(entries, move |outcome| {
-        // Whoever waits is the one who has called.
+        // The receiver is the caller, which is still waiting.
         drop(written.send(outcome));
     });
-    let gone = || Error::Failed("the writer of the log is gone".to_owned());
+    let gone = || Error::Failed("the log writer has stopped".to_owned());
     Ok(is_written.recv().map_err(|_| gone())??)
 }
 
-/// A vote for nobody in this term, so that whoever is elected is in a later one.
+/// Saves a vote for no real replica, so that the next leader is elected in a later term.
 pub(crate) fn put_vote(store: &Store, leader_id: LeaderId) -> Result<(), Error> {
     let vote = Vote { leader_id, committed: false };
     Ok(store.log.put(VOTE, &vote_to_wire(&vote).encode_to_vec(), Durable::Now)?)
@@ -298,7 +299,7 @@ fn open(file: &Path) -> Result<BackupReader<BufReader<File>>, Error> {
 }
 
 fn garbled(error: &prost::DecodeError) -> Error {
-    unfit(format!("the backup is garbled: {error}"))
+    unfit(format!("the backup is corrupt: {error}"))
 }
 
 pub(crate) fn unfit(why: impl Into<String>) -> Error {

@@ -1,4 +1,4 @@
-//! Records: the changes of the log, as they follow each other in the payload of a segment's sectors.
+//! The records that make up a segment's payload, one for each change to the log.
 
 use std::ops::Range;
 
@@ -6,10 +6,11 @@ use crate::checked::{Fields, put_bytes};
 
 use super::sector::PAYLOAD_BYTES;
 
-/// One change. Its first byte says which; a zero there says that the rest of the sector is empty.
+/// One change to the log. The first byte is its type; a zero byte means that the rest of the sector is
+/// padding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Record<'a> {
-    /// The first of a segment: the length of its file, and the first and last entry that the log had by then.
+    /// The first record of a segment: the file size, and the log's first and last index at that time.
     Begin {
         bytes: u64,
         span: Option<(u64, u64)>,
@@ -18,7 +19,7 @@ pub(super) enum Record<'a> {
     Truncate(u64),
     Purge(u64, &'a [u8]),
     Put(&'a str, &'a [u8]),
-    /// The last of a segment: there is a next one.
+    /// The last record of a segment, which shows that a next segment exists.
     Seal,
 }
 
@@ -53,8 +54,8 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// The records in `bytes`, which begin at `start` of a segment's payload, each with its place there. `None`
-    /// if something else is among them.
+    /// Decodes the records in `bytes`, which starts at offset `start` of a segment's payload. Returns each
+    /// with its byte range, or `None` if any is invalid.
     pub(super) fn all(bytes: &'a [u8], start: usize) -> Option<Vec<(Self, Range<usize>)>> {
         let (mut all, mut at) = (Vec::new(), start);
         while let Some(rest @ [kind, ..]) = bytes.get(at - start..) {
