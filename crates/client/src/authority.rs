@@ -40,7 +40,7 @@ impl Authority {
     }
 
     #[cfg(test)]
-    pub(crate) fn of_nobody() -> Self {
+    pub(crate) fn empty() -> Self {
         Self(Certificate::from_pem(""))
     }
 }

@@ -36,7 +36,7 @@ impl Client {
             || batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
         let repeat = if has_keys { Repeat::Harmless } else { Repeat::Harmful };
         let ask = |channel| async { client::jobs(channel).submit_jobs(batch.clone()).await };
-        Ok(self.change_within(limits::BATCH_ATTEMPT_MAX, repeat, ask).await?.jobs)
+        Ok(self.change_within(limits::BATCH_TIMEOUT, repeat, ask).await?.jobs)
     }
 
     /// Like [`Client::submit_jobs`], without an idempotency key for the whole batch.

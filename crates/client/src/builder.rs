@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::endpoints::Endpoints;
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Patience;
+use crate::retry::Timeouts;
 
 /// Builds a [`Client`].
 #[derive(Clone)]
@@ -109,7 +109,7 @@ impl Builder {
         Ok(Client::new(
             endpoints,
             bearer,
-            Patience { deadline: self.deadline, absence: self.absence },
+            Timeouts { deadline: self.deadline, absence: self.absence },
             self.prefers_leader,
         ))
     }

@@ -27,7 +27,7 @@ use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::Error;
 use crate::limits;
 use crate::reason::Reason;
-use crate::retry::{Attempt, Patience, Repeat, Search};
+use crate::retry::{AttemptError, Failover, Repeat, Timeouts};
 
 /// A client for one cluster. Clones share their connections.
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ pub struct Client {
 struct Inner {
     endpoints: Endpoints,
     bearer: Bearer,
-    patience: Patience,
+    timeouts: Timeouts,
     level: AtomicU32,
     prefers_leader: bool,
 }
@@ -60,14 +60,14 @@ impl Client {
     pub(crate) fn new(
         endpoints: Endpoints,
         bearer: Bearer,
-        patience: Patience,
+        timeouts: Timeouts,
         prefers_leader: bool,
     ) -> Self {
         Self {
             inner: Arc::new(Inner {
                 endpoints,
                 bearer,
-                patience,
+                timeouts,
                 level: AtomicU32::new(0),
                 prefers_leader,
             }),
@@ -88,8 +88,8 @@ impl Client {
         Authorized::new(endpoint.channel(), self.inner.bearer.clone())
     }
 
-    pub(crate) fn search(&self) -> Search {
-        Search::begin(&self.inner.endpoints, self.inner.patience)
+    pub(crate) fn failover(&self) -> Failover {
+        Failover::begin(&self.inner.endpoints, self.inner.timeouts)
     }
 
     /// Tries the replicas in turn until one responds, or until a retry would be unsafe.
@@ -101,7 +101,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.ask(self.search(), limits::ATTEMPT_MAX, repeat, ask).await
+        self.send(self.failover(), limits::ATTEMPT_TIMEOUT, repeat, ask).await
     }
 
     /// Like `call`, with a custom timeout for each attempt.
@@ -114,7 +114,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.ask(self.search(), longest, repeat, ask).await
+        self.send(self.failover(), longest, repeat, ask).await
     }
 
     /// Sends a write, starting at the leader.
@@ -126,7 +126,7 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.change_within(limits::ATTEMPT_MAX, repeat, ask).await
+        self.change_within(limits::ATTEMPT_TIMEOUT, repeat, ask).await
     }
 
     /// Like `change`, with a custom timeout for each attempt.
@@ -139,16 +139,16 @@ impl Client {
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        let mut search = self.search();
+        let mut failover = self.failover();
         if self.inner.prefers_leader {
-            search.prefer_leader(self.endpoints());
+            failover.prefer_leader(self.endpoints());
         }
-        self.ask(search, longest, repeat, ask)
+        self.send(failover, longest, repeat, ask)
     }
 
-    async fn ask<T, F>(
+    async fn send<T, F>(
         &self,
-        mut search: Search,
+        mut failover: Failover,
         longest: Duration,
         repeat: Repeat,
         ask: impl Fn(Authorized) -> F,
@@ -159,102 +159,102 @@ impl Client {
         let endpoints = self.endpoints();
         let mut is_repetition = false;
         loop {
-            let endpoint = search.endpoint(endpoints);
-            let attempt_max = search.attempt_max(longest);
-            let was_connected = endpoint.dialer.witness();
+            let endpoint = failover.endpoint(endpoints);
+            let attempt_timeout = failover.attempt_timeout(longest);
+            let was_connected = endpoint.dialer.connection_probe();
             // Box the future, because it has kilobytes that every enclosing future would copy.
             let asked = Box::pin(ask(self.line(endpoint)));
-            let answer = tokio::time::timeout(attempt_max, asked).await;
+            let answer = tokio::time::timeout(attempt_timeout, asked).await;
             let failure = match answer {
                 Ok(Ok(response)) => {
-                    search.has_answered(endpoints);
-                    search.hear(endpoints, response.metadata());
+                    failover.record_response(endpoints);
+                    failover.record_headers(endpoints, response.metadata());
                     return Ok(response.into_inner());
                 }
                 Ok(Err(status)) => {
-                    search.hear(endpoints, status.metadata());
-                    Attempt::of(&status)
+                    failover.record_headers(endpoints, status.metadata());
+                    AttemptError::of(&status)
                 }
-                Err(_) if was_connected() => Attempt::silence(attempt_max),
-                Err(_) => Attempt::NotCarriedOut(Reason::silence(attempt_max)),
+                Err(_) if was_connected() => AttemptError::timeout(attempt_timeout),
+                Err(_) => AttemptError::NoEffect(Reason::timeout(attempt_timeout)),
             };
             match failure {
-                Attempt::Answered(code, message) => {
-                    search.has_answered(endpoints);
+                AttemptError::Refused(code, message) => {
+                    failover.record_response(endpoints);
                     let endpoint = endpoint.url.clone();
                     return Err(Error::Refused { code, message, endpoint, is_repetition });
                 }
-                Attempt::Unknown(reason) if repeat == Repeat::Harmful => {
-                    search.has_failed(endpoints, &reason);
+                AttemptError::Unknown(reason) if repeat == Repeat::Harmful => {
+                    failover.record_failure(endpoints, &reason);
                     let (endpoint, reason) = (endpoint.url.clone(), reason.text);
                     return Err(Error::OutcomeUnknown { endpoint, reason });
                 }
-                Attempt::Unknown(reason) => {
+                AttemptError::Unknown(reason) => {
                     is_repetition = true;
-                    search.go_on(endpoints, reason).await?;
+                    failover.advance(endpoints, reason).await?;
                 }
-                Attempt::NotCarriedOut(reason) => search.go_on(endpoints, reason).await?,
+                AttemptError::NoEffect(reason) => failover.advance(endpoints, reason).await?,
             }
         }
     }
 }
 
 pub(crate) fn jobs(line: Authorized) -> JobsClient<Authorized> {
-    JobsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    JobsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn events(line: Authorized) -> EventsClient<Authorized> {
-    EventsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    EventsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn workers(line: Authorized) -> WorkersClient<Authorized> {
-    WorkersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    WorkersClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn queues(line: Authorized) -> QueuesClient<Authorized> {
-    QueuesClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    QueuesClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn crons(line: Authorized) -> CronsClient<Authorized> {
-    CronsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    CronsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn action_configs(line: Authorized) -> ActionConfigsClient<Authorized> {
-    ActionConfigsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    ActionConfigsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn actions(line: Authorized) -> ActionsClient<Authorized> {
-    ActionsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    ActionsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn declarations(line: Authorized) -> DeclarationsClient<Authorized> {
-    DeclarationsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    DeclarationsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn settings(line: Authorized) -> SettingsClient<Authorized> {
-    SettingsClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    SettingsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn cluster(line: Authorized) -> ClusterClient<Authorized> {
-    ClusterClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    ClusterClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn audit(line: Authorized) -> AuditClient<Authorized> {
-    AuditClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    AuditClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn tokens(line: Authorized) -> TokensClient<Authorized> {
-    TokensClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    TokensClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn attention(line: Authorized) -> AttentionClient<Authorized> {
-    AttentionClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    AttentionClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn checks(line: Authorized) -> ChecksClient<Authorized> {
-    ChecksClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    ChecksClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn notifiers(line: Authorized) -> NotifiersClient<Authorized> {
-    NotifiersClient::new(line).max_decoding_message_size(limits::ANSWER_BYTES_MAX)
+    NotifiersClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }

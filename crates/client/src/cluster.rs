@@ -169,11 +169,11 @@ impl Backup {
     /// [`Error::Interrupted`] if the stream breaks. The bytes received so far are not a usable backup.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let broken = |reason: String| Error::Interrupted { reason };
-        match timeout(limits::BACKUP_SILENCE_MAX, self.pieces.message()).await {
+        match timeout(limits::BACKUP_IDLE_TIMEOUT, self.pieces.message()).await {
             Ok(Ok(piece)) => Ok(piece.map(|piece| piece.data)),
             Ok(Err(status)) => Err(broken(status.message().to_owned())),
             Err(_) => {
-                Err(broken(format!("no data for {} s", limits::BACKUP_SILENCE_MAX.as_secs())))
+                Err(broken(format!("no data for {} s", limits::BACKUP_IDLE_TIMEOUT.as_secs())))
             }
         }
     }

@@ -110,7 +110,7 @@ impl Client {
     pub async fn put_cron(&self, cron: v0::PutCronRequest) -> Result<v0::Cron, Error> {
         let has_calendars = !(cron.except.is_empty() && cron.only.is_empty());
         if !cron.name.is_empty() || cron.paused.is_some() || has_calendars {
-            self.names_are_known().await?;
+            self.require_named_crons().await?;
         }
         if cron.everywhere {
             self.needs_level(level::PLACEMENT, "crons that run everywhere").await?;

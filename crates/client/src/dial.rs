@@ -30,13 +30,13 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// Opens connections to one endpoint.
 #[derive(Debug, Default)]
 pub(crate) struct Dialer {
-    made: AtomicU64,
+    established: AtomicU64,
     ended: AtomicU64,
     timed_out_at: Mutex<Option<Instant>>,
 }
 
 /// A TCP connection, below TLS if that is used.
-pub(crate) struct Dialed {
+pub(crate) struct Connection {
     stream: TcpStream,
     dialer: Arc<Dialer>,
     /// The handshake timer, which runs until the replica sends data.
@@ -48,36 +48,36 @@ pub(crate) struct Dialed {
 }
 
 impl Dialer {
-    pub(crate) async fn dial(self: Arc<Self>, uri: Uri) -> Result<TokioIo<Dialed>, BoxError> {
-        if self.timed_out_at.lock().is_some_and(|at| at.elapsed() < limits::SILENCE_REMEMBERED) {
+    pub(crate) async fn dial(self: Arc<Self>, uri: Uri) -> Result<TokioIo<Connection>, BoxError> {
+        if self.timed_out_at.lock().is_some_and(|at| at.elapsed() < limits::FAIL_FAST_FOR) {
             return Err(silence().into());
         }
         let is_plain = uri.scheme_str() == Some("http");
         let mut connector = HttpConnector::new();
         connector.enforce_http(false);
         connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(limits::CONNECT_MAX));
+        connector.set_connect_timeout(Some(limits::CONNECT_TIMEOUT));
         let stream = match connector.oneshot(uri).await {
             Ok(stream) => stream.into_inner(),
             Err(error) if is_timeout(&error) => return Err(self.time_out().into()),
             Err(error) => return Err(error.into()),
         };
-        let handshake = Some(Box::pin(tokio::time::sleep(limits::HANDSHAKE_MAX)));
-        let mut dialed =
-            Dialed { stream, dialer: self, handshake, sent_ahead: 0, has_yielded: false };
+        let handshake = Some(Box::pin(tokio::time::sleep(limits::HANDSHAKE_TIMEOUT)));
+        let mut connection =
+            Connection { stream, dialer: self, handshake, sent_ahead: 0, has_yielded: false };
         if is_plain {
-            dialed.stream.write_all(PREFACE).await?;
-            dialed.sent_ahead = PREFACE.len();
-            std::future::poll_fn(|cx| dialed.poll_made(cx)).await?;
-            dialed.check_greeting().await?;
+            connection.stream.write_all(PREFACE).await?;
+            connection.sent_ahead = PREFACE.len();
+            std::future::poll_fn(|cx| connection.poll_established(cx)).await?;
+            connection.check_greeting().await?;
         }
-        Ok(TokioIo::new(dialed))
+        Ok(TokioIo::new(connection))
     }
 
     /// Returns a function that reports whether a connection has been open at any time since this call.
-    pub(crate) fn witness(&self) -> impl Fn() -> bool {
+    pub(crate) fn connection_probe(&self) -> impl Fn() -> bool {
         let ended = self.ended.load(Ordering::SeqCst);
-        move || self.made.load(Ordering::SeqCst) > ended
+        move || self.established.load(Ordering::SeqCst) > ended
     }
 
     fn time_out(&self) -> io::Error {
@@ -86,7 +86,7 @@ impl Dialer {
     }
 }
 
-impl Dialed {
+impl Connection {
     /// Turns a plain-text rejection into an error message. HTTP/2 would not report it, because no request is
     /// pending.
     async fn check_greeting(&self) -> io::Result<()> {
@@ -102,7 +102,7 @@ impl Dialed {
         Err(io::Error::other(why))
     }
 
-    fn poll_made(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_established(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let Some(timer) = &mut self.handshake else { return Poll::Ready(Ok(())) };
         match self.stream.poll_peek(cx, &mut ReadBuf::new(&mut [0]))? {
             Poll::Pending => timer.as_mut().poll(cx).map(|()| Err(self.dialer.time_out())),
@@ -111,7 +111,7 @@ impl Dialed {
             }
             Poll::Ready(_) => {
                 self.handshake = None;
-                self.dialer.made.fetch_add(1, Ordering::SeqCst);
+                self.dialer.established.fetch_add(1, Ordering::SeqCst);
                 // Yield, so that the channel checks again whether its caller is still waiting. A caller that
                 // gave up before this increment assumes that its request was never sent.
                 cx.waker().wake_by_ref();
@@ -121,7 +121,7 @@ impl Dialed {
     }
 }
 
-impl Drop for Dialed {
+impl Drop for Connection {
     fn drop(&mut self) {
         if self.handshake.is_none() {
             self.dialer.ended.fetch_add(1, Ordering::SeqCst);
@@ -129,18 +129,18 @@ impl Drop for Dialed {
     }
 }
 
-impl AsyncRead for Dialed {
+impl AsyncRead for Connection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        ready!(self.poll_made(cx))?;
+        ready!(self.poll_established(cx))?;
         Pin::new(&mut self.stream).poll_read(cx, buffer)
     }
 }
 
-impl AsyncWrite for Dialed {
+impl AsyncWrite for Connection {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -162,7 +162,7 @@ impl AsyncWrite for Dialed {
         }
         // Responses arrive in bursts, and so do the next requests. Yield once to batch them into one system
         // call.
-        if bytes < limits::GATHERED_BYTES_MAX && !std::mem::replace(&mut self.has_yielded, true) {
+        if bytes < limits::COALESCE_BYTES_MAX && !std::mem::replace(&mut self.has_yielded, true) {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }

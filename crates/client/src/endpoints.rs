@@ -18,7 +18,7 @@ pub(crate) struct Endpoints {
     all: Vec<Endpoint>,
     last_good: AtomicUsize,
     /// Whether any endpoint has ever responded.
-    are_known: AtomicBool,
+    has_ever_responded: AtomicBool,
     pub(crate) leader: Mutex<Leader>,
 }
 
@@ -57,8 +57,8 @@ impl Endpoints {
         Ok(Self {
             all,
             last_good: AtomicUsize::new(0),
-            are_known: AtomicBool::new(false),
-            leader: Mutex::new(Leader::among(texts.len())),
+            has_ever_responded: AtomicBool::new(false),
+            leader: Mutex::new(Leader::new(texts.len())),
         })
     }
 
@@ -68,8 +68,8 @@ impl Endpoints {
 
     /// Returns the endpoint at this index, wrapping around.
     pub(crate) fn get(&self, number: usize) -> &Endpoint {
-        let place = number % self.all.len();
-        self.all.get(place).expect("the index is reduced modulo the non-zero length")
+        let index = number % self.all.len();
+        self.all.get(index).expect("the index is reduced modulo the non-zero length")
     }
 
     /// Returns the index of the endpoint that responded last.
@@ -77,14 +77,14 @@ impl Endpoints {
         self.last_good.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn has_answered(&self, number: usize) {
+    pub(crate) fn record_response(&self, number: usize) {
         self.last_good.store(number % self.all.len(), Ordering::Relaxed);
-        self.are_known.store(true, Ordering::Relaxed);
+        self.has_ever_responded.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether any endpoint has ever responded.
-    pub(crate) fn are_known(&self) -> bool {
-        self.are_known.load(Ordering::Relaxed)
+    pub(crate) fn has_ever_responded(&self) -> bool {
+        self.has_ever_responded.load(Ordering::Relaxed)
     }
 }
 
@@ -120,7 +120,7 @@ impl Endpoint {
         let connector = tonic::transport::Endpoint::from_shared(url.clone())
             .map_err(|error| bad(&error.to_string()))?
             .http2_keep_alive_interval(limits::PING_INTERVAL)
-            .keep_alive_timeout(limits::PING_ANSWER_MAX);
+            .keep_alive_timeout(limits::PING_TIMEOUT);
         let connector = match authority {
             Some(authority) => {
                 connector.tls_config(authority.config()).map_err(|error| bad(&describe(&error)))?
@@ -161,11 +161,11 @@ mod tests {
     }
 
     #[test]
-    fn an_encrypted_endpoint_takes_an_authority() {
+    fn https_endpoint_needs_a_ca() {
         let error = url("https://127.0.0.1:7400").unwrap_err();
         assert!(error.contains("--ca FILE"), "{error}");
 
-        let authority = Authority::of_nobody();
+        let authority = Authority::empty();
         let url = |text: &str| Endpoint::new(text, Some(&authority)).unwrap().url;
         assert_eq!(url("https://[::1]:7400/"), "https://[::1]:7400");
         assert_eq!(url("replica-1.example:7400"), "https://replica-1.example:7400");
@@ -177,11 +177,11 @@ mod tests {
     }
 
     #[test]
-    fn the_next_endpoint_after_the_last_is_the_first() {
+    fn endpoint_index_wraps_around() {
         let endpoints = Endpoints::new(&["a:1".into(), "b:2".into()], None).unwrap();
         let urls: Vec<&str> = (0..3).map(|n| endpoints.get(n).url.as_str()).collect();
         assert_eq!(urls, ["http://a:1", "http://b:2", "http://a:1"]);
-        endpoints.has_answered(3);
+        endpoints.record_response(3);
         assert_eq!(endpoints.last_good(), 1);
     }
 

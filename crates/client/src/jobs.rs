@@ -211,8 +211,8 @@ impl Client {
         bulk: v0::BulkJobsRequest,
     ) -> Result<v0::BulkJobsResponse, Error> {
         let bulk = &bulk;
-        let is_told = !bulk.next.is_empty() || !bulk.idempotency_key.is_empty();
-        let is_repeatable = bulk.dry_run || is_told || bulk.operation != "retry";
+        let has_key = !bulk.next.is_empty() || !bulk.idempotency_key.is_empty();
+        let is_repeatable = bulk.dry_run || has_key || bulk.operation != "retry";
         let repeat = if is_repeatable { Repeat::Harmless } else { Repeat::Harmful };
         self.change(repeat, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
             .await

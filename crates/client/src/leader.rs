@@ -10,18 +10,18 @@ use crate::limits;
 #[derive(Debug)]
 pub(crate) struct Leader {
     id: Option<u64>,
-    endpoints: Vec<Heard>,
+    endpoints: Vec<EndpointInfo>,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Heard {
+struct EndpointInfo {
     replica: Option<u64>,
     avoided_since: Option<Instant>,
 }
 
 impl Leader {
-    pub(crate) fn among(count: usize) -> Self {
-        Self { id: None, endpoints: vec![Heard::default(); count] }
+    pub(crate) fn new(count: usize) -> Self {
+        Self { id: None, endpoints: vec![EndpointInfo::default(); count] }
     }
 
     /// Returns the endpoint at which a write should start: the leader, or an unidentified endpoint that may
@@ -29,39 +29,39 @@ impl Leader {
     pub(crate) fn guess(&mut self) -> Option<usize> {
         let id = self.id?;
         let mut all = self.endpoints.iter().enumerate();
-        if let Some((place, heard)) = all.find(|(_, heard)| heard.replica == Some(id)) {
-            return (!heard.is_avoided()).then_some(place);
+        if let Some((index, info)) = all.find(|(_, info)| info.replica == Some(id)) {
+            return (!info.is_avoided()).then_some(index);
         }
-        let is_new = |heard: &Heard| heard.replica.is_none() && !heard.is_avoided();
-        let place = self.endpoints.iter().position(is_new)?;
+        let is_new = |info: &EndpointInfo| info.replica.is_none() && !info.is_avoided();
+        let index = self.endpoints.iter().position(is_new)?;
         // Let only one call probe the endpoint, so that only one waits if it is down.
-        self.avoid(place);
-        Some(place)
+        self.avoid(index);
+        Some(index)
     }
 
     /// Records the replica and leader IDs from response headers. Older replicas send none.
-    pub(crate) fn hear(&mut self, place: usize, headers: &MetadataMap) {
+    pub(crate) fn record_headers(&mut self, index: usize, headers: &MetadataMap) {
         let id = |name: &str| u64::from_str_radix(headers.get(name)?.to_str().ok()?, 16).ok();
         self.id = id("stint-leader");
-        if let (Some(heard), Some(replica)) = (self.endpoints.get_mut(place), id("stint-replica")) {
-            *heard = Heard { replica: Some(replica), avoided_since: None };
+        if let (Some(info), Some(replica)) = (self.endpoints.get_mut(index), id("stint-replica")) {
+            *info = EndpointInfo { replica: Some(replica), avoided_since: None };
         }
     }
 
     /// Forgets the leader until the next response names one.
-    pub(crate) fn doubt(&mut self) {
+    pub(crate) fn forget(&mut self) {
         self.id = None;
     }
 
     /// Avoids an endpoint for a while. The other replicas may reach a leader that this client cannot.
-    pub(crate) fn avoid(&mut self, place: usize) {
-        if let Some(heard) = self.endpoints.get_mut(place) {
-            heard.avoided_since = Some(Instant::now());
+    pub(crate) fn avoid(&mut self, index: usize) {
+        if let Some(info) = self.endpoints.get_mut(index) {
+            info.avoided_since = Some(Instant::now());
         }
     }
 }
 
-impl Heard {
+impl EndpointInfo {
     fn is_avoided(&self) -> bool {
         self.avoided_since.is_some_and(|since| since.elapsed() < limits::AVOIDED_FOR)
     }

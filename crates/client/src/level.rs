@@ -17,7 +17,7 @@ pub(crate) const PLACEMENT: u32 = 5;
 impl Client {
     /// Fails unless all replicas support this feature level. Once the cluster has reached it, the result is
     /// cached.
-    pub(crate) async fn needs_level(&self, level: u32, what: &str) -> Result<(), Error> {
+    pub(crate) async fn needs_level(&self, level: u32, feature: &str) -> Result<(), Error> {
         if self.level().load(Ordering::Relaxed) >= level {
             return Ok(());
         }
@@ -26,15 +26,15 @@ impl Client {
             Err(Error::Refused { code: Code::NotAuthorized, .. }) => return Ok(()),
             status => status?,
         };
-        let has = status.feature_level;
-        self.level().fetch_max(has, Ordering::Relaxed);
+        let current = status.feature_level;
+        self.level().fetch_max(current, Ordering::Relaxed);
         if is_known(level, &status) {
             return Ok(());
         }
         Err(Error::Refused {
             code: Code::NoLeader,
             message: format!(
-                "{what} need feature level {level}, but the cluster has {has}: upgrade all of \
+                "{feature} need feature level {level}, but the cluster has {current}: upgrade all of \
                  its replicas first"
             ),
             endpoint: status.replica,
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cluster_with_a_replica_that_knows_no_names_is_asked_for_none() {
+    fn level_needs_support_from_every_replica() {
         let member =
             |newest_feature_level| v0::Member { newest_feature_level, ..v0::Member::default() };
         let all_know = |feature_level, members: &[Option<u32>]| {

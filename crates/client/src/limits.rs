@@ -7,64 +7,64 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Timeout of one attempt. A replica waits up to 5 s for a leader before it reports that there is none, and
 /// that response is worth waiting for.
-pub(crate) const ATTEMPT_MAX: Duration = Duration::from_secs(8);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Attempt timeout for declarations, where many thousands may be parsed, compared and stored.
-pub(crate) const DECLARE_MAX: Duration = Duration::from_mins(1);
+pub(crate) const DECLARE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Attempt timeout for a batch, which can have megabytes and may be queued.
-pub(crate) const BATCH_ATTEMPT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const BATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// TCP connect timeout. A cluster's replicas are expected to be nearby.
-pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(1);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Timeout for the replica's first bytes on a new connection. Even a busy one only needs milliseconds.
-pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// After a connection times out, further attempts fail immediately for this long. Calls queue for a
 /// connection, so each would otherwise wait for its own timeout in turn.
-pub(crate) const SILENCE_REMEMBERED: Duration = Duration::from_millis(250);
+pub(crate) const FAIL_FAST_FOR: Duration = Duration::from_millis(250);
 
 /// How long writes avoid an unreachable endpoint, even if it is the leader.
 pub(crate) const AVOIDED_FOR: Duration = Duration::from_secs(30);
 
 /// Writes smaller than this yield once, so that other ready requests can be sent with them.
-pub(crate) const GATHERED_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const COALESCE_BYTES_MAX: usize = 4 * 1024;
 
 /// HTTP/2 keepalive interval and timeout, which detect a frozen or partitioned replica during a call.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(4);
 /// See [`PING_INTERVAL`].
-pub(crate) const PING_ANSWER_MAX: Duration = Duration::from_secs(4);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Initial backoff after all replicas have failed. It doubles with each round.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(50);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// Maximum backoff. An election takes about a second.
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// Initial polling interval when waiting for a job. It is short so that quick jobs return promptly, and grows
 /// by half each time.
-pub(crate) const LOOK_MIN: Duration = Duration::from_millis(20);
+pub(crate) const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// Maximum polling interval, so the end of a long job is noticed within a second.
-pub(crate) const LOOK_MAX: Duration = Duration::from_secs(1);
+pub(crate) const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 /// After this long without a line, a client that follows output checks the job separately, because a
 /// partitioned replica keeps its streams open but silent.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const LOGS_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After this long without a message, a watch moves to another replica. Replicas send a bookmark every 10 s,
 /// after a freshness check that takes at most 5 s.
-pub(crate) const WATCH_SILENCE_MAX: Duration = Duration::from_secs(20);
+pub(crate) const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum response size. A page of 1,000 jobs with 256 KiB of parameters each exceeds it, and must be
 /// requested in smaller pages.
-pub(crate) const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+pub(crate) const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum endpoints of one client. A cluster only has a handful of replicas.
 pub(crate) const ENDPOINTS_MAX: usize = 64;
 
 /// How long a backup stream may stall. The replica asks all peers for each missing piece of output, which
 /// takes seconds if they are down.
-pub(crate) const BACKUP_SILENCE_MAX: Duration = Duration::from_mins(2);
+pub(crate) const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The default length of a list.
 pub(crate) const PAGE_DEFAULT: u32 = 10;

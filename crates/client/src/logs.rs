@@ -11,7 +11,7 @@ use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::limits;
 use crate::reason::Reason;
-use crate::retry::{Attempt, Search};
+use crate::retry::{AttemptError, Failover};
 use crate::wait::is_over;
 
 /// Selects lines of a job's output. The default is all lines written so far.
@@ -43,7 +43,7 @@ impl Client {
     /// ```
     pub fn job_logs(&self, id: &str, range: LogRange) -> Logs {
         Logs {
-            search: self.search(),
+            failover: self.failover(),
             client: self.clone(),
             id: id.to_owned(),
             range,
@@ -64,7 +64,7 @@ pub struct Logs {
     range: LogRange,
     state: State,
     ready: VecDeque<v0::LogLine>,
-    search: Search,
+    failover: Failover,
     /// When the current stream was opened.
     opened_at: Option<Instant>,
     /// Whether the current stream has delivered a line.
@@ -95,15 +95,19 @@ impl Logs {
                 State::Ended => return Ok(None),
                 State::Closed => self.open().await?,
                 State::Open(stream) if self.range.follow => {
-                    match timeout(limits::SILENCE_MAX, stream.message()).await {
+                    match timeout(limits::LOGS_IDLE_TIMEOUT, stream.message()).await {
                         Ok(received) => self.take(received).await?,
-                        Err(_) => self.close_if_behind().await?,
+                        Err(_) => self.handle_silence().await?,
                     }
                 }
-                State::Open(stream) => match timeout(limits::ATTEMPT_MAX, stream.message()).await {
-                    Ok(received) => self.take(received).await?,
-                    Err(_) => self.give_up(Attempt::silence(limits::ATTEMPT_MAX)).await?,
-                },
+                State::Open(stream) => {
+                    match timeout(limits::ATTEMPT_TIMEOUT, stream.message()).await {
+                        Ok(received) => self.take(received).await?,
+                        Err(_) => {
+                            self.fail_over(AttemptError::timeout(limits::ATTEMPT_TIMEOUT)).await?;
+                        }
+                    }
+                }
             }
         }
     }
@@ -119,19 +123,19 @@ impl Logs {
     async fn open(&mut self) -> Result<(), Error> {
         let LogRange { follow: stream, offset, limit } = self.range;
         let request = v0::GetJobLogsRequest { id: self.id.clone(), stream, offset, limit };
-        let line = self.client.line(self.search.endpoint(self.client.endpoints()));
-        let attempt_max = self.search.attempt_max(limits::ATTEMPT_MAX);
+        let line = self.client.line(self.failover.endpoint(self.client.endpoints()));
+        let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
         let mut jobs = client::jobs(line);
-        match timeout(attempt_max, jobs.get_job_logs(request)).await {
+        match timeout(attempt_timeout, jobs.get_job_logs(request)).await {
             Ok(Ok(response)) => {
-                self.search.has_answered(self.client.endpoints());
+                self.failover.record_response(self.client.endpoints());
                 self.opened_at = Some(Instant::now());
                 self.has_progressed = false;
                 self.state = State::Open(Box::new(response.into_inner()));
                 Ok(())
             }
-            Ok(Err(status)) => self.give_up(Attempt::of(&status)).await,
-            Err(_) => self.give_up(Attempt::silence(attempt_max)).await,
+            Ok(Err(status)) => self.fail_over(AttemptError::of(&status)).await,
+            Err(_) => self.fail_over(AttemptError::timeout(attempt_timeout)).await,
         }
     }
 
@@ -147,12 +151,12 @@ impl Logs {
                 }
                 Ok(())
             }
-            Ok(None) if self.range.follow => self.close_if_over().await,
+            Ok(None) if self.range.follow => self.handle_end().await,
             Ok(None) => {
                 self.state = State::Ended;
                 Ok(())
             }
-            Err(status) => self.give_up(Attempt::of(&status)).await,
+            Err(status) => self.fail_over(AttemptError::of(&status)).await,
         }
     }
 
@@ -173,7 +177,7 @@ impl Logs {
     }
 
     /// Handles the end of a followed stream. If the job is unfinished, the replica has stopped, so fail over.
-    async fn close_if_over(&mut self) -> Result<(), Error> {
+    async fn handle_end(&mut self) -> Result<(), Error> {
         let Some(job) = self.job().await? else {
             self.state = State::Ended;
             return Ok(());
@@ -184,19 +188,19 @@ impl Logs {
             self.state = State::Ended;
             return Ok(());
         }
-        let reason = Reason::passing("the output stream ended before the job finished");
-        self.give_up(Attempt::NotCarriedOut(reason)).await
+        let reason = Reason::transient("the output stream ended before the job finished");
+        self.fail_over(AttemptError::NoEffect(reason)).await
     }
 
     /// Handles a silent followed stream by failing over if the job has more lines or has finished.
-    async fn close_if_behind(&mut self) -> Result<(), Error> {
+    async fn handle_silence(&mut self) -> Result<(), Error> {
         let is_behind = match self.job().await? {
             Some(job) => is_over(&job) || job.line_count > self.range.offset,
             None => true,
         };
         if is_behind {
-            let reason = Reason::passing("the replica is lagging behind");
-            self.give_up(Attempt::NotCarriedOut(reason)).await?;
+            let reason = Reason::transient("the replica is lagging behind");
+            self.fail_over(AttemptError::NoEffect(reason)).await?;
         }
         Ok(())
     }
@@ -211,23 +215,23 @@ impl Logs {
     }
 
     /// Closes the stream so that it reopens on the next replica. A refusal is returned instead.
-    async fn give_up(&mut self, failure: Attempt) -> Result<(), Error> {
+    async fn fail_over(&mut self, failure: AttemptError) -> Result<(), Error> {
         self.state = State::Closed;
         // Reset the deadline only if the stream worked for a while, so that one that always fails is not
         // retried forever.
         let opened_at = self.opened_at.take();
-        let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::PAUSE_MAX);
+        let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::BACKOFF_MAX);
         if has_lasted || opened_at.is_some() && self.has_progressed {
-            self.search.renew();
+            self.failover.reset();
         }
         match failure {
-            Attempt::Answered(code, message) => {
+            AttemptError::Refused(code, message) => {
                 self.state = State::Ended;
-                let endpoint = self.search.endpoint(self.client.endpoints()).url.clone();
+                let endpoint = self.failover.endpoint(self.client.endpoints()).url.clone();
                 Err(Error::Refused { code, message, endpoint, is_repetition: false })
             }
-            Attempt::NotCarriedOut(reason) | Attempt::Unknown(reason) => {
-                self.search.go_on(self.client.endpoints(), reason).await
+            AttemptError::NoEffect(reason) | AttemptError::Unknown(reason) => {
+                self.failover.advance(self.client.endpoints(), reason).await
             }
         }
     }

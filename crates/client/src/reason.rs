@@ -15,37 +15,37 @@ pub(crate) const TLS_ONLY: &str = "the server only accepts TLS: use https:// and
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reason {
     pub(crate) text: String,
-    pub(crate) weight: Weight,
+    pub(crate) kind: FailureKind,
 }
 
 /// The kinds of failure, from least to most informative.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Weight {
+pub(crate) enum FailureKind {
     /// The attempt timed out.
-    Silence,
+    Timeout,
     /// The connection was refused, or the host name is unknown.
-    Absence,
+    Unavailable,
     /// A failure that may go away by itself.
-    Passing,
+    Transient,
     /// A failure that persists until the configuration is fixed.
-    Lasting,
+    Permanent,
 }
 
 impl Reason {
     /// Creates a reason that may go away by itself.
-    pub(crate) fn passing(text: impl Into<String>) -> Self {
-        Self { text: text.into(), weight: Weight::Passing }
+    pub(crate) fn transient(text: impl Into<String>) -> Self {
+        Self { text: text.into(), kind: FailureKind::Transient }
     }
 
     /// Creates a reason that needs a configuration change.
-    pub(crate) fn lasting(text: impl Into<String>) -> Self {
-        Self { text: text.into(), weight: Weight::Lasting }
+    pub(crate) fn permanent(text: impl Into<String>) -> Self {
+        Self { text: text.into(), kind: FailureKind::Permanent }
     }
 
     /// Creates the reason for a timeout.
-    pub(crate) fn silence(waited: Duration) -> Self {
+    pub(crate) fn timeout(waited: Duration) -> Self {
         let text = format!("no answer within {:.1} s", waited.as_secs_f32());
-        Self { text, weight: Weight::Silence }
+        Self { text, kind: FailureKind::Timeout }
     }
 
     /// Combines a status message with its innermost cause, which is usually the operating system's error.
@@ -63,8 +63,8 @@ impl Reason {
         // words.
         let is_connected = !causes(status).any(<dyn Error>::is::<ConnectError>);
         match advice(&text).filter(|_| !is_connected) {
-            Some(advice) => Self::lasting(format!("{text}; {advice}")),
-            None => Self { weight: weight(status, &text), text },
+            Some(advice) => Self::permanent(format!("{text}; {advice}")),
+            None => Self { kind: kind(status, &text), text },
         }
     }
 }
@@ -74,17 +74,18 @@ pub(crate) fn causes(status: &Status) -> impl Iterator<Item = &(dyn Error + 'sta
     successors(status.source(), |&error| error.source())
 }
 
-fn weight(status: &Status, text: &str) -> Weight {
-    let kind = causes(status).filter_map(|error| error.downcast_ref()).map(io::Error::kind).last();
+fn kind(status: &Status, text: &str) -> FailureKind {
+    let io_kind =
+        causes(status).filter_map(|error| error.downcast_ref()).map(io::Error::kind).last();
     // Resolver errors have no `ErrorKind`. A temporary DNS failure does not mean that the host is unknown.
-    let is_nowhere =
+    let is_unknown_host =
         text.contains("failed to lookup address") && !text.contains("Temporary failure");
-    match kind {
-        Some(ErrorKind::TimedOut) => Weight::Silence,
-        Some(ErrorKind::ConnectionRefused) => Weight::Absence,
-        _ if text == TLS_ONLY => Weight::Lasting,
-        _ if is_nowhere => Weight::Absence,
-        _ => Weight::Passing,
+    match io_kind {
+        Some(ErrorKind::TimedOut) => FailureKind::Timeout,
+        Some(ErrorKind::ConnectionRefused) => FailureKind::Unavailable,
+        _ if text == TLS_ONLY => FailureKind::Permanent,
+        _ if is_unknown_host => FailureKind::Unavailable,
+        _ => FailureKind::Transient,
     }
 }
 
@@ -118,19 +119,20 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_has_to_change_tells_more_than_that_nothing_came() {
-        let lasting = io::Error::other("invalid peer certificate: UnknownIssuer");
-        let lasting = Reason::of(&Status::from_error(Box::new(ConnectError(Box::new(lasting)))));
-        assert!(lasting.text.contains("--ca FILE"), "{lasting:?}");
+    fn permanent_failures_outrank_timeouts() {
+        let permanent = io::Error::other("invalid peer certificate: UnknownIssuer");
+        let permanent =
+            Reason::of(&Status::from_error(Box::new(ConnectError(Box::new(permanent)))));
+        assert!(permanent.text.contains("--ca FILE"), "{permanent:?}");
         let all = [
-            Reason::silence(Duration::ZERO),
+            Reason::timeout(Duration::ZERO),
             failed(ErrorKind::ConnectionRefused),
             failed(ErrorKind::ConnectionReset),
-            lasting,
+            permanent,
         ];
-        assert!(all.is_sorted_by(|a, b| a.weight < b.weight), "{all:?}");
-        assert_eq!(failed(ErrorKind::TimedOut).weight, Weight::Silence);
+        assert!(all.is_sorted_by(|a, b| a.kind < b.kind), "{all:?}");
+        assert_eq!(failed(ErrorKind::TimedOut).kind, FailureKind::Timeout);
         let quoted = Status::unavailable("no leader: a peer's certificate: UnknownIssuer");
-        assert_eq!(Reason::of(&quoted).weight, Weight::Passing);
+        assert_eq!(Reason::of(&quoted).kind, FailureKind::Transient);
     }
 }

@@ -15,7 +15,7 @@ use tonic_types::{ErrorInfo, StatusExt as _};
 use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::{Code, Error, Failure};
 use crate::limits;
-use crate::reason::{Reason, TLS_ONLY, Weight, causes};
+use crate::reason::{FailureKind, Reason, TLS_ONLY, causes};
 
 /// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,34 +28,34 @@ pub(crate) enum Repeat {
 
 /// How an attempt failed.
 #[derive(Debug)]
-pub(crate) enum Attempt {
+pub(crate) enum AttemptError {
     /// The replica refused the call with this code and message.
-    Answered(Code, String),
+    Refused(Code, String),
     /// The request was not sent, or the replica reported that it had no effect.
-    NotCarriedOut(Reason),
+    NoEffect(Reason),
     /// The request was sent and its outcome is unknown.
     Unknown(Reason),
 }
 
-impl Attempt {
+impl AttemptError {
     pub(crate) fn of(status: &Status) -> Self {
         let info = status.get_details_error_info();
         let info_is_missing = info.is_none();
-        let is_unknown = info.as_ref().is_some_and(says_unknown);
+        let is_unknown = info.as_ref().is_some_and(reports_unknown_outcome);
         let code = info.map(|info| Code::from(info.reason.as_str()));
         let grpc = status.code();
-        if info_is_missing && grpc == Grpc::PermissionDenied && is_of_hyper(status) {
-            return Self::NotCarriedOut(Reason::lasting(TLS_ONLY));
+        if info_is_missing && grpc == Grpc::PermissionDenied && is_from_hyper(status) {
+            return Self::NoEffect(Reason::permanent(TLS_ONLY));
         }
         if info_is_missing && !was_sent(status) {
             // For example, the request was still queued when a stopping replica closed the connection.
-            return Self::NotCarriedOut(Reason::of(status));
+            return Self::NoEffect(Reason::of(status));
         }
         if code == Some(Code::NoLeader) || grpc == Grpc::Unavailable {
-            let says_so = code == Some(Code::NoLeader) && !is_unknown;
+            let reports_no_effect = code == Some(Code::NoLeader) && !is_unknown;
             let reason = Reason::of(status);
-            return if says_so || !was_sent(status) {
-                Self::NotCarriedOut(reason)
+            return if reports_no_effect || !was_sent(status) {
+                Self::NoEffect(reason)
             } else {
                 Self::Unknown(reason)
             };
@@ -64,33 +64,33 @@ impl Attempt {
         // error, which lacks stint's error details.
         let is_unclear = matches!(grpc, Grpc::DeadlineExceeded | Grpc::Cancelled | Grpc::Aborted);
         match code {
-            Some(code) if !is_unclear => Self::Answered(code, status.message().to_owned()),
-            None if !is_unclear && !is_of_the_transport(grpc) => {
-                Self::Answered(named(grpc), status.message().to_owned())
+            Some(code) if !is_unclear => Self::Refused(code, status.message().to_owned()),
+            None if !is_unclear && !is_transport_code(grpc) => {
+                Self::Refused(closest_code(grpc), status.message().to_owned())
             }
             Some(_) | None => Self::Unknown(Reason::of(status)),
         }
     }
 
     /// Returns the failure for a timeout.
-    pub(crate) fn silence(waited: Duration) -> Self {
-        Self::Unknown(Reason::silence(waited))
+    pub(crate) fn timeout(waited: Duration) -> Self {
+        Self::Unknown(Reason::timeout(waited))
     }
 }
 
 /// Returns whether the replica reported that it does not know the outcome.
-fn says_unknown(info: &ErrorInfo) -> bool {
+fn reports_unknown_outcome(info: &ErrorInfo) -> bool {
     info.metadata.get("outcome").is_some_and(|outcome| outcome == "unknown")
 }
 
 /// Returns whether the status comes from the HTTP/2 layer instead of a server. That is how a TLS port rejects
 /// plain text, before it reads any request.
-fn is_of_hyper(status: &Status) -> bool {
+fn is_from_hyper(status: &Status) -> bool {
     causes(status).any(<dyn error::Error>::is::<hyper::Error>)
 }
 
 /// Returns whether a code without stint's error details comes from the transport instead of a server.
-fn is_of_the_transport(grpc: Grpc) -> bool {
+fn is_transport_code(grpc: Grpc) -> bool {
     matches!(grpc, Grpc::Unknown | Grpc::Internal | Grpc::DataLoss | Grpc::Ok)
 }
 
@@ -109,7 +109,7 @@ fn was_sent(status: &Status) -> bool {
 }
 
 /// Returns the closest v0 code for a gRPC code without details.
-fn named(code: Grpc) -> Code {
+fn closest_code(code: Grpc) -> Code {
     match code {
         Grpc::InvalidArgument | Grpc::OutOfRange => Code::InvalidParameters,
         Grpc::NotFound => Code::NotFound,
@@ -130,7 +130,7 @@ fn named(code: Grpc) -> Code {
 
 /// How long one call keeps trying replicas.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Patience {
+pub(crate) struct Timeouts {
     pub(crate) deadline: Duration,
     /// The shorter limit that applies if all endpoints refuse connections and none has ever responded.
     pub(crate) absence: Duration,
@@ -138,58 +138,58 @@ pub(crate) struct Patience {
 
 /// The failover state of one call: the current endpoint, the backoff and the remaining time.
 #[derive(Debug)]
-pub(crate) struct Search {
+pub(crate) struct Failover {
     number: usize,
     /// Whether the endpoint was chosen as the likely leader. Such a choice does not redirect reads.
     is_at_leader: bool,
     began: Instant,
-    patience: Patience,
+    timeouts: Timeouts,
     in_this_round: usize,
     pause: Duration,
     /// The most informative failure of each endpoint, by index. The latest wins a tie.
     failures: Vec<Option<Reason>>,
 }
 
-impl Search {
+impl Failover {
     /// Starts at the endpoint that responded last.
-    pub(crate) fn begin(endpoints: &Endpoints, patience: Patience) -> Self {
+    pub(crate) fn begin(endpoints: &Endpoints, timeouts: Timeouts) -> Self {
         Self {
             number: endpoints.last_good(),
             is_at_leader: false,
             began: Instant::now(),
-            patience,
+            timeouts,
             in_this_round: 0,
-            pause: limits::PAUSE_MIN,
+            pause: limits::BACKOFF_MIN,
             failures: vec![None; endpoints.len()],
         }
     }
 
     /// Starts at the leader instead, if it is known.
     pub(crate) fn prefer_leader(&mut self, endpoints: &Endpoints) {
-        if let Some(place) = endpoints.leader.lock().guess() {
-            (self.number, self.is_at_leader) = (place, true);
+        if let Some(index) = endpoints.leader.lock().guess() {
+            (self.number, self.is_at_leader) = (index, true);
         }
     }
 
     /// Records the current endpoint's response headers.
-    pub(crate) fn hear(&self, endpoints: &Endpoints, headers: &MetadataMap) {
-        endpoints.leader.lock().hear(self.number % endpoints.len(), headers);
+    pub(crate) fn record_headers(&self, endpoints: &Endpoints, headers: &MetadataMap) {
+        endpoints.leader.lock().record_headers(self.number % endpoints.len(), headers);
     }
 
     /// Records a failure of the current endpoint.
-    pub(crate) fn has_failed(&self, endpoints: &Endpoints, reason: &Reason) {
+    pub(crate) fn record_failure(&self, endpoints: &Endpoints, reason: &Reason) {
         let mut leader = endpoints.leader.lock();
-        leader.doubt();
-        if reason.weight != Weight::Passing {
+        leader.forget();
+        if reason.kind != FailureKind::Transient {
             leader.avoid(self.number % endpoints.len());
         }
     }
 
     /// Resets the deadline and the backoff, staying at the current endpoint.
-    pub(crate) fn renew(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.began = Instant::now();
         self.in_this_round = 0;
-        self.pause = limits::PAUSE_MIN;
+        self.pause = limits::BACKOFF_MIN;
         self.failures.fill(None);
     }
 
@@ -199,23 +199,23 @@ impl Search {
     }
 
     /// Records a response, so that later calls try this endpoint first.
-    pub(crate) fn has_answered(&self, endpoints: &Endpoints) {
+    pub(crate) fn record_response(&self, endpoints: &Endpoints) {
         if !self.is_at_leader {
-            endpoints.has_answered(self.number);
+            endpoints.record_response(self.number);
         }
     }
 
     /// Returns the timeout for the next attempt: `longest`, capped by the remaining time.
-    pub(crate) fn attempt_max(&self, longest: Duration) -> Duration {
+    pub(crate) fn attempt_timeout(&self, longest: Duration) -> Duration {
         self.left().min(longest)
     }
 
     fn left(&self) -> Duration {
-        self.patience.deadline.saturating_sub(self.began.elapsed())
+        self.timeouts.deadline.saturating_sub(self.began.elapsed())
     }
 
     /// Moves to the next endpoint, backing off after each full round of failures.
-    pub(crate) async fn go_on(
+    pub(crate) async fn advance(
         &mut self,
         endpoints: &Endpoints,
         reason: Reason,
@@ -226,24 +226,24 @@ impl Search {
             reason = reason.text,
             "attempt failed, trying the next replica"
         );
-        self.has_failed(endpoints, &reason);
+        self.record_failure(endpoints, &reason);
         self.is_at_leader = false;
-        let place = self.number % endpoints.len();
-        if let Some(failure) = self.failures.get_mut(place) {
-            let is_known = failure.as_ref().is_some_and(|known| known.weight > reason.weight);
+        let index = self.number % endpoints.len();
+        if let Some(failure) = self.failures.get_mut(index) {
+            let is_known = failure.as_ref().is_some_and(|known| known.kind > reason.kind);
             *failure = if is_known { failure.take() } else { Some(reason) };
         }
-        if self.is_hopeless() || self.is_nobody_there(endpoints) {
+        if self.all_failed_permanently() || self.is_cluster_absent(endpoints) {
             return Err(self.unreachable(endpoints));
         }
-        self.number = place + 1;
+        self.number = index + 1;
         self.in_this_round += 1;
         let pause = if self.in_this_round < endpoints.len() {
             Duration::ZERO
         } else {
             self.in_this_round = 0;
             let longest = self.pause;
-            self.pause = (longest * 2).min(limits::PAUSE_MAX);
+            self.pause = (longest * 2).min(limits::BACKOFF_MAX);
             jittered(longest)
         };
         if pause >= self.left() {
@@ -254,22 +254,22 @@ impl Search {
     }
 
     /// Returns whether every replica has failed in a way that waiting cannot fix.
-    fn is_hopeless(&self) -> bool {
-        let is_lasting = |reason: &Reason| reason.weight == Weight::Lasting;
-        self.failures.iter().all(|failure| failure.as_ref().is_some_and(is_lasting))
+    fn all_failed_permanently(&self) -> bool {
+        let is_permanent = |reason: &Reason| reason.kind == FailureKind::Permanent;
+        self.failures.iter().all(|failure| failure.as_ref().is_some_and(is_permanent))
     }
 
     /// Returns whether the cluster appears not to exist, and has for long enough.
-    fn is_nobody_there(&self, endpoints: &Endpoints) -> bool {
-        let is_absent = |reason: &Reason| reason.weight == Weight::Absence;
-        !endpoints.are_known()
-            && self.began.elapsed() >= self.patience.absence
+    fn is_cluster_absent(&self, endpoints: &Endpoints) -> bool {
+        let is_absent = |reason: &Reason| reason.kind == FailureKind::Unavailable;
+        !endpoints.has_ever_responded()
+            && self.began.elapsed() >= self.timeouts.absence
             && self.failures.iter().all(|failure| failure.as_ref().is_some_and(is_absent))
     }
 
     fn unreachable(&self, endpoints: &Endpoints) -> Error {
-        let failure = |(place, reason): (usize, &Option<Reason>)| {
-            let endpoint = endpoints.get(place).url.clone();
+        let failure = |(index, reason): (usize, &Option<Reason>)| {
+            let endpoint = endpoints.get(index).url.clone();
             reason.clone().map(|reason| Failure { endpoint, reason: reason.text })
         };
         Error::Unreachable {
@@ -282,8 +282,8 @@ impl Search {
 /// Returns a random duration from half of `longest` to all of it, so that clients that failed together do not
 /// retry together. The standard library's random hash keys are random enough for this.
 pub(crate) fn jittered(longest: Duration) -> Duration {
-    let drawn = RandomState::new().build_hasher().finish() % 512;
-    let share = u32::try_from(512 + drawn).unwrap_or(512);
+    let random = RandomState::new().build_hasher().finish() % 512;
+    let share = u32::try_from(512 + random).unwrap_or(512);
     longest * share / 1_024
 }
 
@@ -301,20 +301,20 @@ mod tests {
     }
 
     fn kind(status: &Status) -> String {
-        match Attempt::of(status) {
-            Attempt::Answered(code, _) => code.as_str().to_owned(),
-            Attempt::NotCarriedOut(_) => "not carried out".to_owned(),
-            Attempt::Unknown(_) => "unknown".to_owned(),
+        match AttemptError::of(status) {
+            AttemptError::Refused(code, _) => code.as_str().to_owned(),
+            AttemptError::NoEffect(_) => "no effect".to_owned(),
+            AttemptError::Unknown(_) => "unknown".to_owned(),
         }
     }
 
     #[test]
-    fn only_what_was_certainly_not_carried_out_counts_as_such() {
+    fn statuses_are_classified_by_possible_effect() {
         let unreachable = Status::from_error(Box::new(ConnectError("connection refused".into())));
         for (status, expected) in [
-            (answer(Grpc::Unavailable, "NO_LEADER", &[]), "not carried out"),
+            (answer(Grpc::Unavailable, "NO_LEADER", &[]), "no effect"),
             (answer(Grpc::Unavailable, "NO_LEADER", &[("outcome", "unknown")]), "unknown"),
-            (unreachable, "not carried out"),
+            (unreachable, "no effect"),
             (Status::unavailable("connection reset"), "unknown"),
             (Status::deadline_exceeded("late"), "unknown"),
             (Status::internal("h2 protocol error"), "unknown"),
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_is_at_least_half_and_at_most_all_of_its_length() {
+    fn jitter_is_between_half_and_all_of_the_backoff() {
         let longest = Duration::from_secs(1);
         for _ in 0..1_000 {
             let pause = jittered(longest);
@@ -337,32 +337,34 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_search_for_a_cluster_that_never_was_there_ends_early() {
+    async fn failover_ends_early_if_no_cluster_ever_responded() {
         let endpoints = Endpoints::new(&["a:1".into(), "b:2".into()], None).unwrap();
-        let patience = Patience { deadline: Duration::from_mins(1), absence: Duration::ZERO };
-        let absent = || Reason { text: "connection refused".to_owned(), weight: Weight::Absence };
-        let mut search = Search::begin(&endpoints, patience);
-        search.go_on(&endpoints, absent()).await.unwrap();
-        assert!(search.go_on(&endpoints, absent()).await.is_err());
+        let timeouts = Timeouts { deadline: Duration::from_mins(1), absence: Duration::ZERO };
+        let absent =
+            || Reason { text: "connection refused".to_owned(), kind: FailureKind::Unavailable };
+        let mut failover = Failover::begin(&endpoints, timeouts);
+        failover.advance(&endpoints, absent()).await.unwrap();
+        assert!(failover.advance(&endpoints, absent()).await.is_err());
 
         // An endpoint that has responded before is expected to come back.
-        endpoints.has_answered(0);
-        let mut search = Search::begin(&endpoints, patience);
+        endpoints.record_response(0);
+        let mut failover = Failover::begin(&endpoints, timeouts);
         for _ in 0..3 {
-            search.go_on(&endpoints, absent()).await.unwrap();
+            failover.advance(&endpoints, absent()).await.unwrap();
         }
     }
 
     #[tokio::test]
-    async fn a_search_ends_when_each_replica_has_said_what_does_not_change_by_waiting() {
+    async fn failover_ends_when_all_failures_are_permanent() {
         let endpoints = Endpoints::new(&["a:1".into(), "b:2".into()], None).unwrap();
-        let patience = Patience { deadline: Duration::from_mins(1), absence: Duration::MAX };
-        let mut search = Search::begin(&endpoints, patience);
-        let silence = || Reason::silence(Duration::ZERO);
-        for reason in [Reason::lasting("TLS only"), silence(), silence()] {
-            search.go_on(&endpoints, reason).await.unwrap();
+        let timeouts = Timeouts { deadline: Duration::from_mins(1), absence: Duration::MAX };
+        let mut failover = Failover::begin(&endpoints, timeouts);
+        let silence = || Reason::timeout(Duration::ZERO);
+        for reason in [Reason::permanent("TLS only"), silence(), silence()] {
+            failover.advance(&endpoints, reason).await.unwrap();
         }
-        let error = search.go_on(&endpoints, Reason::lasting("another name")).await.unwrap_err();
+        let error =
+            failover.advance(&endpoints, Reason::permanent("another name")).await.unwrap_err();
         let text = error.to_string();
         assert!(text.ends_with("http://a:1: TLS only; http://b:2: another name"), "{text}");
     }

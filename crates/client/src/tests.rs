@@ -13,17 +13,17 @@ use stint_proto::v0;
 use tonic::{Code as Grpc, Status};
 
 use crate::{Client, Code, Error, LogRange};
-use fake::{Answer, Call, Fake, Nobody, job, lines, no};
+use fake::{Answer, Call, ClosedPort, Fake, job, lines, refusal};
 
 /// A deadline that no passing test reaches.
-const PATIENCE: Duration = Duration::from_secs(20);
+const DEADLINE: Duration = Duration::from_secs(20);
 
 fn client(addresses: &[SocketAddr]) -> Client {
     let endpoints = addresses.iter().map(ToString::to_string);
-    Client::builder().endpoints(endpoints).deadline(PATIENCE).build().unwrap()
+    Client::builder().endpoints(endpoints).deadline(DEADLINE).build().unwrap()
 }
 
-fn impatient(addresses: &[SocketAddr]) -> Client {
+fn short_deadline_client(addresses: &[SocketAddr]) -> Client {
     let endpoints = addresses.iter().map(ToString::to_string);
     Client::builder().endpoints(endpoints).deadline(Duration::from_millis(300)).build().unwrap()
 }
@@ -33,7 +33,7 @@ fn sleep() -> v0::SubmitJobRequest {
 }
 
 fn no_leader() -> Answer {
-    no(Grpc::Unavailable, "NO_LEADER", "no leader: an election is under way")
+    refusal(Grpc::Unavailable, "NO_LEADER", "no leader: an election is under way")
 }
 
 async fn numbers(client: &Client, range: LogRange) -> Result<Vec<u64>, Error> {
@@ -44,16 +44,16 @@ async fn numbers(client: &Client, range: LogRange) -> Result<Vec<u64>, Error> {
 const FOLLOW: LogRange = LogRange { follow: true, offset: 0, limit: 0 };
 
 #[tokio::test]
-async fn a_call_goes_on_to_the_next_replica_when_nobody_listens() {
+async fn call_fails_over_when_the_connection_is_refused() {
     let fake = Fake::start(|_| job("waiting"));
-    let (first, second) = (Nobody::take(), Nobody::take());
+    let (first, second) = (ClosedPort::take(), ClosedPort::take());
     let client = client(&[first.address, second.address, fake.address]);
     assert_eq!(client.submit_job(sleep()).await.unwrap().id, "a");
     assert_eq!(client.get_job("a").await.unwrap().id, "a");
 }
 
 #[tokio::test]
-async fn a_call_starts_with_the_replica_that_answered_last() {
+async fn call_starts_at_the_last_responding_replica() {
     let first = Fake::start(|_| no_leader());
     let second = Fake::start(|_| job("waiting"));
     let client = client(&[first.address, second.address]);
@@ -64,7 +64,7 @@ async fn a_call_starts_with_the_replica_that_answered_last() {
 }
 
 #[tokio::test]
-async fn a_submission_is_repeated_when_there_was_no_leader() {
+async fn submission_is_retried_when_there_was_no_leader() {
     let fake = Fake::start(|call| match call.number {
         0..=2 => no_leader(),
         _ => job("waiting"),
@@ -74,11 +74,11 @@ async fn a_submission_is_repeated_when_there_was_no_leader() {
 }
 
 #[tokio::test]
-async fn a_submission_whose_outcome_is_unknown_is_never_repeated() {
+async fn submission_with_unknown_outcome_is_not_retried() {
     for unknown in [
         fake::unknown,
-        || Answer::No(Status::unavailable("the connection was reset")),
-        || Answer::No(Status::internal("h2 protocol error")),
+        || Answer::Error(Status::unavailable("the connection was reset")),
+        || Answer::Error(Status::internal("h2 protocol error")),
     ] {
         let first = Fake::start(move |_| unknown());
         let second = Fake::start(|_| job("waiting"));
@@ -91,11 +91,11 @@ async fn a_submission_whose_outcome_is_unknown_is_never_repeated() {
 }
 
 #[tokio::test]
-async fn a_submission_with_a_key_is_repeated_whatever_happened() {
+async fn submission_with_a_key_is_always_retried() {
     for unknown in [
         fake::unknown,
-        || Answer::No(Status::unavailable("the connection was reset")),
-        || Answer::No(Status::internal("h2 protocol error")),
+        || Answer::Error(Status::unavailable("the connection was reset")),
+        || Answer::Error(Status::internal("h2 protocol error")),
     ] {
         let first = Fake::start(move |_| unknown());
         let second = Fake::start(|_| job("waiting"));
@@ -107,7 +107,7 @@ async fn a_submission_with_a_key_is_repeated_whatever_happened() {
 }
 
 #[tokio::test]
-async fn a_submission_that_a_stopping_replica_has_not_begun_with_goes_to_the_next() {
+async fn submission_fails_over_after_goaway() {
     let second = Fake::start(|_| job("waiting"));
     let client = client(&[fake::stopping(), second.address]);
     assert_eq!(client.submit_job(sleep()).await.unwrap().id, "a");
@@ -115,7 +115,7 @@ async fn a_submission_that_a_stopping_replica_has_not_begun_with_goes_to_the_nex
 }
 
 #[tokio::test]
-async fn a_submission_that_a_dying_replica_took_is_never_repeated() {
+async fn submission_received_by_a_dying_replica_is_not_retried() {
     let first = Fake::start(|_| Answer::Silence);
     let second = Fake::start(|_| job("waiting"));
     let client = client(&[first.address, second.address]);
@@ -133,8 +133,8 @@ async fn a_submission_that_a_dying_replica_took_is_never_repeated() {
 }
 
 #[tokio::test]
-async fn a_read_is_repeated_whatever_happened() {
-    let first = Fake::start(|_| Answer::No(Status::internal("h2 protocol error")));
+async fn read_is_always_retried() {
+    let first = Fake::start(|_| Answer::Error(Status::internal("h2 protocol error")));
     let second = Fake::start(|_| job("done"));
     let client = client(&[first.address, second.address]);
     assert_eq!(client.get_job("a").await.unwrap().status, "done");
@@ -142,7 +142,7 @@ async fn a_read_is_repeated_whatever_happened() {
 
 #[tokio::test]
 async fn a_refusal_has_its_code_its_message_and_its_endpoint() {
-    let fake = Fake::start(|_| no(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"));
+    let fake = Fake::start(|_| refusal(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"));
     let error = client(&[fake.address]).get_job("a").await.unwrap_err();
     assert_eq!(error.code(), Some(&Code::NoSuchJob));
     assert_eq!(error.to_string(), "job a: no such job");
@@ -151,10 +151,11 @@ async fn a_refusal_has_its_code_its_message_and_its_endpoint() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_never_answers_is_unreachable_after_the_deadline() {
+async fn cluster_is_unreachable_after_the_deadline() {
     let fake = Fake::start(|_| no_leader());
-    let dead = Nobody::take();
-    let error = impatient(&[dead.address, fake.address]).get_job("a").await.unwrap_err();
+    let dead = ClosedPort::take();
+    let error =
+        short_deadline_client(&[dead.address, fake.address]).get_job("a").await.unwrap_err();
     let Error::Unreachable { failures, .. } = &error else { panic!("{error:?}") };
     let shown: Vec<_> = failures.iter().map(|failure| failure.endpoint.clone()).collect();
     assert_eq!(shown, [format!("http://{}", dead.address), format!("http://{}", fake.address)]);
@@ -163,25 +164,25 @@ async fn a_cluster_that_never_answers_is_unreachable_after_the_deadline() {
 }
 
 #[tokio::test]
-async fn what_a_replica_has_said_is_told_and_not_that_it_was_silent_at_last() {
+async fn replica_error_is_reported_over_a_later_timeout() {
     let fake = Fake::start(|call| if call.number == 0 { no_leader() } else { Answer::Silence });
-    let error = impatient(&[fake.address]).get_job("a").await.unwrap_err().to_string();
+    let error = short_deadline_client(&[fake.address]).get_job("a").await.unwrap_err().to_string();
     assert!(error.contains("an election is under way"), "{error}");
 }
 
 #[tokio::test]
 async fn a_silent_replica_does_not_outlast_the_deadline() {
     let fake = Fake::start(|_| Answer::Silence);
-    let error = impatient(&[fake.address]).get_job("a").await.unwrap_err();
+    let error = short_deadline_client(&[fake.address]).get_job("a").await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
 }
 
 #[tokio::test]
-async fn canceling_again_after_a_lost_answer_is_no_conflict() {
+async fn retried_cancel_is_not_a_conflict() {
     for (status, expected) in [("cancel", None), ("done", Some(Code::Conflict))] {
         let fake = Fake::start(move |call| match (call.method, call.number) {
-            ("cancel", 0) => Answer::No(Status::unavailable("the connection was reset")),
-            ("cancel", _) => no(Grpc::FailedPrecondition, "CONFLICT", "job a has finished"),
+            ("cancel", 0) => Answer::Error(Status::unavailable("the connection was reset")),
+            ("cancel", _) => refusal(Grpc::FailedPrecondition, "CONFLICT", "job a has finished"),
             _ => job(status),
         });
         let outcome = client(&[fake.address]).cancel_job("a").await;
@@ -190,9 +191,9 @@ async fn canceling_again_after_a_lost_answer_is_no_conflict() {
 }
 
 #[tokio::test]
-async fn what_can_be_repeated_is_repeated_after_a_lost_answer() {
+async fn idempotent_calls_are_retried_after_a_lost_response() {
     let fake = Fake::start(|call| match call.number {
-        0 => Answer::No(Status::unavailable("the connection was reset")),
+        0 => Answer::Error(Status::unavailable("the connection was reset")),
         _ => Answer::Done,
     });
     let client = client(&[fake.address]);
@@ -202,10 +203,10 @@ async fn what_can_be_repeated_is_repeated_after_a_lost_answer() {
 }
 
 #[tokio::test]
-async fn deleting_again_after_a_lost_answer_is_done() {
+async fn retried_delete_succeeds() {
     let fake = Fake::start(|call| match call.number {
-        0 => Answer::No(Status::unavailable("the connection was reset")),
-        _ => no(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"),
+        0 => Answer::Error(Status::unavailable("the connection was reset")),
+        _ => refusal(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"),
     });
     client(&[fake.address]).delete_job("a").await.unwrap();
     let error = client(&[fake.address]).delete_job("a").await.unwrap_err();
@@ -213,7 +214,7 @@ async fn deleting_again_after_a_lost_answer_is_done() {
 }
 
 #[tokio::test]
-async fn lines_go_on_at_the_next_replica_and_come_once() {
+async fn output_fails_over_without_duplicates() {
     let dies = |call: Call| match call.method {
         "logs" => {
             Answer::Lines(vec![lines(0..3), lines(3..5), Err(Status::unavailable("going down"))])
@@ -233,7 +234,7 @@ async fn lines_go_on_at_the_next_replica_and_come_once() {
 }
 
 #[tokio::test]
-async fn a_stream_that_ends_before_its_job_goes_on_elsewhere() {
+async fn stream_that_ends_early_fails_over() {
     let first = Fake::start(|call| match call.method {
         "logs" => Answer::Lines(vec![lines(0..3)]),
         _ => job("running"),
@@ -265,18 +266,18 @@ async fn a_limit_counts_across_replicas() {
 }
 
 #[tokio::test]
-async fn a_replica_that_ends_every_stream_at_once_is_not_asked_for_ever() {
+async fn empty_streams_are_not_retried_forever() {
     let fake = Fake::start(|call| match call.method {
         "logs" => Answer::Lines(Vec::new()),
         _ => job("running"),
     });
-    let error = numbers(&impatient(&[fake.address]), FOLLOW).await.unwrap_err();
+    let error = numbers(&short_deadline_client(&[fake.address]), FOLLOW).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
     assert!(fake.calls("logs") < 20, "{} times", fake.calls("logs"));
 }
 
 #[tokio::test]
-async fn lines_that_nobody_can_give_end_the_stream_of_a_job_that_is_over() {
+async fn lost_lines_do_not_stall_a_finished_jobs_output() {
     let over = v0::Job { status: "done".into(), line_count: 7, ..Default::default() };
     let fake = Fake::start(move |call| match call.method {
         "logs" => Answer::Lines(vec![lines(call.logs.offset..5)]),
@@ -286,8 +287,8 @@ async fn lines_that_nobody_can_give_end_the_stream_of_a_job_that_is_over() {
 }
 
 #[tokio::test]
-async fn the_lines_of_no_job_are_refused() {
-    let fake = Fake::start(|_| no(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"));
+async fn output_of_a_missing_job_is_refused() {
+    let fake = Fake::start(|_| refusal(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"));
     let error = numbers(&client(&[fake.address]), FOLLOW).await.unwrap_err();
     assert_eq!(error.code(), Some(&Code::NoSuchJob));
 }
@@ -308,7 +309,7 @@ async fn waiting_sees_each_change_and_the_end() {
 }
 
 #[tokio::test]
-async fn a_lost_job_that_is_about_to_say_why_it_waits_is_waited_for() {
+async fn lost_job_is_read_twice_before_it_counts_as_finished() {
     let fake = Fake::start(|call| match call.number {
         0 | 2 => job("worker_dead"),
         1 => job("running"),
@@ -334,7 +335,7 @@ async fn waiting_ends_with_its_timeout() {
 }
 
 #[test]
-fn a_lost_job_is_over_only_if_it_does_not_wait() {
+fn lost_job_is_finished_only_without_a_wait_reason() {
     for (status, wait_reason, expected) in [
         ("waiting", "", false),
         ("running", "", false),

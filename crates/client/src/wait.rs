@@ -69,10 +69,10 @@ impl Client {
     ) -> Result<v0::Job, Error> {
         let began = Instant::now();
         let deadline = timeout.map(|timeout| began + timeout);
-        let mut pause = limits::LOOK_MIN;
+        let mut pause = limits::POLL_INTERVAL_MIN;
         loop {
-            let looked = within(deadline, self.get_job(id)).await;
-            let job = match looked {
+            let polled = within(deadline, self.get_job(id)).await;
+            let job = match polled {
                 Some(job) => job?,
                 None => return Err(still_waiting(id, "unknown", began)),
             };
@@ -82,7 +82,7 @@ impl Client {
             if within(deadline, tokio::time::sleep(pause)).await.is_none() {
                 return Err(still_waiting(id, &job.status, began));
             }
-            pause = (pause + pause / 2).min(limits::LOOK_MAX);
+            pause = (pause + pause / 2).min(limits::POLL_INTERVAL_MAX);
         }
     }
 
@@ -105,12 +105,12 @@ impl Client {
         let began = Instant::now();
         let deadline = timeout.map(|timeout| began + timeout);
         let mut before: Option<v0::Job> = None;
-        let mut pause = limits::LOOK_MIN;
+        let mut pause = limits::POLL_INTERVAL_MIN;
         loop {
             match within(deadline, self.get_job(id)).await {
                 Some(Ok(job)) => {
                     if before.as_ref().is_none_or(|before| has_changed(before, &job)) {
-                        pause = limits::LOOK_MIN;
+                        pause = limits::POLL_INTERVAL_MIN;
                         seen(&job);
                     }
                     if is_over(&job) && (!is_lost(&job) || before.as_ref() == Some(&job)) {
@@ -128,7 +128,7 @@ impl Client {
                 }
             }
             if within(deadline, tokio::time::sleep(pause)).await.is_some() {
-                pause = (pause + pause / 2).min(limits::LOOK_MAX);
+                pause = (pause + pause / 2).min(limits::POLL_INTERVAL_MAX);
             }
         }
     }

@@ -9,7 +9,7 @@ use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::limits;
 use crate::reason::Reason;
-use crate::retry::{Attempt, Search};
+use crate::retry::{AttemptError, Failover};
 
 /// Selects the events to watch. The default is all events from now on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -39,7 +39,7 @@ impl Client {
     /// ```
     pub fn watch(&self, range: WatchRange) -> Watch {
         Watch {
-            search: self.search(),
+            failover: self.failover(),
             client: self.clone(),
             range,
             is_all: false,
@@ -63,7 +63,7 @@ pub struct Watch {
     /// The index and number of the last event. Its log entry may have further events.
     seen: Option<(u64, u32)>,
     stream: Option<Box<Streaming<v0::WatchResponse>>>,
-    search: Search,
+    failover: Failover,
     /// When the current stream was opened.
     opened_at: Option<Instant>,
     /// Whether the current stream has delivered a message.
@@ -91,18 +91,18 @@ impl Watch {
                 self.open().await?;
                 continue;
             };
-            match timeout(limits::WATCH_SILENCE_MAX, stream.message()).await {
+            match timeout(limits::WATCH_IDLE_TIMEOUT, stream.message()).await {
                 Ok(Ok(Some(message))) => {
                     if let Some(message) = self.take(message) {
                         return Ok(message);
                     }
                 }
                 Ok(Ok(None)) => {
-                    let reason = Reason::passing("the replica ended the stream");
-                    self.give_up(Attempt::NotCarriedOut(reason)).await?;
+                    let reason = Reason::transient("the replica ended the stream");
+                    self.fail_over(AttemptError::NoEffect(reason)).await?;
                 }
-                Ok(Err(status)) => self.give_up(Attempt::of(&status)).await?,
-                Err(_) => self.give_up(Attempt::silence(limits::WATCH_SILENCE_MAX)).await?,
+                Ok(Err(status)) => self.fail_over(AttemptError::of(&status)).await?,
+                Err(_) => self.fail_over(AttemptError::timeout(limits::WATCH_IDLE_TIMEOUT)).await?,
             }
         }
     }
@@ -122,24 +122,24 @@ impl Watch {
 
     async fn open(&mut self) -> Result<(), Error> {
         let (WatchRange { from, kinds }, all) = (self.range.clone(), self.is_all);
-        let line = self.client.line(self.search.endpoint(self.client.endpoints()));
-        let attempt_max = self.search.attempt_max(limits::ATTEMPT_MAX);
+        let line = self.client.line(self.failover.endpoint(self.client.endpoints()));
+        let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
         let mut events = client::events(line);
         match timeout(
-            attempt_max,
+            attempt_timeout,
             events.watch(v0::WatchRequest { from, kinds, all, from_index: None }),
         )
         .await
         {
             Ok(Ok(response)) => {
-                self.search.has_answered(self.client.endpoints());
+                self.failover.record_response(self.client.endpoints());
                 self.opened_at = Some(Instant::now());
                 self.has_progressed = false;
                 self.stream = Some(Box::new(response.into_inner()));
                 Ok(())
             }
-            Ok(Err(status)) => self.give_up(Attempt::of(&status)).await,
-            Err(_) => self.give_up(Attempt::silence(attempt_max)).await,
+            Ok(Err(status)) => self.fail_over(AttemptError::of(&status)).await,
+            Err(_) => self.fail_over(AttemptError::timeout(attempt_timeout)).await,
         }
     }
 
@@ -147,42 +147,42 @@ impl Watch {
     fn take(&mut self, message: v0::WatchResponse) -> Option<v0::WatchResponse> {
         let is_known = self.range.from.is_some_and(|from| message.next < from);
         let is_bookmark = message.kind == "bookmark";
-        let place = Some((message.index, message.number));
-        if is_known || !is_bookmark && place <= self.seen {
+        let position = Some((message.index, message.number));
+        if is_known || !is_bookmark && position <= self.seen {
             return None;
         }
         self.has_progressed = true;
         self.compacted.clear();
         self.range.from = Some(message.next);
         if !is_bookmark {
-            self.seen = place;
+            self.seen = position;
         }
         Some(message)
     }
 
     /// Closes the stream so that it reopens on the next replica. A refusal is returned instead.
-    async fn give_up(&mut self, failure: Attempt) -> Result<(), Error> {
+    async fn fail_over(&mut self, failure: AttemptError) -> Result<(), Error> {
         self.stream = None;
         // Reset the deadline only if the stream worked for a while, so that one that always fails is not
         // retried forever.
         let opened_at = self.opened_at.take();
-        let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::PAUSE_MAX);
+        let has_lasted = opened_at.is_some_and(|at| at.elapsed() > limits::BACKOFF_MAX);
         if has_lasted || opened_at.is_some() && self.has_progressed {
-            self.search.renew();
+            self.failover.reset();
         }
         match failure {
-            Attempt::Answered(code, message) => {
-                let endpoint = self.search.endpoint(self.client.endpoints()).url.clone();
+            AttemptError::Refused(code, message) => {
+                let endpoint = self.failover.endpoint(self.client.endpoints()).url.clone();
                 let is_compacted = code == Code::Compacted;
-                let reason = Reason::passing(&*message);
+                let reason = Reason::transient(&*message);
                 let refused = Error::Refused { code, message, endpoint, is_repetition: false };
                 if !is_compacted {
                     return Err(refused);
                 }
-                self.look_elsewhere(refused, reason).await
+                self.try_other_replicas(refused, reason).await
             }
-            Attempt::NotCarriedOut(reason) | Attempt::Unknown(reason) => {
-                let outcome = self.search.go_on(self.client.endpoints(), reason).await;
+            AttemptError::NoEffect(reason) | AttemptError::Unknown(reason) => {
+                let outcome = self.failover.advance(self.client.endpoints(), reason).await;
                 outcome.map_err(|error| self.compacted.pop().map_or(error, |(_, refused)| refused))
             }
         }
@@ -190,12 +190,12 @@ impl Watch {
 
     /// Tries the other replicas before reporting compaction. One that restarted or received a snapshot
     /// retains fewer events than the others.
-    async fn look_elsewhere(&mut self, refused: Error, reason: Reason) -> Result<(), Error> {
-        let endpoint = self.search.endpoint(self.client.endpoints()).url.clone();
+    async fn try_other_replicas(&mut self, refused: Error, reason: Reason) -> Result<(), Error> {
+        let endpoint = self.failover.endpoint(self.client.endpoints()).url.clone();
         self.compacted.retain(|(known, _)| *known != endpoint);
         self.compacted.push((endpoint, refused));
         let is_left = self.compacted.len() < self.client.endpoints().len();
-        if is_left && self.search.go_on(self.client.endpoints(), reason).await.is_ok() {
+        if is_left && self.failover.advance(self.client.endpoints(), reason).await.is_ok() {
             return Ok(());
         }
         Err(self.compacted.pop().map(|(_, refused)| refused).expect("an error was just pushed"))

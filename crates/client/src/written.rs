@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_what_was_written() {
+    fn lines_decode_to_the_original_bytes() {
         for (data, bytes, is_ended) in [
             ("plain grün", "plain grün".as_bytes(), true),
             (r"C:\temp\x41 \x5", br"C:\temp\x41 \x5", true),

@@ -32,13 +32,13 @@ use crate::exit::Exit;
 use crate::print::{self, Printer, Row, Unit};
 use crate::stops::Signals;
 use cost::Meter;
-use saved::Saved;
+use saved::SavedRun;
 
 /// Timeout for probing whether a replica is up.
-const FIND_MAX: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum concurrent requests during setup and cleanup.
-const AT_ONCE_MAX: usize = 64;
+const CONCURRENCY_MAX: usize = 64;
 
 /// The built-in action that the benchmarks run by default. It does nothing.
 const ACTION: &str = "noop";
@@ -67,17 +67,17 @@ impl Target {
 }
 
 pub(crate) fn run(global: &Global, bench: Bench) -> anyhow::Result<Exit> {
-    let Bench { load, record } = bench;
-    let before = record.compare.as_deref().map(Saved::read).transpose()?;
+    let Bench { load, result_options } = bench;
+    let before = result_options.compare.as_deref().map(SavedRun::read).transpose()?;
     let name = load.name();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .context("cannot start the async runtime")?;
     let rows = runtime.block_on(until_stopped(global, load))?;
-    let saved = Saved::of(name, &rows);
-    let is_printed = record.json.as_deref().is_some_and(|path| path.as_os_str() == "-");
-    match &record.json {
+    let saved = SavedRun::of(name, &rows);
+    let is_printed = result_options.json.as_deref().is_some_and(|path| path.as_os_str() == "-");
+    match &result_options.json {
         Some(_) if is_printed => print::json(&saved)?,
         Some(path) => saved.write(path)?,
         None => {}
@@ -86,7 +86,7 @@ pub(crate) fn run(global: &Global, bench: Bench) -> anyhow::Result<Exit> {
     if !is_printed {
         Printer(global.output).load(&rows, compared.as_deref())?;
     }
-    let (Some(compared), Some(limit)) = (compared, record.fail_above) else {
+    let (Some(compared), Some(limit)) = (compared, result_options.fail_above) else {
         return Ok(Exit::Done);
     };
     let worse: Vec<_> = compared.iter().filter(|one| one.is_worse_than(limit)).collect();
@@ -133,10 +133,10 @@ async fn measure(global: &Global, command: Command, stopped: Stopped) -> anyhow:
         Command::Submit(load) => submit::run(&target, load).await,
         Command::Batch(args) => batch::run(&target, args).await,
         Command::Workers(args) => workers::run(&target, args).await,
-        Command::Life { load, what } => life::run(&target, load, what).await,
+        Command::Life { load, job_options } => life::run(&target, load, job_options).await,
         Command::Read { load, jobs } => read::run(&target, load, jobs).await,
         Command::List { load, limit } => list::run(&target, load, limit).await,
-        Command::Lines { load, what } => lines::run(&target, load, what).await,
+        Command::Lines { load, job_options } => lines::run(&target, load, job_options).await,
         Command::Crons { actions, seconds } => crons::run(&target, &actions, seconds).await,
         Command::Latency { count, keep } => latency::run(&target, count, keep).await,
         Command::Outage { kill } => outage::run(&target, kill).await,
@@ -150,17 +150,17 @@ async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result
     let client = |addresses: &[String], timeout| {
         client(addresses, global.ca.as_deref(), token.as_deref(), timeout)
     };
-    let (mut live, mut each) = (Vec::new(), Vec::new());
+    let (mut live, mut per_replica) = (Vec::new(), Vec::new());
     for address in &global.address {
-        let one = client(std::slice::from_ref(address), Some(FIND_MAX))?;
+        let one = client(std::slice::from_ref(address), Some(PROBE_TIMEOUT))?;
         if one.cluster_status().await.is_ok() {
             live.push(address.clone());
-            each.push(one);
+            per_replica.push(one);
         }
     }
     if live.is_empty() {
         // Repeat the call with all addresses to get an error that covers each of them.
-        client(&global.address, Some(FIND_MAX))?.cluster_status().await?;
+        client(&global.address, Some(PROBE_TIMEOUT))?.cluster_status().await?;
         bail!("no replica is reachable");
     }
     print::note(&format!("using replicas {}", live.join(", ")));
@@ -169,7 +169,7 @@ async fn target(global: &Global, count: u32, stopped: Stopped) -> anyhow::Result
         connections.push(client(&live, global.timeout)?);
         live.rotate_left(1);
     }
-    Ok(Target { connections, route: route(global, &live), meter: Meter::new(each), stopped })
+    Ok(Target { connections, route: route(global, &live), meter: Meter::new(per_replica), stopped })
 }
 
 /// Returns a worker route with the same addresses and TLS settings as the clients.
@@ -185,7 +185,7 @@ fn route(global: &Global, live: &[String]) -> Route {
 }
 
 /// Runs `count` no-op jobs to completion and returns their IDs.
-async fn finished(target: &Target, count: u32) -> anyhow::Result<Vec<String>> {
+async fn create_finished_jobs(target: &Target, count: u32) -> anyhow::Result<Vec<String>> {
     print::note(&format!("creating {count} jobs first"));
     let clients = (0..count).zip(target.connections.iter().cycle());
     let jobs = stream::iter(clients).map(async |(_, client): (u32, &Client)| {
@@ -194,7 +194,7 @@ async fn finished(target: &Target, count: u32) -> anyhow::Result<Vec<String>> {
         client.wait_job(&job.id, None).await
     });
     let mut ids = Vec::new();
-    let mut jobs = pin!(jobs.buffer_unordered(AT_ONCE_MAX));
+    let mut jobs = pin!(jobs.buffer_unordered(CONCURRENCY_MAX));
     while let Some(job) = jobs.next().await {
         ids.push(job?.id);
     }
@@ -209,7 +209,7 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
         .map(async |(id, client): (String, &Client)| client.delete_job(&id).await);
     let mut failed: Option<Error> = None;
     let mut count = 0_u64;
-    let mut deletions = pin!(deletions.buffer_unordered(AT_ONCE_MAX));
+    let mut deletions = pin!(deletions.buffer_unordered(CONCURRENCY_MAX));
     while let Some(outcome) = deletions.next().await {
         if let Err(error) = outcome
             && error.code() != Some(&Code::NoSuchJob)
@@ -227,8 +227,8 @@ async fn remove(connections: &[Client], ids: Vec<String>) -> anyhow::Result<()> 
 /// Returns the percentile and maximum rows of a latency histogram.
 fn distribution(
     names: [&'static str; 4],
-    what: &str,
-    times: &times::Times,
+    subject: &str,
+    times: &times::Latencies,
 ) -> impl Iterator<Item = Row> {
     let figures = [
         ("p50", times.at(0.5)),
@@ -237,7 +237,7 @@ fn distribution(
         ("longest", times.longest()),
     ];
     let row = |(name, (label, time)): (&'static str, (&str, Duration))| {
-        Row::new(name, format!("{what}, {label}"), Unit::Took(time))
+        Row::new(name, format!("{subject}, {label}"), Unit::Took(time))
     };
     names.into_iter().zip(figures).map(row).collect::<Vec<_>>().into_iter()
 }

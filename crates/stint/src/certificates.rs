@@ -34,19 +34,19 @@ impl Certificates {
     /// Returns a notice for each certificate that has expired or expires soon.
     fn notices(&self) -> Vec<Notice> {
         let now = SystemTime::now();
-        let of_clients = self.clients.iter().flat_map(|clients| clients.notices(now));
-        of_clients.chain(self.peers.iter().flat_map(|peers| peers.notices(now))).collect()
+        let client_notices = self.clients.iter().flat_map(|clients| clients.notices(now));
+        client_notices.chain(self.peers.iter().flat_map(|peers| peers.notices(now))).collect()
     }
 
-    fn reload(&self, is_asked: bool) {
+    fn reload(&self, is_forced: bool) {
         if let Err(why) = failpoint!("stint::certificates::reload") {
             return tracing::error!(%why, "failed to reload certificates");
         }
         if let Some(clients) = &self.clients {
-            clients.reload(is_asked);
+            clients.reload(is_forced);
         }
         if let Some(peers) = &self.peers {
-            peers.reload(is_asked);
+            peers.reload(is_forced);
         }
     }
 }
@@ -58,18 +58,18 @@ pub(crate) fn hang_ups() -> anyhow::Result<Signal> {
 
 /// The expiry notices that were last logged.
 #[derive(Default)]
-struct Told {
+struct LoggedNotices {
     at: Option<Instant>,
-    of: Vec<(PathBuf, Urgency)>,
+    files: Vec<(PathBuf, Urgency)>,
 }
 
-impl Told {
+impl LoggedNotices {
     /// Logs the notices if they have changed or were last logged a day ago.
-    fn tell(&mut self, notices: &[Notice]) {
-        let of: Vec<_> =
+    fn log_if_due(&mut self, notices: &[Notice]) {
+        let files: Vec<_> =
             notices.iter().map(|notice| (notice.file.clone(), notice.urgency)).collect();
         let is_old = self.at.is_none_or(|at| at.elapsed() >= CERTIFICATES_TOLD);
-        if of == self.of && !is_old {
+        if files == self.files && !is_old {
             return;
         }
         for Notice { urgency, text, .. } in notices {
@@ -78,7 +78,7 @@ impl Told {
                 Urgency::VerySoon | Urgency::Expired => tracing::error!("{text}"),
             }
         }
-        *self = Self { at: Some(Instant::now()), of };
+        *self = Self { at: Some(Instant::now()), files };
     }
 }
 
@@ -88,24 +88,24 @@ pub(crate) async fn keep_fresh(
     replica: Replica,
     mut hang_ups: Signal,
 ) -> Infallible {
-    let mut told = Told::default();
-    let mut looks = tokio::time::interval(CERTIFICATES_LOOK);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut logged = LoggedNotices::default();
+    let mut checks = tokio::time::interval(CERTIFICATES_LOOK);
+    checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        let is_asked = tokio::select! {
-            _ = looks.tick() => false,
+        let is_forced = tokio::select! {
+            _ = checks.tick() => false,
             _ = hang_ups.recv() => {
                 tracing::info!("SIGHUP: reloading certificates");
                 true
             }
         };
         let reloading = certificates.clone();
-        let reload = tokio::task::spawn_blocking(move || reloading.reload(is_asked));
+        let reload = tokio::task::spawn_blocking(move || reloading.reload(is_forced));
         if let Err(error) = reload.await {
             tracing::error!(%error, "certificate reload task failed");
         }
         let notices = certificates.notices();
-        told.tell(&notices);
+        logged.log_if_due(&notices);
         replica.notice("certificates", notices.into_iter().map(|notice| notice.text).collect());
     }
 }

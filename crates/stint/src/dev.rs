@@ -24,13 +24,13 @@ use plan::{Layout, Plan};
 use replica::Replica;
 
 /// Timeout for electing a leader and starting all workers, which takes about two seconds on an idle machine.
-const START_MAX: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How often to poll the cluster.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long the replicas have to stop before they are killed. This exceeds their own drain limit.
-const STOP_MAX: Duration = Duration::from_secs(30);
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     let began = Instant::now();
@@ -38,7 +38,7 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
     let terminal = Terminal::of_this_process();
     let plan = Plan::new(&args)?;
     prepare::all(&plan)?;
-    let line = plan.hold_line()?;
+    let fifo = plan.open_fifo()?;
     let mut replicas = plan.spawn_all()?;
     let mut began = Some(began);
     let ran = loop {
@@ -46,17 +46,17 @@ pub(crate) async fn run(args: Dev) -> anyhow::Result<Exit> {
             ran = supervise(&plan, &mut replicas, &mut began) => break ran,
             signal = stops.next() => signal,
         };
-        if signal != "SIGHUP" || terminal.has_gone() {
+        if signal != "SIGHUP" || terminal.has_closed() {
             print::note(&format!("{signal}: stopping all replicas; send it again to kill them"));
             break Ok(());
         }
         reload(&plan, &replicas);
     };
     // Closing the FIFO stops the replicas that were restarted manually.
-    drop(line);
+    drop(fifo);
     let stopped = stop_all(&plan, &mut replicas, &mut stops).await;
     // Without a writer, opening the FIFO would block forever.
-    drop(std::fs::remove_file(plan.line()));
+    drop(std::fs::remove_file(plan.fifo_path()));
     let (dir, is_kept) = (plan.dir().to_owned(), plan.is_kept());
     drop(plan);
     if is_kept {
@@ -75,7 +75,7 @@ impl Terminal {
         Self(is_at_terminal())
     }
 
-    fn has_gone(&self) -> bool {
+    fn has_closed(&self) -> bool {
         self.0 && !is_at_terminal()
     }
 }
@@ -112,8 +112,8 @@ async fn supervise(
 ) -> anyhow::Result<()> {
     if let Some(since) = *began {
         let leader = tokio::select! {
-            leader = wait_until_whole(plan) => leader?,
-            dead = any_end(replicas) => bail!(
+            leader = wait_until_ready(plan) => leader?,
+            dead = next_exit(replicas) => bail!(
                 "replica {} exited before the cluster was ready ({}); its log ends with:\n{}",
                 dead.id, dead.status, dead.log_tail
             ),
@@ -122,36 +122,36 @@ async fn supervise(
         *began = None;
     }
     while replicas.iter().any(Replica::is_alive) {
-        let dead = any_end(replicas).await;
-        print::line(&guide::obituary(plan, &dead))?;
+        let dead = next_exit(replicas).await;
+        print::line(&guide::exit_notice(plan, &dead))?;
     }
     // Any remaining replicas were restarted manually.
-    while plan.places.iter().any(Layout::is_in_use) {
-        sleep(LOOK_INTERVAL).await;
+    while plan.layouts.iter().any(Layout::is_in_use) {
+        sleep(POLL_INTERVAL).await;
     }
     bail!("all replicas have exited")
 }
 
 /// Waits until there is a leader and all workers are live, and returns the leader.
-async fn wait_until_whole(plan: &Plan) -> anyhow::Result<String> {
-    let client = client(&plan.addresses(), None, None, Some(START_MAX))?;
-    let deadline = Instant::now() + START_MAX;
+async fn wait_until_ready(plan: &Plan) -> anyhow::Result<String> {
+    let client = client(&plan.addresses(), None, None, Some(START_TIMEOUT))?;
+    let deadline = Instant::now() + START_TIMEOUT;
     loop {
-        let seen = match look(&client, plan.count()).await {
+        let problem = match check_ready(&client, plan.count()).await {
             Ok(leader) => return Ok(leader),
-            Err(seen) => seen,
+            Err(problem) => problem,
         };
         if Instant::now() > deadline {
             bail!(
-                "the cluster was not ready within {START_MAX:?}: {seen:#}; the logs are in {}",
+                "the cluster was not ready within {START_TIMEOUT:?}: {problem:#}; the logs are in {}",
                 plan.dir().display()
             );
         }
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn look(client: &Client, count: usize) -> anyhow::Result<String> {
+async fn check_ready(client: &Client, count: usize) -> anyhow::Result<String> {
     let live = client.list_workers().await?.iter().filter(|it| it.status == "running").count();
     if live < count {
         bail!("{live} of {count} workers are live");
@@ -164,7 +164,7 @@ async fn look(client: &Client, count: usize) -> anyhow::Result<String> {
 }
 
 /// Waits for any running replica to exit.
-async fn any_end(replicas: &mut [Replica]) -> replica::End {
+async fn next_exit(replicas: &mut [Replica]) -> replica::ReplicaExit {
     let ends = replicas.iter_mut().filter(|it| it.is_alive()).map(|it| Box::pin(it.end()));
     let ends: Vec<_> = ends.collect();
     if ends.is_empty() {
@@ -186,19 +186,19 @@ async fn stop_all(
     let ends = async {
         let mut failed = Vec::new();
         while replicas.iter().any(Replica::is_alive) {
-            let end = any_end(replicas).await;
+            let end = next_exit(replicas).await;
             if !end.status.success() {
                 failed.push(format!("replica {} exited with {}", end.id, end.status));
             }
         }
         // Manually restarted replicas are not child processes, so poll their data directories.
-        while plan.places.iter().any(Layout::is_in_use) {
-            sleep(LOOK_INTERVAL).await;
+        while plan.layouts.iter().any(Layout::is_in_use) {
+            sleep(POLL_INTERVAL).await;
         }
         failed
     };
     let outcome = tokio::select! {
-        failed = timeout(STOP_MAX, ends) => failed.ok(),
+        failed = timeout(STOP_TIMEOUT, ends) => failed.ok(),
         _ = stops.next() => None,
     };
     match outcome {
@@ -208,12 +208,12 @@ async fn stop_all(
             for replica in replicas {
                 replica.kill().await.context("cannot kill a replica")?;
             }
-            let left: Vec<_> = plan.places.iter().filter(|place| place.is_in_use()).collect();
-            if let Some(place) = left.first() {
+            let left: Vec<_> = plan.layouts.iter().filter(|layout| layout.is_in_use()).collect();
+            if let Some(layout) = left.first() {
                 bail!(
                     "replica {} was started manually and is still running; stop it in its own \
                      terminal",
-                    place.id
+                    layout.id
                 );
             }
             bail!("the replicas were killed")

@@ -136,7 +136,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn the_end_of_a_job_is_the_exit_code() {
+    fn job_status_maps_to_an_exit_code() {
         for (status, expected) in [
             ("done", Exit::Done),
             ("error", Exit::Failed),

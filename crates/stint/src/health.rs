@@ -15,18 +15,18 @@ use crate::print;
 const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Maximum response size. The body is only a line or two.
-const ANSWER_BYTES_MAX: u64 = 16 * 1024;
+const RESPONSE_BYTES_MAX: u64 = 16 * 1024;
 
-const QUESTION: &[u8] =
+const REQUEST: &[u8] =
     b"GET /readyz HTTP/1.1\r\nhost: localhost\r\nuser-agent: stint-health\r\nconnection: close\r\n\r\n";
 
 pub(crate) async fn run(args: &Health) -> anyhow::Result<Exit> {
     let address = &args.replica;
-    let answer = match tokio::time::timeout(TIMEOUT, ask(address)).await {
-        Ok(answer) => answer.with_context(|| format!("{address}: no replica is reachable"))?,
+    let response = match tokio::time::timeout(TIMEOUT, probe(address)).await {
+        Ok(response) => response.with_context(|| format!("{address}: no replica is reachable"))?,
         Err(_) => bail!("{address}: no answer within {} s", TIMEOUT.as_secs()),
     };
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     match head.split(' ').nth(1) {
         Some("200") => print::line(body.trim())?,
         Some("503") => bail!("{address}: the replica is not ready: {}", body.trim()),
@@ -37,7 +37,7 @@ pub(crate) async fn run(args: &Health) -> anyhow::Result<Exit> {
 
 /// Tries TLS and then plain text. The configuration is not consulted, because it may differ from what the
 /// replica is running with.
-async fn ask(address: &str) -> io::Result<String> {
+async fn probe(address: &str) -> io::Result<String> {
     let stream = TcpStream::connect(address).await?;
     match stint_tls::connect_to_anybody(stream).await {
         Ok(stream) => exchange(stream).await,
@@ -46,12 +46,12 @@ async fn ask(address: &str) -> io::Result<String> {
 }
 
 async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<String> {
-    stream.write_all(QUESTION).await?;
-    let mut answer = Vec::new();
-    let read = stream.take(ANSWER_BYTES_MAX).read_to_end(&mut answer).await;
+    stream.write_all(REQUEST).await?;
+    let mut response = Vec::new();
+    let read = stream.take(RESPONSE_BYTES_MAX).read_to_end(&mut response).await;
     // Ignore an unclean close after a response.
-    if answer.is_empty() {
+    if response.is_empty() {
         read?;
     }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }

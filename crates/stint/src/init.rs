@@ -22,7 +22,7 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
         );
     }
     if owner(&config.data_dir)?.is_none() {
-        ask_founders(&config)?;
+        check_with_peers(&config)?;
     }
     prepare(&config)?;
     if let Some(file) = &args.admin_token_file {
@@ -41,14 +41,14 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
 
 /// Rejects a replica that lost its disk, if a running peer remembers it. The replica checks again before it
 /// votes.
-fn ask_founders(config: &Config) -> anyhow::Result<()> {
+fn check_with_peers(config: &Config) -> anyhow::Result<()> {
     let Ok(certificates) = Certificates::load(config) else {
         // The certificates may be installed later, and peers would reject a connection without them.
         return Ok(());
     };
     let (id, founders, peers) = (config.id, &config.founders, certificates.peers);
-    let asked = stint_consensus::may_begin(id, config.cluster, founders, peers);
-    Ok(command::runtime()?.block_on(asked)?)
+    let check = stint_consensus::may_begin(id, config.cluster, founders, peers);
+    Ok(command::runtime()?.block_on(check)?)
 }
 
 /// Initializes a new data directory. Fails without changes if it is already initialized.

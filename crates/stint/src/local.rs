@@ -39,17 +39,17 @@ pub(crate) fn zone_name() -> String {
 
 /// Parses a future time. A duration counts from now, and a time of day means its next occurrence.
 pub(crate) fn ahead(text: &str) -> Result<Timestamp, String> {
-    moment(text, Towards::Future, &Zone::here(), SystemTime::now().into())
+    parse_time(text, Direction::Future, &Zone::here(), SystemTime::now().into())
 }
 
 /// Parses a past time. A duration counts back from now, and a time of day means its last occurrence.
 pub(crate) fn ago(text: &str) -> Result<Timestamp, String> {
-    moment(text, Towards::Past, &Zone::here(), SystemTime::now().into())
+    parse_time(text, Direction::Past, &Zone::here(), SystemTime::now().into())
 }
 
 /// The direction in which relative times are resolved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Towards {
+enum Direction {
     Past,
     Future,
 }
@@ -70,19 +70,25 @@ fn in_zone(at: &Timestamp, zone: &Zone, format: &str) -> String {
     time.map_or_else(|| at.to_string(), |time| time.with_timezone(zone).format(format).to_string())
 }
 
-fn moment(text: &str, towards: Towards, zone: &Zone, now: Timestamp) -> Result<Timestamp, String> {
+fn parse_time(
+    text: &str,
+    direction: Direction,
+    zone: &Zone,
+    now: Timestamp,
+) -> Result<Timestamp, String> {
     let text = text.trim();
     let now = DateTime::from_timestamp(now.seconds, 0).unwrap_or_default();
     if let Ok(Some(span)) = Timeout::parse(text) {
         let span =
             i64::try_from(span.span().as_ms()).map_or(TimeDelta::MAX, TimeDelta::milliseconds);
-        let at = match towards {
-            Towards::Past => now.checked_sub_signed(span).map(|at| at.max(DateTime::UNIX_EPOCH)),
-            Towards::Future => now.checked_add_signed(span),
+        let at = match direction {
+            Direction::Past => now.checked_sub_signed(span).map(|at| at.max(DateTime::UNIX_EPOCH)),
+            Direction::Future => now.checked_add_signed(span),
         };
         return at.map(timestamp).ok_or_else(|| format!("the duration \"{text}\" is out of range"));
     }
-    let Some(wall) = wall(text, towards, now.with_timezone(zone).naive_local()) else {
+    let Some(wall_clock) = wall_clock(text, direction, now.with_timezone(zone).naive_local())
+    else {
         // A time with an offset or `Z` does not depend on the local zone.
         return text.parse().map_err(|_| {
             "expected a local time like 2030-01-31 12:00, an RFC 3339 time like \
@@ -90,33 +96,33 @@ fn moment(text: &str, towards: Towards, zone: &Zone, now: Timestamp) -> Result<T
                 .to_owned()
         });
     };
-    match zone.from_local_datetime(&wall) {
+    match zone.from_local_datetime(&wall_clock) {
         // A time that occurs twice when the clocks go back means the first occurrence.
         MappedLocalTime::Single(at) | MappedLocalTime::Ambiguous(at, _) => {
             Ok(timestamp(at.to_utc()))
         }
         MappedLocalTime::None => Err(format!(
-            "{wall} does not exist in {} because the clocks go forward; use a later time",
+            "{wall_clock} does not exist in {} because the clocks go forward; use a later time",
             zone.name().unwrap_or("your time zone")
         )),
     }
 }
 
 /// Parses a wall-clock time without a zone.
-fn wall(text: &str, towards: Towards, now: NaiveDateTime) -> Option<NaiveDateTime> {
+fn wall_clock(text: &str, direction: Direction, now: NaiveDateTime) -> Option<NaiveDateTime> {
     let both = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M:%S%.f", "%Y-%m-%dT%H:%M"];
     let both = both.iter().find_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
     let date = || NaiveDate::parse_from_str(text, "%Y-%m-%d").ok();
-    if let Some(wall) = both.or_else(|| date().map(|date| date.and_time(NaiveTime::MIN))) {
-        return Some(wall);
+    if let Some(wall_clock) = both.or_else(|| date().map(|date| date.and_time(NaiveTime::MIN))) {
+        return Some(wall_clock);
     }
     let time = ["%H:%M", "%H:%M:%S"];
     let time = time.iter().find_map(|form| NaiveTime::parse_from_str(text, form).ok())?;
     let today = now.date().and_time(time);
-    match towards {
-        Towards::Future if today <= now => today.checked_add_days(Days::new(1)),
-        Towards::Past if today > now => today.checked_sub_days(Days::new(1)),
-        Towards::Future | Towards::Past => Some(today),
+    match direction {
+        Direction::Future if today <= now => today.checked_add_days(Days::new(1)),
+        Direction::Past if today > now => today.checked_sub_days(Days::new(1)),
+        Direction::Future | Direction::Past => Some(today),
     }
 }
 
@@ -132,13 +138,13 @@ mod tests {
     /// Noon in Berlin, on a Wednesday.
     const NOW: &str = "2026-12-23T11:00:00Z";
 
-    fn read(text: &str, towards: Towards) -> Result<String, String> {
+    fn read(text: &str, direction: Direction) -> Result<String, String> {
         let zone = Zone::named("Europe/Berlin").expect("a zone");
-        moment(text, towards, &zone, NOW.parse().expect("a time")).map(|at| at.to_string())
+        parse_time(text, direction, &zone, NOW.parse().expect("a time")).map(|at| at.to_string())
     }
 
     #[test]
-    fn a_time_without_a_zone_is_that_of_whoever_types() {
+    fn time_without_a_zone_is_local() {
         for (text, expected) in [
             ("2026-12-24 09:00", "2026-12-24T08:00:00Z"),
             ("2026-07-01T09:00:30", "2026-07-01T07:00:30Z"),
@@ -148,40 +154,40 @@ mod tests {
             // This time occurs twice, and the first is used.
             ("2026-10-25 02:30", "2026-10-25T00:30:00Z"),
         ] {
-            assert_eq!(read(text, Towards::Future).as_deref(), Ok(expected), "{text}");
-            assert_eq!(read(text, Towards::Past).as_deref(), Ok(expected), "{text}");
+            assert_eq!(read(text, Direction::Future).as_deref(), Ok(expected), "{text}");
+            assert_eq!(read(text, Direction::Past).as_deref(), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn a_duration_and_a_time_without_a_date_are_counted_from_now() {
+    fn relative_times_count_from_now() {
         for (text, ahead, ago) in [
             ("10m", "2026-12-23T11:10:00Z", "2026-12-23T10:50:00Z"),
             ("1w2d", "2027-01-01T11:00:00Z", "2026-12-14T11:00:00Z"),
             ("13:30", "2026-12-23T12:30:00Z", "2026-12-22T12:30:00Z"),
             ("9:00", "2026-12-24T08:00:00Z", "2026-12-23T08:00:00Z"),
         ] {
-            assert_eq!(read(text, Towards::Future).as_deref(), Ok(ahead), "{text}");
-            assert_eq!(read(text, Towards::Past).as_deref(), Ok(ago), "{text}");
+            assert_eq!(read(text, Direction::Future).as_deref(), Ok(ahead), "{text}");
+            assert_eq!(read(text, Direction::Past).as_deref(), Ok(ago), "{text}");
         }
     }
 
     #[test]
-    fn what_is_no_time_is_refused_with_what_would_be_one() {
-        for (text, said) in [
+    fn invalid_time_is_rejected_with_an_example() {
+        for (text, expected) in [
             ("tomorrow", "like 2030-01-31 12:00"),
             ("10", "like 10m or 2d"),
             ("2026-13-01", "expected a local time"),
             ("", "expected a local time"),
             ("2027-03-28 02:30", "2027-03-28 02:30:00 does not exist in Europe/Berlin"),
         ] {
-            let error = read(text, Towards::Future).expect_err(text);
-            assert!(error.contains(said), "{text}: {error}");
+            let error = read(text, Direction::Future).expect_err(text);
+            assert!(error.contains(expected), "{text}: {error}");
         }
     }
 
     #[test]
-    fn a_time_is_told_as_clocks_here_show_it() {
+    fn times_are_formatted_in_the_given_zone() {
         let berlin = Zone::named("Europe/Berlin").expect("a zone");
         for (at, full, brief) in [
             ("2026-12-23T13:05:09Z", "2026-12-23T14:05:09+01:00", "Dec 23 14:05"),

@@ -24,9 +24,11 @@ pub(crate) fn filter(log: &Log) -> anyhow::Result<EnvFilter> {
 /// Starts logging to standard error and to the in-memory buffer used for diagnostics. Call it only once.
 pub(crate) fn start(log: &Log, process_info: &Arc<ProcessInfo>) -> anyhow::Result<()> {
     let process_info = Arc::clone(process_info);
-    let kept = fmt::layer().with_ansi(false).with_writer(move || Kept(Arc::clone(&process_info)));
+    let diagnostics = fmt::layer()
+        .with_ansi(false)
+        .with_writer(move || DiagnosticsWriter(Arc::clone(&process_info)));
     let lines = fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal());
-    let all = tracing_subscriber::registry().with(filter(log)?).with(kept);
+    let all = tracing_subscriber::registry().with(filter(log)?).with(diagnostics);
     match log.format {
         LogFormat::Text => all.with(lines).init(),
         LogFormat::Json => all.with(lines.json()).init(),
@@ -38,9 +40,9 @@ pub(crate) fn start(log: &Log, process_info: &Arc<ProcessInfo>) -> anyhow::Resul
 }
 
 /// Writes log lines to the diagnostics buffer.
-struct Kept(Arc<ProcessInfo>);
+struct DiagnosticsWriter(Arc<ProcessInfo>);
 
-impl io::Write for Kept {
+impl io::Write for DiagnosticsWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.logged(&String::from_utf8_lossy(bytes));
         Ok(bytes.len())

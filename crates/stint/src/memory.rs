@@ -5,10 +5,10 @@ use std::fs;
 use stint_consensus::Memory;
 
 /// Uses the smallest of the host's memory, the cgroup limit and the configured limit.
-pub(crate) fn of_this_process(told_bytes: Option<u64>) -> Memory {
+pub(crate) fn of_this_process(configured_bytes: Option<u64>) -> Memory {
     let machine = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let machine = kib_of(&machine, "MemTotal:").filter(|kib| *kib > 0);
-    let all = [machine.map(|kib| kib * 1024), stint_worker::memory_limit(), told_bytes];
+    let all = [machine.map(|kib| kib * 1024), stint_worker::memory_limit(), configured_bytes];
     let Some(limit_bytes) = all.into_iter().flatten().min() else { return Memory::default() };
     tracing::info!(limit_mib = limit_bytes >> 20, "memory limit");
     Memory::new(limit_bytes, used_bytes)
@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_knows_what_it_has() {
+    fn memory_use_is_read_from_proc() {
         assert_eq!(kib_of("MemFree: 1 kB\nMemTotal:       16 kB\n", "MemTotal:"), Some(16));
         assert_eq!(kib_of("MemTotal: much\n", "MemTotal:"), None);
         // Other tests in this process allocate and free concurrently, so only check a lower bound.

@@ -17,7 +17,7 @@ pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error).with_context(|| dir.display().to_string()),
     };
-    if is_spoiled(rustix::process::geteuid().as_raw(), owner) {
+    if is_root_in_foreign_dir(rustix::process::geteuid().as_raw(), owner) {
         let dir = dir.display();
         bail!(
             "{dir}: the directory belongs to another user, who could not open files written by \
@@ -29,8 +29,8 @@ pub(crate) fn may_write(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// Only root is a risk: other users can only write where the owner allows it.
-const fn is_spoiled(us: u32, owner: u32) -> bool {
-    us == ROOT && owner != ROOT
+const fn is_root_in_foreign_dir(user: u32, owner: u32) -> bool {
+    user == ROOT && owner != ROOT
 }
 
 #[cfg(test)]
@@ -38,16 +38,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_keeps_its_hands_off_what_is_another_users() {
-        for (us, owner, expected) in
+    fn root_may_not_write_to_another_users_directory() {
+        for (user, owner, expected) in
             [(0, 995, true), (0, 0, false), (995, 995, false), (10001, 0, false)]
         {
-            assert_eq!(is_spoiled(us, owner), expected, "user {us}, owner {owner}");
+            assert_eq!(is_root_in_foreign_dir(user, owner), expected, "user {user}, owner {owner}");
         }
     }
 
     #[test]
-    fn own_directories_and_those_that_are_not_there_are_fit_for_use() {
+    fn own_and_missing_directories_are_accepted() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         may_write(dir.path()).expect("own directory");
         may_write(&dir.path().join("not-there")).expect("missing directory");

@@ -58,14 +58,14 @@ impl Reload {
 
     /// Reloads the configuration on every SIGHUP.
     pub(crate) async fn on(mut self, mut hang_ups: Signal) -> Infallible {
-        (self, ()) = self.aside(Self::warn_of_missing).await;
+        (self, ()) = self.run_blocking(Self::warn_of_missing).await;
         loop {
             if hang_ups.recv().await.is_none() {
                 // The signal stream has closed.
                 std::future::pending::<()>().await;
             }
             let read;
-            (self, read) = self.aside(Self::read).await;
+            (self, read) = self.run_blocking(Self::read).await;
             let mut warnings = Vec::new();
             if let Err(why) = read {
                 tracing::error!(%why, "SIGHUP: invalid configuration; keeping the current one");
@@ -78,7 +78,7 @@ impl Reload {
     }
 
     /// Runs `work` on a blocking thread, because it may wait for a slow disk.
-    async fn aside<T: Send + 'static>(self, work: fn(&Self) -> T) -> (Self, T) {
+    async fn run_blocking<T: Send + 'static>(self, work: fn(&Self) -> T) -> (Self, T) {
         let working = tokio::task::spawn_blocking(move || {
             let done = work(&self);
             (self, done)

@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
             init::hex(config.cluster)
         );
     }
-    print::text(&found(dir, &own))?;
+    print::text(&describe_survivor(dir, &own))?;
     let newer = compare(&own, &args.also)?;
     if args.look {
         return Ok(Exit::Done);
@@ -52,15 +52,16 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
     if let Some(newer) = newer {
         bail!("{newer} has newer entries: repair that one instead. Nothing was changed");
     }
-    print::text(&consequences(&own))?;
+    print::text(&data_loss_warning(&own))?;
     if !is_confirmed(args.confirm, &own)? {
         bail!("nothing was changed");
     }
-    let copy = copied(dir, args.copy_to.as_deref())?;
-    let alone = config.founders.get(&config.id).cloned();
-    let alone =
-        alone.or_else(|| member(&own)).context("cannot determine this replica's addresses")?;
-    stint_consensus::repair(dir, config.id, &alone, now())
+    let copy = copy_data_dir(dir, args.copy_to.as_deref())?;
+    let sole_member = config.founders.get(&config.id).cloned();
+    let sole_member = sole_member
+        .or_else(|| member(&own))
+        .context("cannot determine this replica's addresses")?;
+    stint_consensus::repair(dir, config.id, &sole_member, now())
         .with_context(|| format!("{}: repair failed", dir.display()))?;
     print::note(&format!(
         "replica {} is now the only member of its cluster; a copy of its previous data is in \
@@ -122,22 +123,22 @@ fn downgrade(config: &Config) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-fn found(dir: &Path, of: &Survivor) -> String {
-    let (term, index) = of.last;
-    let at = of.last_at.map_or_else(|| "an unknown time".to_owned(), backup::rfc3339);
+fn describe_survivor(dir: &Path, survivor: &Survivor) -> String {
+    let (term, index) = survivor.last;
+    let at = survivor.last_at.map_or_else(|| "an unknown time".to_owned(), backup::rfc3339);
     let mut text = format!(
         "{}: replica {:012x} of cluster {}\n\
          \x20 its last entry is {index} of term {term}, written at {at}; its current term is {}\n\
          \x20 entries up to {} are known to be committed; {} more may or may not be\n\
          \x20 known members:",
         dir.display(),
-        of.identity.replica,
-        init::hex(of.identity.cluster),
-        of.term,
-        of.committed,
-        of.uncertain(),
+        survivor.identity.replica,
+        init::hex(survivor.identity.cluster),
+        survivor.term,
+        survivor.committed,
+        survivor.uncertain(),
     );
-    for (id, member, is_voter) in &of.members {
+    for (id, member, is_voter) in &survivor.members {
         let kind = if *is_voter { "" } else { " (learner)" };
         let _never = write!(text, " {id:012x} at {}{kind}", member.peer_address);
     }
@@ -155,7 +156,7 @@ fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
         if other.identity.cluster != own.identity.cluster {
             bail!("{}: belongs to another cluster", dir.display());
         }
-        print::text(&found(dir, &other))?;
+        print::text(&describe_survivor(dir, &other))?;
         if other.last > newest.0 {
             newest = (other.last, Some(dir.display().to_string()));
         }
@@ -167,7 +168,7 @@ fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
     Ok(newest.1)
 }
 
-fn consequences(own: &Survivor) -> String {
+fn data_loss_warning(own: &Survivor) -> String {
     let majority = own.voters() / 2 + 1;
     format!(
         "\n\
@@ -207,7 +208,7 @@ fn member(own: &Survivor) -> Option<Member> {
 }
 
 /// Copies the data directory next to itself or to `--copy-to`, and returns the copy's path.
-fn copied(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
+fn copy_data_dir(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
     if let Some(place) = place
         && fs::canonicalize(place)
             .with_context(|| format!("--copy-to {}; nothing was changed", place.display()))?

@@ -79,7 +79,7 @@ pub(crate) async fn carry_out(
     };
     let id = TokenId::of(hash);
     loop {
-        let outcome = match was_brought(replica, id).await {
+        let outcome = match was_committed(replica, id).await {
             // The replica was killed after the commit but before it deleted the file.
             Ok(true) => break,
             Ok(false) => replica.propose_for(&origin, Command::ResetAdmin { hash }).await,
@@ -109,7 +109,7 @@ pub(crate) async fn carry_out(
 
 /// Returns whether the token was committed before this start. It may have been revoked since, so this
 /// searches the audit log.
-async fn was_brought(replica: &Replica, id: TokenId) -> Result<bool, Error> {
+async fn was_committed(replica: &Replica, id: TokenId) -> Result<bool, Error> {
     let id = id.to_string();
     // The reset is recorded without a user.
     let mut filter = AuditFilter { user: Some(String::new()), ..AuditFilter::default() };

@@ -7,36 +7,36 @@ use sd_notify::NotifyState;
 use stint_consensus::Replica;
 
 /// Keepalives per watchdog period, so that one late keepalive does not cause a restart.
-const SIGNS_PER_WATCHDOG: u32 = 3;
+const KEEPALIVES_PER_PERIOD: u32 = 3;
 
 /// Reports that the listeners are open.
 pub(crate) fn ready() {
-    tell(&[NotifyState::Ready]);
+    notify(&[NotifyState::Ready]);
 }
 
 /// Restarts the watchdog's timer.
 pub(crate) fn alive() {
-    tell(&[NotifyState::Watchdog]);
+    notify(&[NotifyState::Watchdog]);
 }
 
 /// Reports that a shutdown has begun, which may take a while.
 pub(crate) fn stopping() {
-    tell(&[NotifyState::Stopping]);
+    notify(&[NotifyState::Stopping]);
 }
 
 /// Sends keepalives as long as the runtime is responsive and the state can be read. systemd restarts a
 /// replica that hangs.
 pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
-    let mut signs = signs().await;
+    let mut keepalives = keepalives().await;
     loop {
-        signs.tick().await;
-        let looked = replica.clone();
+        keepalives.tick().await;
+        let probed = replica.clone();
         // Use a blocking thread, so that waiting for the state lock does not stall the runtime.
-        let look = tokio::task::spawn_blocking(move || {
-            looked.with_state(stint_core::State::now);
-            looked.status()
+        let probe = tokio::task::spawn_blocking(move || {
+            probed.with_state(stint_core::State::now);
+            probed.status()
         });
-        match look.await {
+        match probe.await {
             Ok(status) => {
                 let leader =
                     status.leader.map_or("no leader".to_owned(), |id| format!("leader {id}"));
@@ -44,7 +44,7 @@ pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
                     "replica {}: {leader}, term {}, applied {}",
                     status.id, status.term, status.applied_index
                 );
-                tell(&[NotifyState::Watchdog, NotifyState::Status(&text)]);
+                notify(&[NotifyState::Watchdog, NotifyState::Status(&text)]);
             }
             Err(error) => tracing::error!(%error, "watchdog failed to read the replica's state"),
         }
@@ -54,25 +54,25 @@ pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
 /// Sends keepalives as long as the runtime is responsive. An unreachable cluster is no reason to restart a
 /// worker.
 pub(crate) async fn keep_alive() -> Infallible {
-    let mut signs = signs().await;
+    let mut keepalives = keepalives().await;
     loop {
-        signs.tick().await;
+        keepalives.tick().await;
         alive();
     }
 }
 
 /// Returns the keepalive timer. Never returns if the watchdog is disabled.
-async fn signs() -> tokio::time::Interval {
+async fn keepalives() -> tokio::time::Interval {
     let Some(watchdog) = sd_notify::watchdog_enabled().filter(|time| *time > Duration::ZERO) else {
         return std::future::pending().await;
     };
-    let mut signs = tokio::time::interval(watchdog / SIGNS_PER_WATCHDOG);
-    signs.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    signs
+    let mut keepalives = tokio::time::interval(watchdog / KEEPALIVES_PER_PERIOD);
+    keepalives.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    keepalives
 }
 
-fn tell(news: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(news) {
+fn notify(states: &[NotifyState<'_>]) {
+    if let Err(error) = sd_notify::notify(states) {
         tracing::warn!(%error, "sd_notify failed");
     }
 }

@@ -1,6 +1,6 @@
 //! The application state: cluster data, navigation and dialogs.
 //!
-//! It does no I/O. [`App::wanted`] says what to fetch, and [`App::orders`] which operations to run.
+//! It does no I/O. [`App::query`] says what to fetch, and [`App::take_operations`] which operations to run.
 
 mod keys;
 #[cfg(test)]
@@ -14,11 +14,11 @@ use stint_client::v0::Job;
 
 use crate::cells::{Row, View};
 use crate::command::Command;
-use crate::deed::{CronName, Deed};
 use crate::filter::Filter;
 use crate::limits;
+use crate::operation::{CronName, Operation};
 use crate::output::Output;
-use crate::picture::{News, Picture};
+use crate::picture::{Picture, Update};
 use crate::screen;
 
 /// A top-level list.
@@ -45,7 +45,7 @@ impl Tab {
         }
     }
 
-    pub(crate) fn place(self) -> usize {
+    pub(crate) fn position(self) -> usize {
         Self::ALL.iter().position(|tab| *tab == self).unwrap_or_default()
     }
 }
@@ -55,14 +55,14 @@ impl Tab {
 pub(crate) enum Dialog {
     Help,
     /// Asks the user to confirm an operation.
-    Confirm(Deed),
+    Confirm(Operation),
     /// The filter or search text being typed after `/`.
     Typing(String),
 }
 
 /// The data that the current view needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wanted {
+pub(crate) struct Query {
     pub(crate) tab: Tab,
     pub(crate) filter: Filter,
     pub(crate) limit: u32,
@@ -107,8 +107,8 @@ pub(crate) struct App {
     pub(crate) now: Now,
     /// The number of visible rows in the last frame.
     pub(crate) height: usize,
-    pub(crate) is_over: bool,
-    orders: Vec<Deed>,
+    pub(crate) should_quit: bool,
+    confirmed: Vec<Operation>,
 }
 
 impl App {
@@ -128,60 +128,60 @@ impl App {
             has_colours,
             now,
             height: 1,
-            is_over: false,
-            orders: Vec::new(),
+            should_quit: false,
+            confirmed: Vec::new(),
         }
     }
 
     /// Advances the clock and expires the status message.
     pub(crate) fn tick(&mut self, now: Now) {
         self.now = now;
-        let is_old = |at: &Instant| now.steady.duration_since(*at) > limits::NOTE_SHOWN;
+        let is_old = |at: &Instant| now.steady.duration_since(*at) > limits::NOTE_DURATION;
         if self.note.as_ref().is_some_and(|(_, at)| is_old(at)) {
             self.note = None;
         }
     }
 
     /// Applies an update from a background task.
-    pub(crate) fn told(&mut self, news: News) {
+    pub(crate) fn apply(&mut self, update: Update) {
         let now = self.now.steady;
-        if let News::Done(outcome) = news {
+        if let Update::Done(outcome) = update {
             let text = outcome.unwrap_or_else(|why| format!("failed: {why}"));
             self.note = Some((text, now));
             return;
         }
-        let news = self.take_output(news);
-        if let Some(text) = self.picture.take(news, now) {
+        let update = self.take_output(update);
+        if let Some(text) = self.picture.take(update, now) {
             self.note = Some((text, now));
         }
     }
 
     /// Moves output lines into the buffer. The emptied update is returned, because it still counts as a sign
     /// of life.
-    fn take_output(&mut self, news: News) -> News {
-        match news {
-            News::Lines(job, lines) => {
+    fn take_output(&mut self, update: Update) -> Update {
+        match update {
+            Update::Lines(job, lines) => {
                 if let Some(output) = self.output_of(&job) {
                     output.take(lines);
                 }
-                News::Lines(job, Vec::new())
+                Update::Lines(job, Vec::new())
             }
-            News::OutputEnded(job) => {
+            Update::OutputEnded(job) => {
                 if let Some(output) = self.output_of(&job) {
                     output.has_ended = true;
                 }
-                News::OutputEnded(job)
+                Update::OutputEnded(job)
             }
-            News::Jobs(..)
-            | News::Workers(_)
-            | News::Queues(..)
-            | News::Crons(_)
-            | News::Cluster(_)
-            | News::Statistics(_)
-            | News::Job(_)
-            | News::Watching
-            | News::Trouble(..)
-            | News::Done(_) => news,
+            Update::Jobs(..)
+            | Update::Workers(_)
+            | Update::Queues(..)
+            | Update::Crons(_)
+            | Update::Cluster(_)
+            | Update::Statistics(_)
+            | Update::Job(_)
+            | Update::Watching
+            | Update::Failed(..)
+            | Update::Done(_) => update,
         }
     }
 
@@ -191,7 +191,7 @@ impl App {
     }
 
     /// Returns the data that the current view needs.
-    pub(crate) fn wanted(&self) -> Wanted {
+    pub(crate) fn query(&self) -> Query {
         let view = self.view();
         let limit = if self.tab != Tab::Workers {
             self.limit
@@ -201,7 +201,7 @@ impl App {
         } else {
             u32::try_from(self.workers_limit).unwrap_or(0)
         };
-        Wanted {
+        Query {
             tab: self.tab,
             filter: view.filter,
             limit,
@@ -211,8 +211,8 @@ impl App {
     }
 
     /// Takes the confirmed operations that have not been started.
-    pub(crate) fn orders(&mut self) -> Vec<Deed> {
-        std::mem::take(&mut self.orders)
+    pub(crate) fn take_operations(&mut self) -> Vec<Operation> {
+        std::mem::take(&mut self.confirmed)
     }
 
     /// Returns the current tab's selection, sort order and filter.
@@ -226,15 +226,15 @@ impl App {
     }
 
     /// Returns the name or ID of the selected row.
-    pub(crate) fn chosen(&self) -> Option<String> {
-        self.view().chosen(&self.rows()).map(|row| row.key.clone())
+    pub(crate) fn selection(&self) -> Option<String> {
+        self.view().selection(&self.rows()).map(|row| row.key.clone())
     }
 
     /// Returns the job that job commands apply to.
     pub(crate) fn subject(&self) -> Option<String> {
         let output = self.output.as_ref().map(|output| output.job.clone());
         let job = || self.job.as_ref().map(|(id, _)| id.clone());
-        let row = || (self.tab == Tab::Jobs).then(|| self.chosen()).flatten();
+        let row = || (self.tab == Tab::Jobs).then(|| self.selection()).flatten();
         output.or_else(job).or_else(row)
     }
 
@@ -248,7 +248,7 @@ impl App {
         let is_pausable = matches!(self.tab, Tab::Workers | Tab::Queues | Tab::Crons);
         match command {
             Command::Back => !is_list || !self.view().filter.is_empty(),
-            Command::Open => is_list && self.tab != Tab::Cluster && self.chosen().is_some(),
+            Command::Open => is_list && self.tab != Tab::Cluster && self.selection().is_some(),
             Command::Output => self.output.is_none() && self.subject().is_some(),
             Command::Filter => self.output.is_some() || is_list && self.tab != Tab::Cluster,
             Command::NextMatch => {
@@ -262,7 +262,9 @@ impl App {
             Command::Retry => {
                 self.may_change && self.subject_is(|job| is_over(job) && job.status != "deleted")
             }
-            Command::Pause => self.may_change && is_list && is_pausable && self.chosen().is_some(),
+            Command::Pause => {
+                self.may_change && is_list && is_pausable && self.selection().is_some()
+            }
             Command::Sort | Command::Reverse => is_list,
             Command::Quit
             | Command::Help
@@ -279,31 +281,43 @@ impl App {
     }
 
     /// Returns the operation that `p` performs on the selected row.
-    fn pausing(&self) -> Option<Deed> {
-        let name = self.chosen()?;
+    fn pause_operation(&self) -> Option<Operation> {
+        let name = self.selection()?;
         let picture = &self.picture;
         match self.tab {
             Tab::Queues => {
                 let queue = picture.queues.iter().find(|queue| queue.action == name)?;
-                Some(if queue.paused { Deed::ResumeQueue(name) } else { Deed::PauseQueue(name) })
+                Some(if queue.paused {
+                    Operation::ResumeQueue(name)
+                } else {
+                    Operation::PauseQueue(name)
+                })
             }
             Tab::Crons => {
                 let cron = picture.crons.iter().find(|cron| cron.id == name)?;
                 let name = CronName { action: cron.action.clone(), name: cron.name.clone() };
-                Some(if cron.is_paused { Deed::ResumeCron(name) } else { Deed::PauseCron(name) })
+                Some(if cron.is_paused {
+                    Operation::ResumeCron(name)
+                } else {
+                    Operation::PauseCron(name)
+                })
             }
             Tab::Workers => {
                 let worker = picture.workers.workers.iter().find(|worker| worker.id == name)?;
-                Some(if worker.draining { Deed::ResumeWorker(name) } else { Deed::Drain(name) })
+                Some(if worker.draining {
+                    Operation::ResumeWorker(name)
+                } else {
+                    Operation::Drain(name)
+                })
             }
             Tab::Jobs | Tab::Cluster => None,
         }
     }
 
     /// Returns the time since the last update, if it exceeds the limit.
-    pub(crate) fn silence(&self) -> Option<std::time::Duration> {
-        let heard = self.picture.heard_at?;
+    pub(crate) fn stale_for(&self) -> Option<std::time::Duration> {
+        let heard = self.picture.updated_at?;
         Some(self.now.steady.saturating_duration_since(heard))
-            .filter(|length| *length > limits::SILENCE_MAX)
+            .filter(|length| *length > limits::STALE_AFTER)
     }
 }

@@ -77,7 +77,7 @@ pub(crate) struct View {
     /// The selected row's key. `None` selects whichever row is first, so that a live list stays at the top.
     selected: Option<String>,
     /// The selected row's last known index.
-    place: usize,
+    position: usize,
     /// The first visible row.
     pub(crate) offset: usize,
     /// The sort column. `None` keeps the server's order.
@@ -112,23 +112,23 @@ impl View {
         let last = rows.len().checked_sub(1)?;
         let Some(selected) = &self.selected else { return Some(0) };
         let found = rows.iter().position(|row| row.key == *selected);
-        Some(found.unwrap_or_else(|| self.place.min(last)))
+        Some(found.unwrap_or_else(|| self.position.min(last)))
     }
 
     /// Returns the selected row.
-    pub(crate) fn chosen<'a>(&self, rows: &'a [Row]) -> Option<&'a Row> {
+    pub(crate) fn selection<'a>(&self, rows: &'a [Row]) -> Option<&'a Row> {
         rows.get(self.index(rows)?)
     }
 
     /// Moves the selection by `by` rows. Returns whether it tried to move past the end.
-    pub(crate) fn go(&mut self, rows: &[Row], by: isize) -> bool {
+    pub(crate) fn move_by(&mut self, rows: &[Row], by: isize) -> bool {
         let Some(index) = self.index(rows) else { return true };
-        let wanted = index.saturating_add_signed(by);
+        let target = index.saturating_add_signed(by);
         let last = rows.len() - 1;
-        let place = wanted.min(last);
-        self.place = place;
-        self.selected = rows.get(place).filter(|_| place > 0).map(|row| row.key.clone());
-        wanted > last
+        let position = target.min(last);
+        self.position = position;
+        self.selected = rows.get(position).filter(|_| position > 0).map(|row| row.key.clone());
+        target > last
     }
 
     /// Sorts by the next column, returning to the server's order after the last.
@@ -143,7 +143,7 @@ impl View {
 
     /// Selects the first row.
     pub(crate) fn top(&mut self) {
-        (self.selected, self.place, self.offset) = (None, 0, 0);
+        (self.selected, self.position, self.offset) = (None, 0, 0);
     }
 
     /// Scrolls so that the selected row is within `height` visible rows.
@@ -188,28 +188,28 @@ mod tests {
     }
 
     #[test]
-    fn what_is_chosen_stays_chosen_when_others_come() {
+    fn selection_survives_new_rows() {
         let mut view = View::default();
         let before = rows(&[("b", 1), ("a", 1)]);
-        assert!(!view.go(&before, 1));
+        assert!(!view.move_by(&before, 1));
         let after = rows(&[("d", 1), ("c", 1), ("b", 1), ("a", 1)]);
-        assert_eq!(view.chosen(&after).map(|row| row.key.as_str()), Some("a"));
+        assert_eq!(view.selection(&after).map(|row| row.key.as_str()), Some("a"));
         // If the selected row disappears, the row at its index is selected.
         assert_eq!(
-            view.chosen(&rows(&[("d", 1), ("c", 1)])).map(|row| row.key.as_str()),
+            view.selection(&rows(&[("d", 1), ("c", 1)])).map(|row| row.key.as_str()),
             Some("c")
         );
-        assert!(view.go(&after, 9), "past the end");
-        view.go(&after, -9);
+        assert!(view.move_by(&after, 9), "past the end");
+        view.move_by(&after, -9);
         assert_eq!(
-            view.chosen(&before).map(|row| row.key.as_str()),
+            view.selection(&before).map(|row| row.key.as_str()),
             Some("b"),
             "the selection follows the top"
         );
     }
 
     #[test]
-    fn the_chosen_row_is_among_those_shown() {
+    fn selected_row_stays_visible() {
         let mut view = View::default();
         for (index, offset) in [(0, 0), (4, 0), (5, 1), (30, 26), (27, 26), (25, 25), (0, 0)] {
             view.scroll(index, 5);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_have_all_words_of_the_filter() {
+    fn rows_must_match_all_filter_words() {
         let view = View { filter: Filter::of("A 10"), ..View::default() };
         assert_eq!(keys(&view.arrange(rows(&[("a", 100), ("b", 10), ("a", 2)]))), ["a"]);
     }

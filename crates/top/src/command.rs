@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_key_is_for_two_things() {
+    fn no_key_is_bound_twice() {
         let keys: Vec<_> = ENTRIES.iter().flat_map(|entry| entry.keys).collect();
         for (i, key) in keys.iter().enumerate() {
             assert!(!keys.iter().skip(i + 1).any(|other| other == key), "{key:?}");

@@ -15,36 +15,36 @@ pub(crate) fn draw(app: &mut App, buffer: &mut Buffer) {
         let text = format!("stint top needs {}x{}", limits::COLUMNS_MIN, limits::ROWS_MIN);
         return put(buffer, area, 0, &text, Style::new());
     }
-    let ink = Ink { has_colours: app.has_colours };
+    let theme = Theme { has_colours: app.has_colours };
     let (text, tone) = screen::head::cluster(app);
-    put(buffer, area, 0, &text, ink.style(tone).add_modifier(Modifier::BOLD));
+    put(buffer, area, 0, &text, theme.style(tone).add_modifier(Modifier::BOLD));
     let (text, tone) = screen::head::state(app);
-    put(buffer, area, 1, &text, ink.style(tone));
+    put(buffer, area, 1, &text, theme.style(tone));
     tabs(app, buffer, area);
     let body = Rect { y: area.y + 3, height: area.height - 5, ..area };
     if app.output.is_some() {
-        output(app, buffer, body, ink);
+        output(app, buffer, body, theme);
     } else if app.job.is_some() {
-        details(app, buffer, body, ink);
+        details(app, buffer, body, theme);
     } else {
-        list(app, buffer, body, ink);
+        list(app, buffer, body, theme);
     }
     match (&app.note, screen::head::warning(app)) {
-        (Some((text, _)), _) => put(buffer, area, area.height - 2, text, ink.style(Tone::Good)),
-        (None, Some(text)) => put(buffer, area, area.height - 2, &text, ink.style(Tone::Bad)),
+        (Some((text, _)), _) => put(buffer, area, area.height - 2, text, theme.style(Tone::Good)),
+        (None, Some(text)) => put(buffer, area, area.height - 2, &text, theme.style(Tone::Bad)),
         (None, None) => {}
     }
-    put(buffer, area, area.height - 1, &screen::help::offered(app), ink.style(Tone::Faint));
-    dialog(app, buffer, area, ink);
+    put(buffer, area, area.height - 1, &screen::help::offered(app), theme.style(Tone::Faint));
+    dialog(app, buffer, area, theme);
 }
 
 /// Maps tones to terminal styles.
 #[derive(Debug, Clone, Copy)]
-struct Ink {
+struct Theme {
     has_colours: bool,
 }
 
-impl Ink {
+impl Theme {
     fn style(self, tone: Tone) -> Style {
         let style = Style::new();
         match (tone, self.has_colours) {
@@ -67,15 +67,15 @@ fn put(buffer: &mut Buffer, area: Rect, line: u16, text: &str, style: Style) {
 
 fn tabs(app: &App, buffer: &mut Buffer, area: Rect) {
     let mut x = area.x;
-    for (place, tab) in Tab::ALL.into_iter().enumerate() {
-        let text = format!(" {} {} ", place + 1, tab.name());
+    for (position, tab) in Tab::ALL.into_iter().enumerate() {
+        let text = format!(" {} {} ", position + 1, tab.name());
         let style = if tab == app.tab {
             Style::new().add_modifier(Modifier::REVERSED)
         } else {
             Style::new()
         };
-        let room = usize::from(area.right().saturating_sub(x));
-        (x, _) = buffer.set_stringn(x, area.y + 2, text, room, style);
+        let available = usize::from(area.right().saturating_sub(x));
+        (x, _) = buffer.set_stringn(x, area.y + 2, text, available, style);
     }
     let view = app.view();
     let text = match &app.dialog {
@@ -83,14 +83,14 @@ fn tabs(app: &App, buffer: &mut Buffer, area: Rect) {
         _ if !view.filter.is_empty() => format!("  / {}", view.filter.text),
         _ => return,
     };
-    let room = usize::from(area.right().saturating_sub(x));
+    let available = usize::from(area.right().saturating_sub(x));
     // If the text does not fit, keep its end, where the user is typing.
-    let cut = text.chars().count().saturating_sub(room);
+    let cut = text.chars().count().saturating_sub(available);
     let text: String = text.chars().skip(cut).collect();
-    buffer.set_stringn(x, area.y + 2, text, room, Style::new().add_modifier(Modifier::BOLD));
+    buffer.set_stringn(x, area.y + 2, text, available, Style::new().add_modifier(Modifier::BOLD));
 }
 
-fn list(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
+fn list(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     let below = below(app);
     let below_height =
         u16::try_from(below.len()).unwrap_or(u16::MAX).min(area.height.saturating_sub(4));
@@ -104,25 +104,25 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
     }
     let view = app.view();
     let widths = widths(screen::columns(app.tab), area.width);
-    head(screen::columns(app.tab), &widths, &view, buffer, area, ink);
+    head(screen::columns(app.tab), &widths, &view, buffer, area, theme);
     if rows.is_empty() {
-        put(buffer, area, 1, nothing(app), ink.style(Tone::Faint));
+        put(buffer, area, 1, empty_message(app), theme.style(Tone::Faint));
     }
-    for (line, (place, row)) in
+    for (line, (position, row)) in
         (1..=area_of_rows.height.saturating_sub(1)).zip(rows.iter().enumerate().skip(view.offset))
     {
-        let is_chosen = Some(place) == index && app.tab != Tab::Cluster;
+        let is_selected = Some(position) == index && app.tab != Tab::Cluster;
         draw_row(
             row,
             &widths,
-            is_chosen,
+            is_selected,
             buffer,
             Rect { y: area.y + line, height: 1, ..area },
-            ink,
+            theme,
         );
     }
     for (line, (text, tone)) in (area.height - below_height..area.height).zip(below) {
-        put(buffer, area, line, &text, ink.style(tone));
+        put(buffer, area, line, &text, theme.style(tone));
     }
 }
 
@@ -135,9 +135,9 @@ fn below(app: &App) -> Vec<(String, Tone)> {
     }
 }
 
-fn nothing(app: &App) -> &'static str {
+fn empty_message(app: &App) -> &'static str {
     match app.tab {
-        _ if app.picture.heard_at.is_none() => "loading ...",
+        _ if app.picture.updated_at.is_none() => "loading ...",
         Tab::Jobs if !app.view().filter.is_empty() => "no matching jobs; esc clears the filter",
         Tab::Jobs => "no jobs",
         Tab::Workers | Tab::Queues | Tab::Crons | Tab::Cluster if !app.view().filter.is_empty() => {
@@ -151,12 +151,12 @@ fn nothing(app: &App) -> &'static str {
 }
 
 /// Returns each column's width in a terminal of the given width. Hidden columns get 0.
-fn widths(columns: &[Column], room: u16) -> Vec<u16> {
-    let mut left = room;
+fn widths(columns: &[Column], available: u16) -> Vec<u16> {
+    let mut left = available;
     let mut widths = Vec::with_capacity(columns.len());
     for column in columns {
         let width = match column.width {
-            _ if column.from > room => 0,
+            _ if column.from > available => 0,
             0 => left,
             width => width.min(left),
         };
@@ -172,68 +172,77 @@ fn head(
     view: &crate::cells::View,
     buffer: &mut Buffer,
     area: Rect,
-    ink: Ink,
+    theme: Theme,
 ) {
     let mut x = area.x;
-    for (place, (column, width)) in columns.iter().zip(widths).enumerate() {
+    for (position, (column, width)) in columns.iter().zip(widths).enumerate() {
         if *width == 0 {
             continue;
         }
-        let mark = match (view.sort == Some(place), view.is_reversed) {
+        let mark = match (view.sort == Some(position), view.is_reversed) {
             (false, _) => "",
             (true, false) => "^",
             (true, true) => "v",
         };
         let name = format!("{}{mark}", column.name.to_uppercase());
-        let style = ink.style(if mark.is_empty() { Tone::Faint } else { Tone::Plain });
+        let style = theme.style(if mark.is_empty() { Tone::Faint } else { Tone::Plain });
         buffer.set_stringn(x, area.y, name, usize::from(*width), style);
         x = x.saturating_add(*width + 1);
     }
 }
 
-fn draw_row(row: &Row, widths: &[u16], is_chosen: bool, buffer: &mut Buffer, area: Rect, ink: Ink) {
+fn draw_row(
+    row: &Row,
+    widths: &[u16],
+    is_selected: bool,
+    buffer: &mut Buffer,
+    area: Rect,
+    theme: Theme,
+) {
     let mut x = area.x;
     for (cell, width) in row.cells.iter().zip(widths) {
         if *width == 0 {
             continue;
         }
-        buffer.set_stringn(x, area.y, &cell.text, usize::from(*width), ink.style(cell.tone));
+        buffer.set_stringn(x, area.y, &cell.text, usize::from(*width), theme.style(cell.tone));
         x = x.saturating_add(*width + 1);
     }
-    if is_chosen {
+    if is_selected {
         buffer.set_style(area, Style::new().add_modifier(Modifier::REVERSED));
     }
 }
 
-fn details(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
+fn details(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     app.height = usize::from(area.height);
     let Some((id, first)) = &mut app.job else { return };
     let Some(detail) = app.picture.job.as_ref().filter(|detail| detail.job.id == *id) else {
-        return put(buffer, area, 0, &format!("job {id}: loading ..."), ink.style(Tone::Faint));
+        return put(buffer, area, 0, &format!("job {id}: loading ..."), theme.style(Tone::Faint));
     };
     let lines = screen::details::lines(detail, app.now.wall);
     *first = (*first).min(lines.len().saturating_sub(app.height));
     for (line, (text, tone)) in (0..area.height).zip(lines.iter().skip(*first)) {
-        put(buffer, area, line, text, ink.style(*tone));
+        put(buffer, area, line, text, theme.style(*tone));
     }
 }
 
-fn output(app: &mut App, buffer: &mut Buffer, area: Rect, ink: Ink) {
+fn output(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     app.height = usize::from(area.height.saturating_sub(1));
     let Some(output) = &app.output else { return };
-    put(buffer, area, 0, &screen::output::head(output, app.height), ink.style(Tone::Faint));
+    put(buffer, area, 0, &screen::output::head(output, app.height), theme.style(Tone::Faint));
     for (line, (text, tone)) in (1..area.height).zip(screen::output::lines(output, app.height)) {
-        put(buffer, area, line, &text, ink.style(tone));
+        put(buffer, area, line, &text, theme.style(tone));
     }
 }
 
-fn dialog(app: &App, buffer: &mut Buffer, area: Rect, ink: Ink) {
+fn dialog(app: &App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     let lines = match &app.dialog {
         None | Some(Dialog::Typing(_)) => return,
         Some(Dialog::Help) => screen::help::lines(app),
-        Some(Dialog::Confirm(deed)) => {
-            let mut lines =
-                wrapped(&format!("{}?", deed.words()), usize::from(area.width.saturating_sub(8)));
+        Some(Dialog::Confirm(operation)) => {
+            let mut lines = wrapped(
+                &format!("{}?", operation.describe()),
+                usize::from(area.width.saturating_sub(8)),
+            );
             lines.extend([String::new(), "y  yes      n  no".to_owned()]);
             lines
         }
@@ -249,16 +258,16 @@ fn dialog(app: &App, buffer: &mut Buffer, area: Rect, ink: Ink) {
         height,
     };
     let edge = format!("+{}+", "-".repeat(usize::from(width.saturating_sub(2))));
-    let style = ink.style(Tone::Plain);
+    let style = theme.style(Tone::Plain);
     for line in 0..height {
         let y = frame.y + line;
         let is_edge = line == 0 || line + 1 == height;
-        let inner = usize::from(line).checked_sub(1).and_then(|place| lines.get(place));
+        let inner = usize::from(line).checked_sub(1).and_then(|position| lines.get(position));
         let text = match inner {
             Some(text) if !is_edge => {
-                let room = usize::from(width.saturating_sub(4));
-                let text: String = text.chars().take(room).collect();
-                format!("| {text:<room$} |")
+                let available = usize::from(width.saturating_sub(4));
+                let text: String = text.chars().take(available).collect();
+                format!("| {text:<available$} |")
             }
             _ => edge.clone(),
         };
@@ -286,7 +295,7 @@ fn wrapped(text: &str, width: usize) -> Vec<String> {
 
 /// Renders all tabs one after another at their full height.
 pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
-    let ink = Ink { has_colours: false };
+    let theme = Theme { has_colours: false };
     let mut text = vec![screen::head::cluster(app).0, screen::head::state(app).0];
     for tab in Tab::ALL {
         app.tab = tab;
@@ -294,7 +303,7 @@ pub(crate) fn as_text(app: &mut App, columns: u16) -> String {
         let height = u16::try_from(rows).unwrap_or(u16::MAX).max(5);
         let mut buffer = Buffer::empty(Rect { x: 0, y: 0, width: columns, height });
         let area = buffer.area;
-        list(app, &mut buffer, area, ink);
+        list(app, &mut buffer, area, theme);
         text.push(String::new());
         text.extend(crate::once::lines(&buffer).into_iter().filter(|line| !line.is_empty()));
     }

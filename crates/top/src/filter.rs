@@ -39,9 +39,9 @@ impl Filter {
     /// Builds the worker list request. A limit of 0 means all.
     pub(crate) fn workers(&self, limit: u32) -> ListWorkersRequest {
         let (words, selector) = self.parts();
-        let value = |wanted| {
+        let value = |key| {
             let mut all = words.split_whitespace().filter_map(condition);
-            all.find(|(name, _)| *name == wanted).unwrap_or_default().1.to_owned()
+            all.find(|(name, _)| *name == key).unwrap_or_default().1.to_owned()
         };
         ListWorkersRequest {
             r#where: selector.to_owned(),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_typed_is_no_filter() {
+    fn blank_filter_is_empty() {
         let filter = Filter::of("  ");
         assert!(filter.is_empty() && filter.words().is_empty());
         assert_eq!(filter.request(5), ListJobsRequest { limit: Some(5), ..Default::default() });

@@ -8,12 +8,12 @@
 mod app;
 mod cells;
 mod command;
-mod deed;
 mod draw;
 mod error;
 mod filter;
 mod limits;
 mod once;
+mod operation;
 mod output;
 mod picture;
 mod run;
@@ -43,7 +43,7 @@ pub struct Options {
     /// Builds clients with the caller's token and TLS settings.
     pub connect: Connect,
     /// How long to try to reach a replica.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// Whether to use colours.
     pub has_colours: bool,
 }

@@ -24,35 +24,35 @@ pub(crate) const LINES_BEFORE: u64 = 2_000;
 pub(crate) const LINE_CHARS_MAX: usize = 2_000;
 
 /// Capacity of the update channel. Senders wait when it is full.
-pub(crate) const NEWS_MAX: usize = 64;
+pub(crate) const UPDATES_MAX: usize = 64;
 /// Maximum updates applied between two frames.
-pub(crate) const NEWS_PER_FRAME: usize = 32;
+pub(crate) const UPDATES_PER_FRAME: usize = 32;
 
 /// Minimum time between refreshes. Faster updates are unreadable and would load the replicas.
-pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const REFRESH_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// Refresh interval without events. Wait reasons change without an event.
-pub(crate) const LOOK_AGAIN: Duration = Duration::from_secs(10);
+pub(crate) const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// Refresh interval of the workers tab. Lease renewals produce no event.
-pub(crate) const LEASES_AGAIN: Duration = Duration::from_secs(2);
+pub(crate) const WORKERS_REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 /// How often to poll the cluster status. No event reports an unresponsive replica.
-pub(crate) const STATUS_PAUSE: Duration = Duration::from_secs(2);
+pub(crate) const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 /// How often to fetch statistics, which are sampled every 30 seconds.
-pub(crate) const STATISTICS_PAUSE: Duration = Duration::from_secs(15);
+pub(crate) const STATISTICS_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Timeout of one refresh. An election is normally over by then, and anything longer is worth reporting.
-pub(crate) const LOOK_MAX: Duration = Duration::from_secs(4);
+pub(crate) const REFRESH_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout for the status of each other replica.
-pub(crate) const OTHERS_MAX: Duration = Duration::from_secs(2);
+pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long without updates before the view is marked as stale.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(5);
+pub(crate) const STALE_AFTER: Duration = Duration::from_secs(5);
 /// The delay before retrying after a failure.
-pub(crate) const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a status message is shown.
-pub(crate) const NOTE_SHOWN: Duration = Duration::from_secs(8);
+pub(crate) const NOTE_DURATION: Duration = Duration::from_secs(8);
 
 /// Maximum time between frames, because ages are shown in seconds.
-pub(crate) const FRAME_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const FRAME_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The smallest terminal that can show a list.
 pub(crate) const COLUMNS_MIN: u16 = 40;

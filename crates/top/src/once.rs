@@ -4,10 +4,10 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::layout::Rect;
 use ratatui::text::Span;
 
-use crate::app::{App, Now, Tab, Wanted};
+use crate::app::{App, Now, Query, Tab};
 use crate::error::Error;
 use crate::filter::Filter;
-use crate::source::{self, Eyes};
+use crate::source::{self, Fetcher};
 use crate::{Options, draw, limits};
 
 /// Fetches everything once and renders all tabs for a terminal of the given width.
@@ -17,21 +17,21 @@ use crate::{Options, draw, limits};
 pub async fn once(options: &Options, columns: u16) -> Result<String, Error> {
     let (user, may_change) = source::whoami(options).await?;
     let mut app = App::new(user, may_change, false, Now::read());
-    let mut eyes = Eyes::open(options).await?;
+    let mut fetcher = Fetcher::open(options).await?;
     for tab in Tab::ALL {
-        let wanted = Wanted {
+        let query = Query {
             tab,
             filter: Filter::default(),
             limit: if tab == Tab::Workers { 0 } else { limits::JOBS_STEP },
             job: None,
             output: None,
         };
-        for news in eyes.look(&wanted).await? {
-            app.told(news);
+        for update in fetcher.fetch(&query).await? {
+            app.apply(update);
         }
     }
-    app.told(eyes.status(true).await?);
-    app.told(eyes.statistics().await?);
+    app.apply(fetcher.status(true).await?);
+    app.apply(fetcher.statistics().await?);
     app.note = None;
     app.tick(Now::read());
     let columns = columns.max(limits::COLUMNS_MIN);

@@ -30,7 +30,7 @@ pub(crate) struct Output {
     pub(crate) job: String,
     pub(crate) lines: VecDeque<Printable>,
     /// The first visible line. `None` follows the end.
-    pub(crate) place: Option<usize>,
+    pub(crate) position: Option<usize>,
     /// The search text.
     pub(crate) words: String,
     pub(crate) has_ended: bool,
@@ -54,7 +54,7 @@ impl Output {
             self.lines.push_back(Printable { number: line.line_num, source, text });
             if self.lines.len() > limits::LINES_MAX {
                 self.lines.pop_front();
-                self.place = self.place.map(|place| place.saturating_sub(1));
+                self.position = self.position.map(|position| position.saturating_sub(1));
             }
         }
     }
@@ -62,25 +62,25 @@ impl Output {
     /// Returns the first visible line in a view of `height` rows.
     pub(crate) fn first(&self, height: usize) -> usize {
         let last = self.lines.len().saturating_sub(height);
-        self.place.map_or(last, |place| place.min(last))
+        self.position.map_or(last, |position| position.min(last))
     }
 
     /// Scrolls by `by` lines. Reaching the end resumes following.
-    pub(crate) fn go(&mut self, by: isize, height: usize) {
+    pub(crate) fn move_by(&mut self, by: isize, height: usize) {
         let last = self.lines.len().saturating_sub(height);
-        let place = self.first(height).saturating_add_signed(by);
-        self.place = (place < last).then_some(place);
+        let position = self.first(height).saturating_add_signed(by);
+        self.position = (position < last).then_some(position);
     }
 
     /// Scrolls to the next match after the first visible line, wrapping around. Returns whether there is one.
-    pub(crate) fn go_to_match(&mut self, height: usize) -> bool {
+    pub(crate) fn next_match(&mut self, height: usize) -> bool {
         let words = self.words.to_lowercase();
-        let from = self.place.map_or(0, |_| self.first(height) + 1);
+        let from = self.position.map_or(0, |_| self.first(height) + 1);
         let count = self.lines.len();
         let found = (from..count).chain(0..from.min(count)).find(|&i| {
             self.lines.get(i).is_some_and(|line| line.text.to_lowercase().contains(&words))
         });
-        self.place = found.or(self.place);
+        self.position = found.or(self.position);
         found.is_some()
     }
 }
@@ -95,16 +95,16 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_followed_until_somebody_looks_up_and_from_the_end_again() {
+    fn scrolling_up_pauses_following() {
         let mut output = Output::of("a".into());
         output.take(lines(0..100));
         assert_eq!(output.first(10), 90);
         output.take(lines(100..110));
         assert_eq!(output.first(10), 100);
-        output.go(-1, 10);
+        output.move_by(-1, 10);
         output.take(lines(110..120));
         assert_eq!(output.first(10), 99, "the scroll position is kept");
-        output.go(100, 10);
+        output.move_by(100, 10);
         output.take(lines(120..130));
         assert_eq!(output.first(10), 120);
     }
@@ -114,27 +114,27 @@ mod tests {
         let mut output = Output::of("a".into());
         let max = u64::try_from(limits::LINES_MAX).expect("the limit fits in u64");
         output.take(lines(0..max));
-        output.place = Some(50);
+        output.position = Some(50);
         output.take(lines(max..max + 20));
         assert_eq!(output.lines.len(), limits::LINES_MAX);
         assert_eq!(output.lines.front().map(|line| line.number), Some(20));
-        assert_eq!(output.place, Some(30), "the same line");
+        assert_eq!(output.position, Some(30), "the same line");
     }
 
     #[test]
-    fn matches_are_found_round_and_round() {
+    fn search_wraps_around() {
         let mut output = Output::of("a".into());
         output.take(lines(0..30));
         output.words = "LINE 2".into();
-        let mut seen = Vec::new();
+        let mut positions = Vec::new();
         for _ in 0..12 {
-            assert!(output.go_to_match(1));
-            seen.push(output.place);
+            assert!(output.next_match(1));
+            positions.push(output.position);
         }
-        assert_eq!(seen.first(), Some(&Some(2)));
-        assert_eq!(seen.get(1), Some(&Some(20)));
-        assert_eq!(seen.get(11), Some(&Some(2)), "{seen:?}");
+        assert_eq!(positions.first(), Some(&Some(2)));
+        assert_eq!(positions.get(1), Some(&Some(20)));
+        assert_eq!(positions.get(11), Some(&Some(2)), "{positions:?}");
         output.words = "nowhere".into();
-        assert!(!output.go_to_match(1));
+        assert!(!output.next_match(1));
     }
 }

@@ -24,11 +24,11 @@ pub(crate) enum Topic {
 
 /// The cluster status, as reported by the replicas that were queried.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Seen {
+pub(crate) struct ClusterReport {
     /// The status from the leader, or else from the first replica that responded.
     pub(crate) status: GetClusterStatusResponse,
     /// The ID of the replica that responded first.
-    pub(crate) asked: String,
+    pub(crate) responder: String,
     /// Each replica's own status by ID, which is the best source for its health.
     pub(crate) own: BTreeMap<String, GetClusterStatusResponse>,
 }
@@ -42,14 +42,14 @@ pub(crate) struct Detail {
 
 /// A message from a background task to the user interface.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum News {
+pub(crate) enum Update {
     /// The requested jobs, and whether there are more.
     Jobs(Vec<Job>, bool),
     Workers(ListWorkersResponse),
     /// The queues and, if fetched, the wait reasons by action.
     Queues(Vec<Queue>, Option<BTreeMap<String, String>>),
     Crons(Vec<Cron>),
-    Cluster(Box<Seen>),
+    Cluster(Box<ClusterReport>),
     Statistics(GetStatisticsResponse),
     Job(Box<Detail>),
     /// New output lines of the given job.
@@ -59,7 +59,7 @@ pub(crate) enum News {
     /// The event stream is connected.
     Watching,
     /// A request failed.
-    Trouble(Topic, String),
+    Failed(Topic, String),
     /// The outcome of a user's operation.
     Done(Result<String, String>),
 }
@@ -74,66 +74,66 @@ pub(crate) struct Picture {
     /// Wait reasons by action, for the queues that were queried.
     pub(crate) reasons: BTreeMap<String, String>,
     pub(crate) crons: Vec<Cron>,
-    pub(crate) cluster: Option<Seen>,
+    pub(crate) cluster: Option<ClusterReport>,
     pub(crate) samples: Vec<Sample>,
     /// Job counts by status, including finished jobs.
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) interval_s: u64,
     pub(crate) job: Option<Detail>,
     /// The current error of each topic that is failing.
-    pub(crate) trouble: BTreeMap<Topic, String>,
+    pub(crate) errors: BTreeMap<Topic, String>,
     /// When the last successful update arrived.
-    pub(crate) heard_at: Option<Instant>,
+    pub(crate) updated_at: Option<Instant>,
 }
 
 impl Picture {
     /// Applies an update, and returns a message for the user if there is one.
-    pub(crate) fn take(&mut self, news: News, now: Instant) -> Option<String> {
-        if let News::Trouble(topic, why) = news {
-            self.trouble.insert(topic, why);
+    pub(crate) fn take(&mut self, update: Update, now: Instant) -> Option<String> {
+        if let Update::Failed(topic, why) = update {
+            self.errors.insert(topic, why);
             return None;
         }
-        self.heard_at = Some(now);
-        match news {
-            News::Jobs(jobs, has_more) => {
-                self.trouble.remove(&Topic::Jobs);
+        self.updated_at = Some(now);
+        match update {
+            Update::Jobs(jobs, has_more) => {
+                self.errors.remove(&Topic::Jobs);
                 (self.jobs, self.has_more_jobs) = (jobs, has_more);
             }
-            News::Workers(workers) => {
-                self.trouble.remove(&Topic::Workers);
+            Update::Workers(workers) => {
+                self.errors.remove(&Topic::Workers);
                 self.workers = workers;
             }
-            News::Queues(queues, reasons) => {
-                self.trouble.remove(&Topic::Queues);
+            Update::Queues(queues, reasons) => {
+                self.errors.remove(&Topic::Queues);
                 self.queues = queues;
                 self.reasons = reasons.unwrap_or_else(|| std::mem::take(&mut self.reasons));
             }
-            News::Crons(crons) => {
-                self.trouble.remove(&Topic::Crons);
+            Update::Crons(crons) => {
+                self.errors.remove(&Topic::Crons);
                 self.crons = crons;
             }
-            News::Cluster(seen) => {
-                self.trouble.remove(&Topic::Cluster);
-                let told = self.cluster.as_ref().and_then(|before| changed(before, &seen));
-                self.cluster = Some(*seen);
-                return told;
+            Update::Cluster(report) => {
+                self.errors.remove(&Topic::Cluster);
+                let message = self.cluster.as_ref().and_then(|before| changed(before, &report));
+                self.cluster = Some(*report);
+                return message;
             }
-            News::Statistics(statistics) => {
-                self.trouble.remove(&Topic::Statistics);
+            Update::Statistics(statistics) => {
+                self.errors.remove(&Topic::Statistics);
                 (self.samples, self.interval_s) = (statistics.samples, statistics.interval_seconds);
                 self.counts = statistics.jobs;
             }
-            News::Job(detail) => {
-                self.trouble.remove(&Topic::Job);
+            Update::Job(detail) => {
+                self.errors.remove(&Topic::Job);
                 self.job = Some(*detail);
             }
-            News::Watching => {
-                self.trouble.remove(&Topic::Changes);
+            Update::Watching => {
+                self.errors.remove(&Topic::Changes);
             }
-            News::Lines(..) | News::OutputEnded(_) => {
-                self.trouble.remove(&Topic::Output);
+            Update::Lines(..) | Update::OutputEnded(_) => {
+                self.errors.remove(&Topic::Output);
             }
-            News::Trouble(..) | News::Done(_) => {}
+            Update::Failed(..) | Update::Done(_) => {}
         }
         None
     }
@@ -146,18 +146,21 @@ impl Picture {
 }
 
 /// Describes a change of the leader or of the responding replica.
-fn changed(before: &Seen, after: &Seen) -> Option<String> {
-    let (was, is) = (&before.status.leader, &after.status.leader);
-    let mut said = Vec::new();
-    if before.asked != after.asked {
-        said.push(format!("{} is not responding, switched to {}", before.asked, after.asked));
+fn changed(before: &ClusterReport, after: &ClusterReport) -> Option<String> {
+    let (old, new) = (&before.status.leader, &after.status.leader);
+    let mut messages = Vec::new();
+    if before.responder != after.responder {
+        messages.push(format!(
+            "{} is not responding, switched to {}",
+            before.responder, after.responder
+        ));
     }
-    if was != is {
-        said.push(if is.is_empty() {
-            format!("{was} is no longer the leader; waiting for an election")
+    if old != new {
+        messages.push(if new.is_empty() {
+            format!("{old} is no longer the leader; waiting for an election")
         } else {
-            format!("{is} is now the leader")
+            format!("{new} is now the leader")
         });
     }
-    (!said.is_empty()).then(|| said.join("; "))
+    (!messages.is_empty()).then(|| messages.join("; "))
 }

@@ -25,9 +25,9 @@ pub async fn run(options: &Options) -> Result<(), Error> {
     let (user, may_change) = source::whoami(options).await?;
     let mut app = App::new(user, may_change, options.has_colours, Now::read());
     let mut screen = Screen::take()?;
-    let (mut source, mut inbox) = Source::start(options, app.wanted()).await?;
+    let (mut source, mut inbox) = Source::start(options, app.query()).await?;
     let mut keys = EventStream::new();
-    let mut frames = interval_at(Instant::now(), limits::FRAME_PAUSE);
+    let mut frames = interval_at(Instant::now(), limits::FRAME_INTERVAL);
     frames.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut ends = [
         signal(SignalKind::terminate())?,
@@ -35,7 +35,7 @@ pub async fn run(options: &Options) -> Result<(), Error> {
         signal(SignalKind::interrupt())?,
     ];
     let [terminate, hangup, interrupt] = &mut ends;
-    while !app.is_over {
+    while !app.should_quit {
         app.tick(Now::read());
         screen.terminal.draw(|frame| draw::draw(&mut app, frame.buffer_mut()))?;
         tokio::select! {
@@ -52,24 +52,24 @@ pub async fn run(options: &Options) -> Result<(), Error> {
                 // The input is closed.
                 None => return Ok(()),
             },
-            news = inbox.recv() => {
+            update = inbox.recv() => {
                 app.tick(Now::read());
-                let mut next = news;
-                for _ in 0..limits::NEWS_PER_FRAME {
-                    let Some(news) = next else { break };
-                    app.told(news);
+                let mut next = update;
+                for _ in 0..limits::UPDATES_PER_FRAME {
+                    let Some(update) = next else { break };
+                    app.apply(update);
                     next = inbox.try_recv().ok();
                 }
             }
-            () = source.failed() => {}
+            () = source.join_next() => {}
             _ = frames.tick() => {}
             _ = terminate.recv() => return Ok(()),
             _ = hangup.recv() => return Ok(()),
             _ = interrupt.recv() => return Ok(()),
         }
-        source.want(app.wanted());
-        for deed in app.orders() {
-            source.carry_out(deed);
+        source.set_query(app.query());
+        for operation in app.take_operations() {
+            source.execute(operation);
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! The background tasks that fetch data, watch for changes and run operations. They stop when dropped.
 
 mod changes;
-mod eyes;
+mod fetcher;
 mod follow;
 
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::app::{Tab, Wanted};
-use crate::deed::Deed;
-use crate::picture::{News, Topic};
+use crate::app::{Query, Tab};
+use crate::operation::Operation;
+use crate::picture::{Topic, Update};
 use crate::{Options, limits};
 use changes::Changes;
-pub(crate) use eyes::Eyes;
+pub(crate) use fetcher::Fetcher;
 
 /// The read-only role.
 const VIEWER: &str = "viewer";
@@ -27,7 +27,7 @@ const VIEWER: &str = "viewer";
 /// # Errors
 /// If the request fails.
 pub(crate) async fn whoami(options: &Options) -> Result<(String, bool), Error> {
-    let client = (options.connect)(&options.addresses, options.patience)?;
+    let client = (options.connect)(&options.addresses, options.timeout)?;
     match client.caller().await {
         Ok(caller) => Ok((caller.user, caller.role != VIEWER)),
         // Older replicas lack this call, so offer every operation and show any refusal.
@@ -38,8 +38,8 @@ pub(crate) async fn whoami(options: &Options) -> Result<(String, bool), Error> {
 
 /// Owns the background tasks.
 pub(crate) struct Source {
-    sender: mpsc::Sender<News>,
-    wanted: watch::Sender<Wanted>,
+    sender: mpsc::Sender<Update>,
+    query: watch::Sender<Query>,
     /// A client with the full timeout, because an operation is only requested once.
     client: Client,
     tasks: JoinSet<()>,
@@ -52,36 +52,41 @@ impl Source {
     /// If the cluster does not respond or its addresses are invalid.
     pub(crate) async fn start(
         options: &Options,
-        first: Wanted,
-    ) -> Result<(Self, mpsc::Receiver<News>), Error> {
-        let eyes = Eyes::open(options).await?;
-        let client = (options.connect)(eyes.addresses(), options.patience)?;
-        let (sender, news) = mpsc::channel(limits::NEWS_MAX);
-        let (wanted, wanted_here) = watch::channel(first);
+        first: Query,
+    ) -> Result<(Self, mpsc::Receiver<Update>), Error> {
+        let fetcher = Fetcher::open(options).await?;
+        let client = (options.connect)(fetcher.addresses(), options.timeout)?;
+        let (sender, updates) = mpsc::channel(limits::UPDATES_MAX);
+        let (query, query_receiver) = watch::channel(first);
         let changes = Arc::new(watch::Sender::new(Changes::default()));
         let mut tasks = JoinSet::new();
-        tasks.spawn(changes::watch(eyes.client(), Arc::clone(&changes), sender.clone()));
-        tasks.spawn(look(eyes.clone(), wanted_here.clone(), changes.subscribe(), sender.clone()));
-        tasks.spawn(ask_replicas(eyes, wanted_here.clone(), sender.clone()));
-        tasks.spawn(follow::follow(client.clone(), wanted_here, sender.clone()));
-        Ok((Self { sender, wanted, client, tasks }, news))
+        tasks.spawn(changes::watch(fetcher.client(), Arc::clone(&changes), sender.clone()));
+        tasks.spawn(refresh_loop(
+            fetcher.clone(),
+            query_receiver.clone(),
+            changes.subscribe(),
+            sender.clone(),
+        ));
+        tasks.spawn(poll_status(fetcher, query_receiver.clone(), sender.clone()));
+        tasks.spawn(follow::follow(client.clone(), query_receiver, sender.clone()));
+        Ok((Self { sender, query, client, tasks }, updates))
     }
 
     /// Updates what the tasks should fetch.
-    pub(crate) fn want(&self, wanted: Wanted) {
-        self.wanted.send_if_modified(|before| {
-            let is_other = *before != wanted;
-            *before = wanted;
-            is_other
+    pub(crate) fn set_query(&self, query: Query) {
+        self.query.send_if_modified(|before| {
+            let is_changed = *before != query;
+            *before = query;
+            is_changed
         });
     }
 
     /// Runs an operation in the background and reports its outcome.
-    pub(crate) fn carry_out(&mut self, deed: Deed) {
+    pub(crate) fn execute(&mut self, operation: Operation) {
         let (client, sender) = (self.client.clone(), self.sender.clone());
         self.tasks.spawn(async move {
-            let outcome = deed.carry_out(&client).await.map_err(|error| error.to_string());
-            tell(&sender, News::Done(outcome)).await;
+            let outcome = operation.execute(&client).await.map_err(|error| error.to_string());
+            send(&sender, Update::Done(outcome)).await;
         });
     }
 
@@ -89,7 +94,7 @@ impl Source {
     ///
     /// # Panics
     /// If that task panicked.
-    pub(crate) async fn failed(&mut self) {
+    pub(crate) async fn join_next(&mut self) {
         match self.tasks.join_next().await {
             Some(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
             Some(_) => {}
@@ -99,41 +104,41 @@ impl Source {
 }
 
 /// Sends an update, ignoring a closed channel.
-async fn tell(sender: &mpsc::Sender<News>, news: News) {
-    drop(sender.send(news).await);
+async fn send(sender: &mpsc::Sender<Update>, update: Update) {
+    drop(sender.send(update).await);
 }
 
 /// Refreshes the visible data after relevant changes, and periodically otherwise.
-async fn look(
-    mut eyes: Eyes,
-    mut wanted: watch::Receiver<Wanted>,
+async fn refresh_loop(
+    mut fetcher: Fetcher,
+    mut query: watch::Receiver<Query>,
     mut changes: watch::Receiver<Changes>,
-    sender: mpsc::Sender<News>,
+    sender: mpsc::Sender<Update>,
 ) {
     loop {
-        let now = wanted.borrow_and_update().clone();
-        let seen = *changes.borrow_and_update();
-        let mut again = pause_of(&now);
-        match eyes.look(&now).await {
+        let now = query.borrow_and_update().clone();
+        let handled = *changes.borrow_and_update();
+        let mut interval = refresh_interval(&now);
+        match fetcher.fetch(&now).await {
             Ok(all) => {
-                for news in all {
-                    tell(&sender, news).await;
+                for update in all {
+                    send(&sender, update).await;
                 }
             }
             Err(error) => {
-                again = limits::FAILURE_PAUSE;
+                interval = limits::RETRY_DELAY;
                 let topic = if now.job.is_some() { Topic::Job } else { topic_of(now.tab) };
-                tell(&sender, News::Trouble(topic, error.to_string())).await;
+                send(&sender, Update::Failed(topic, error.to_string())).await;
             }
         }
-        let due = Instant::now() + again;
+        let due = Instant::now() + interval;
         // Navigation refreshes immediately, but refreshes for cluster changes are rate limited.
-        let soon = Instant::now() + limits::LOOK_PAUSE;
+        let soon = Instant::now() + limits::REFRESH_INTERVAL_MIN;
         loop {
-            let matters = changes.borrow().matter_to(&now, &seen);
-            let until = if matters { soon.min(due) } else { due };
+            let is_affected = changes.borrow().affects(&now, &handled);
+            let until = if is_affected { soon.min(due) } else { due };
             tokio::select! {
-                moved = wanted.changed() => {
+                moved = query.changed() => {
                     if moved.is_err() {
                         return;
                     }
@@ -150,10 +155,12 @@ async fn look(
 }
 
 /// Returns the refresh interval when there are no events.
-const fn pause_of(wanted: &Wanted) -> Duration {
-    match wanted.tab {
-        Tab::Workers if wanted.job.is_none() => limits::LEASES_AGAIN,
-        Tab::Workers | Tab::Jobs | Tab::Queues | Tab::Crons | Tab::Cluster => limits::LOOK_AGAIN,
+const fn refresh_interval(query: &Query) -> Duration {
+    match query.tab {
+        Tab::Workers if query.job.is_none() => limits::WORKERS_REFRESH_INTERVAL,
+        Tab::Workers | Tab::Jobs | Tab::Queues | Tab::Crons | Tab::Cluster => {
+            limits::REFRESH_INTERVAL
+        }
     }
 }
 
@@ -167,26 +174,26 @@ const fn topic_of(tab: Tab) -> Topic {
 }
 
 /// Polls the cluster status and statistics. All replicas are only queried while the cluster tab is open.
-async fn ask_replicas(
-    mut eyes: Eyes,
-    mut wanted: watch::Receiver<Wanted>,
-    sender: mpsc::Sender<News>,
+async fn poll_status(
+    mut fetcher: Fetcher,
+    mut query: watch::Receiver<Query>,
+    sender: mpsc::Sender<Update>,
 ) {
     let mut statistics_at = Instant::now();
     loop {
-        let is_shown = wanted.borrow_and_update().tab == Tab::Cluster;
-        let news = eyes.status(is_shown).await;
-        let trouble = |topic| move |error: Error| News::Trouble(topic, error.to_string());
-        tell(&sender, news.unwrap_or_else(trouble(Topic::Cluster))).await;
+        let is_shown = query.borrow_and_update().tab == Tab::Cluster;
+        let update = fetcher.status(is_shown).await;
+        let failed = |topic| move |error: Error| Update::Failed(topic, error.to_string());
+        send(&sender, update.unwrap_or_else(failed(Topic::Cluster))).await;
         if Instant::now() >= statistics_at {
-            let news = eyes.statistics().await;
-            tell(&sender, news.unwrap_or_else(trouble(Topic::Statistics))).await;
-            statistics_at = Instant::now() + limits::STATISTICS_PAUSE;
+            let update = fetcher.statistics().await;
+            send(&sender, update.unwrap_or_else(failed(Topic::Statistics))).await;
+            statistics_at = Instant::now() + limits::STATISTICS_INTERVAL;
         }
         tokio::select! {
-            () = sleep(limits::STATUS_PAUSE) => {}
+            () = sleep(limits::STATUS_INTERVAL) => {}
             // Opening the cluster tab refreshes it immediately.
-            changed = wanted.wait_for(|now| (now.tab == Tab::Cluster) && !is_shown) => {
+            changed = query.wait_for(|now| (now.tab == Tab::Cluster) && !is_shown) => {
                 if changed.is_err() {
                     return;
                 }

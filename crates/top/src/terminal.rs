@@ -28,7 +28,7 @@ impl Screen {
         if !stdin().is_terminal() || !stdout().is_terminal() {
             return Err(Error::NoTerminal);
         }
-        give_back_before_panics();
+        restore_on_panic();
         enable_raw_mode()?;
         // From here on, every failure must restore the terminal.
         let terminal = execute!(stdout(), EnterAlternateScreen, Hide)
@@ -36,7 +36,7 @@ impl Screen {
         match terminal {
             Ok(terminal) => Ok(Self { terminal }),
             Err(error) => {
-                give_back();
+                restore();
                 Err(error.into())
             }
         }
@@ -45,23 +45,23 @@ impl Screen {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        give_back();
+        restore();
     }
 }
 
 /// Restores the terminal. There is nowhere to report a failure.
-fn give_back() {
+fn restore() {
     drop::<io::Result<()>>(execute!(stdout(), LeaveAlternateScreen, Show));
     drop::<io::Result<()>>(disable_raw_mode());
 }
 
 /// Restores the terminal before a panic message is printed, so that the message stays visible.
-fn give_back_before_panics() {
+fn restore_on_panic() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let before = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
-            give_back();
+            restore();
             before(info);
         }));
     });
@@ -105,10 +105,10 @@ mod tests {
         let mut child = command.spawn_borrowed(&pts).expect("spawn the child");
         let from = Arc::clone(&pty);
         let reader = thread::spawn(move || {
-            let mut said = Vec::new();
+            let mut text = Vec::new();
             // The read fails once the other end is closed.
-            drop((&*from).read_to_end(&mut said));
-            String::from_utf8_lossy(&said).into_owned()
+            drop((&*from).read_to_end(&mut text));
+            String::from_utf8_lossy(&text).into_owned()
         });
         assert!(!child.wait().expect("an exit status").success());
         // The other end is still open here, so the modes can be inspected.

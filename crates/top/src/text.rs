@@ -22,7 +22,7 @@ pub(crate) fn output(text: &str, chars_max: usize) -> String {
             break;
         }
         match c {
-            '\u{1b}' => pass_sequence(&mut chars),
+            '\u{1b}' => skip_sequence(&mut chars),
             '\t' => {
                 let blanks = 8 - count % 8;
                 shown.extend(std::iter::repeat_n(' ', blanks));
@@ -39,7 +39,7 @@ pub(crate) fn output(text: &str, chars_max: usize) -> String {
 }
 
 /// Skips what follows an ESC (ECMA-48): a control sequence, a control string, or one character.
-fn pass_sequence(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) {
+fn skip_sequence(chars: &mut std::iter::Peekable<std::str::Chars<'_>>) {
     match chars.next() {
         Some('[') => while chars.next().is_some_and(|c| !('\u{40}'..='\u{7e}').contains(&c)) {},
         Some(']' | 'P' | '_' | '^' | 'X') => {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn output_cannot_command_the_terminal() {
+    fn escape_sequences_are_stripped_from_output() {
         for (line, shown) in [
             ("plain", "plain"),
             ("\u{1b}[31mred\u{1b}[0m", "red"),
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn lengths_have_two_units_at_most() {
+    fn durations_have_at_most_two_units() {
         for (s, shown) in
             [(0, "0s"), (59, "59s"), (61, "1m01s"), (3_661, "1h01m"), (90_000, "1d01h")]
         {
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_is_told_by_a_beginning_that_finds_it() {
+    fn ids_are_abbreviated_to_a_prefix() {
         assert_eq!(short("0199aaaa-bbbb-7ccc-8ddd-eeee12345678"), "0199aaaa-bbbb-7ccc");
         assert_eq!(short("000000000001"), "000000000001");
     }

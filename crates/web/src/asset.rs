@@ -75,10 +75,10 @@ impl Asset {
 
     /// Returns the gzipped contents, which are compressed on first use.
     pub fn gzipped(self) -> &'static [u8] {
-        static MADE: [OnceLock<Vec<u8>>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
-        let found = ALL.iter().zip(&MADE).find(|(asset, _)| asset.name == self.name);
-        let (_, made) = found.expect("every asset comes from the list");
-        made.get_or_init(|| {
+        static CACHE: [OnceLock<Vec<u8>>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
+        let found = ALL.iter().zip(&CACHE).find(|(asset, _)| asset.name == self.name);
+        let (_, cached) = found.expect("every asset comes from the list");
+        cached.get_or_init(|| {
             let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
             let written = encoder.write_all(self.text.as_bytes());
             written.and_then(|()| encoder.finish()).expect("writing to memory does not fail")
@@ -104,20 +104,20 @@ mod tests {
     const BYTES_MAX: usize = 200 * 1024;
 
     #[test]
-    fn all_files_together_are_small_and_none_is_missing() {
+    fn asset_list_is_complete_and_small() {
         let bytes: usize = ALL.iter().map(|asset| asset.text.len()).sum();
         assert!(bytes < BYTES_MAX, "{bytes} bytes");
         let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/assets");
-        let mut there: Vec<_> = std::fs::read_dir(dir)
+        let mut on_disk: Vec<_> = std::fs::read_dir(dir)
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();
-        there.sort();
-        assert_eq!(there, ALL.iter().map(|asset| asset.name).collect::<Vec<_>>());
+        on_disk.sort();
+        assert_eq!(on_disk, ALL.iter().map(|asset| asset.name).collect::<Vec<_>>());
     }
 
     #[test]
-    fn what_a_module_imports_is_there_and_nothing_comes_from_elsewhere() {
+    fn modules_only_import_embedded_assets() {
         for asset in ALL {
             for line in asset.text.lines().filter(|line| line.starts_with("import ")) {
                 let from = line.split('"').nth(1).and_then(|path| path.strip_prefix("./"));

@@ -34,7 +34,7 @@ impl Frame<'_> {
 
     /// Renders the document.
     pub fn html(&self) -> String {
-        rendered(self)
+        render(self)
     }
 }
 
@@ -53,7 +53,7 @@ pub struct Login<'a> {
 impl Login<'_> {
     /// Renders the document.
     pub fn html(&self) -> String {
-        rendered(self)
+        render(self)
     }
 }
 
@@ -70,11 +70,11 @@ pub struct Notice<'a> {
 impl Notice<'_> {
     /// Renders the document.
     pub fn html(&self) -> String {
-        rendered(self)
+        render(self)
     }
 }
 
-fn rendered(template: &impl Template) -> String {
+fn render(template: &impl Template) -> String {
     template.render().expect("writing to memory does not fail")
 }
 
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_user_is_called_is_text_and_no_markup() {
+    fn user_input_is_escaped() {
         let html = frame("<img src=x onerror=alert(1)>\"'").html();
         assert!(!html.contains("<img"), "{html}");
         assert!(html.contains("&#60;img"), "{html}");
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_a_document_is_a_script_or_a_style_of_its_own() {
+    fn documents_have_no_inline_scripts_or_styles() {
         let documents = [
             frame("ann").html(),
             Login { problem: "", next: "/", replica: "" }.html(),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_navigation_says_where_one_is() {
+    fn navigation_marks_the_current_page() {
         let html = frame("ann").html();
         assert_eq!(html.matches("aria-current=\"page\"").count(), 1);
         assert!(html.contains("<a href=\"/jobs\" aria-current=\"page\">Jobs</a>"), "{html}");

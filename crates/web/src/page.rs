@@ -128,7 +128,7 @@ mod tests {
     use crate::Asset;
 
     #[test]
-    fn each_page_is_where_it_says_and_has_its_module() {
+    fn each_page_has_its_path_and_module() {
         for page in Page::ALL {
             assert!(Asset::named(page.module()).is_some(), "{page:?}");
             if let Some(path) = page.path() {

@@ -27,7 +27,7 @@ impl OneCron {
 
     /// Checks that the cluster supports names, so that the call cannot affect another cron.
     async fn check(&self) -> Result<(), Error> {
-        if self.name.is_empty() { Ok(()) } else { self.client.names_are_known().await }
+        if self.name.is_empty() { Ok(()) } else { self.client.require_named_crons().await }
     }
 
     /// Returns the cron.
@@ -140,7 +140,7 @@ impl OneCron {
 
 impl Client {
     /// Fails if any replica is too old for named crons. It would ignore the name and act on the unnamed cron.
-    pub(super) async fn names_are_known(&self) -> Result<(), Error> {
+    pub(super) async fn require_named_crons(&self) -> Result<(), Error> {
         let what = "crons that have a name or calendars, or are created paused,";
         self.needs_level(level::NAMES, what).await
     }

@@ -31,7 +31,7 @@ type Message = Result<v0::WatchResponse, Status>;
 pub(super) enum Answer {
     Job(Box<Response<v0::Job>>),
     Done,
-    No(Status),
+    Error(Status),
     /// Sends these messages and keeps the stream open.
     LinesAndSilence(Vec<Lines>),
     Lines(Vec<Lines>),
@@ -99,12 +99,12 @@ impl Drop for Fake {
 
 /// A port that is bound but refuses connections. Keeping it bound stops a concurrent test's fake from taking
 /// it.
-pub(super) struct Nobody {
+pub(super) struct ClosedPort {
     pub(super) address: SocketAddr,
     _taken: TcpSocket,
 }
 
-impl Nobody {
+impl ClosedPort {
     pub(super) fn take() -> Self {
         let taken = TcpSocket::new_v4().expect("a socket");
         taken.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a port");
@@ -147,16 +147,16 @@ pub(super) fn stopping() -> SocketAddr {
 }
 
 /// Returns a refusal in the format that replicas use.
-pub(super) fn no(code: Code, reason: &str, message: &str) -> Answer {
+pub(super) fn refusal(code: Code, reason: &str, message: &str) -> Answer {
     let details = ErrorDetails::with_error_info(reason, "stint", HashMap::new());
-    Answer::No(Status::with_error_details(code, message, details))
+    Answer::Error(Status::with_error_details(code, message, details))
 }
 
 /// Returns the error that replicas use for an unknown outcome.
 pub(super) fn unknown() -> Answer {
     let metadata = HashMap::from([("outcome".to_owned(), "unknown".to_owned())]);
     let details = ErrorDetails::with_error_info("NO_LEADER", "stint", metadata);
-    Answer::No(Status::with_error_details(Code::Unavailable, "the leader was lost", details))
+    Answer::Error(Status::with_error_details(Code::Unavailable, "the leader was lost", details))
 }
 
 /// Returns a job with this status.
@@ -196,7 +196,7 @@ impl Service {
     async fn job(&self, method: &'static str) -> Reply<v0::Job> {
         match self.answer(Call { method, ..Call::default() }) {
             Answer::Job(job) => Ok(*job),
-            Answer::No(status) => Err(status),
+            Answer::Error(status) => Err(status),
             Answer::Silence => std::future::pending().await,
             Answer::Done | Answer::Lines(_) | Answer::LinesAndSilence(_) | Answer::Messages(_) => {
                 panic!("not an answer to {method}")
@@ -207,7 +207,7 @@ impl Service {
     async fn done<T: Default>(&self, method: &'static str) -> Reply<T> {
         match self.answer(Call { method, ..Call::default() }) {
             Answer::Done => Ok(Response::new(T::default())),
-            Answer::No(status) => Err(status),
+            Answer::Error(status) => Err(status),
             Answer::Silence => std::future::pending().await,
             Answer::Job(_)
             | Answer::Lines(_)
@@ -283,7 +283,7 @@ impl Jobs for Service {
                 let silence = futures_util::stream::pending();
                 Ok(Response::new(Box::pin(futures_util::stream::iter(lines).chain(silence))))
             }
-            Answer::No(status) => Err(status),
+            Answer::Error(status) => Err(status),
             Answer::Silence => std::future::pending().await,
             Answer::Job(_) | Answer::Done | Answer::Messages(_) => panic!("not an answer to logs"),
         }
@@ -300,7 +300,7 @@ impl Events for Service {
             Answer::Messages(messages) => {
                 Ok(Response::new(Box::pin(futures_util::stream::iter(messages))))
             }
-            Answer::No(status) => Err(status),
+            Answer::Error(status) => Err(status),
             Answer::Silence => std::future::pending().await,
             Answer::Job(_) | Answer::Done | Answer::Lines(_) | Answer::LinesAndSilence(_) => {
                 panic!("not an answer to watch")

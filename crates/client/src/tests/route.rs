@@ -9,7 +9,7 @@ use stint_proto::v0;
 use tonic::Response;
 
 use super::fake::{Answer, Fake, job};
-use super::{client, impatient, sleep};
+use super::{client, short_deadline_client, sleep};
 use crate::Error;
 
 fn replica(id: u64, leader: &Arc<AtomicU64>) -> Fake {
@@ -25,7 +25,7 @@ fn replica(id: u64, leader: &Arc<AtomicU64>) -> Fake {
 }
 
 #[tokio::test]
-async fn changes_follow_the_leader_and_reads_stay() {
+async fn only_writes_follow_the_leader() {
     let leader = Arc::default();
     let all = [10, 11, 12].map(|id| replica(id, &leader));
     let client = client(&all.each_ref().map(|fake| fake.address));
@@ -42,7 +42,7 @@ async fn changes_follow_the_leader_and_reads_stay() {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_not_reached_is_tried_once() {
+async fn unreachable_leader_is_tried_once() {
     let paused = TcpListener::bind("127.0.0.1:0").unwrap();
     let follower = replica(10, &Arc::new(11.into()));
     let client = client(&[follower.address, paused.local_addr().unwrap()]);
@@ -55,7 +55,7 @@ async fn a_leader_that_is_not_reached_is_tried_once() {
 }
 
 #[tokio::test]
-async fn submissions_go_past_a_paused_replica_and_their_outcome_is_never_unknown() {
+async fn paused_replica_never_causes_an_unknown_outcome() {
     // The kernel accepts connections for a listener that never responds.
     let paused = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = paused.local_addr().unwrap();
@@ -64,6 +64,6 @@ async fn submissions_go_past_a_paused_replica_and_their_outcome_is_never_unknown
     try_join_all((0..20).map(|_| client.submit_job(sleep()))).await.unwrap();
     assert_eq!(next.calls("submit"), 20);
 
-    let error = impatient(&[address]).submit_job(sleep()).await.unwrap_err();
+    let error = short_deadline_client(&[address]).submit_job(sleep()).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
 }

@@ -4,8 +4,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use stint_proto::v0;
 use tonic::{Code as Grpc, Status};
 
-use super::fake::{Answer, Call, Fake, Nobody, no};
-use super::{client, impatient, no_leader};
+use super::fake::{Answer, Call, ClosedPort, Fake, refusal};
+use super::{client, no_leader, short_deadline_client};
 use crate::{Code, Error, WatchRange};
 
 /// Events as (index, number, next). Entry 4 has two events.
@@ -23,7 +23,7 @@ fn bookmark(index: u64) -> v0::WatchResponse {
 fn some(call: &Call, count: usize, failure: Status) -> Answer {
     let from = call.watch.from.unwrap_or(0);
     let found = LOG.into_iter().filter(|(index, ..)| *index >= from).take(count);
-    Answer::Messages(found.map(|place| Ok(message(place))).chain([Err(failure)]).collect())
+    Answer::Messages(found.map(|position| Ok(message(position))).chain([Err(failure)]).collect())
 }
 
 async fn seen(addresses: &[std::net::SocketAddr], count: usize) -> Vec<(u64, u32)> {
@@ -33,7 +33,7 @@ async fn seen(addresses: &[std::net::SocketAddr], count: usize) -> Vec<(u64, u32
 }
 
 #[tokio::test]
-async fn each_event_comes_once_though_every_stream_breaks() {
+async fn events_arrive_once_across_broken_streams() {
     // The important case is a stream that breaks between the two events of one entry.
     for count in 2..=4 {
         let fake =
@@ -46,7 +46,7 @@ async fn each_event_comes_once_though_every_stream_breaks() {
 }
 
 #[tokio::test]
-async fn a_bookmark_says_where_to_go_on() {
+async fn bookmark_sets_the_resume_index() {
     let fake = Fake::start(|call| match call.watch.from {
         None => Answer::Messages(vec![Ok(bookmark(41))]),
         Some(42) => Answer::Messages(vec![Ok(message((42, 0, 43)))]),
@@ -61,8 +61,8 @@ async fn a_bookmark_says_where_to_go_on() {
 }
 
 #[tokio::test]
-async fn what_is_not_kept_any_more_ends_the_watch() {
-    let fake = Fake::start(|_| no(Grpc::OutOfRange, "COMPACTED", "only from index 7 on"));
+async fn compaction_ends_the_watch() {
+    let fake = Fake::start(|_| refusal(Grpc::OutOfRange, "COMPACTED", "only from index 7 on"));
     let range = WatchRange { from: Some(1), kinds: Vec::new() };
     let error = client(&[fake.address]).watch(range).next().await.unwrap_err();
     assert_eq!(error.code(), Some(&Code::Compacted));
@@ -70,8 +70,8 @@ async fn what_is_not_kept_any_more_ends_the_watch() {
 }
 
 #[tokio::test]
-async fn what_one_replica_does_not_keep_any_more_comes_from_another() {
-    let compacted = || no(Grpc::OutOfRange, "COMPACTED", "only from index 7 on");
+async fn compacted_events_come_from_another_replica() {
+    let compacted = || refusal(Grpc::OutOfRange, "COMPACTED", "only from index 7 on");
     let fresh = Fake::start(move |_| compacted());
     let old = Fake::start(|call| some(&call, LOG.len(), Status::unavailable("going down")));
     let expected: Vec<_> = LOG.iter().map(|(index, number, _)| (*index, *number)).collect();
@@ -83,15 +83,19 @@ async fn what_one_replica_does_not_keep_any_more_comes_from_another() {
     assert_eq!(watch.next().await.unwrap_err().code(), Some(&Code::Compacted));
     assert_eq!(both.each_ref().map(|fake| fake.calls("watch")), [1, 1]);
 
-    let dead = Nobody::take();
-    let error = impatient(&[fresh.address, dead.address]).watch(range).next().await.unwrap_err();
+    let dead = ClosedPort::take();
+    let error = short_deadline_client(&[fresh.address, dead.address])
+        .watch(range)
+        .next()
+        .await
+        .unwrap_err();
     assert_eq!(error.code(), Some(&Code::Compacted), "the reachable replica's error is returned");
 }
 
 #[tokio::test]
-async fn a_watch_of_a_cluster_without_a_leader_ends_with_the_deadline() {
+async fn watch_without_a_leader_ends_at_the_deadline() {
     let fake = Fake::start(|_| no_leader());
-    let mut watch = impatient(&[fake.address]).watch(WatchRange::default());
+    let mut watch = short_deadline_client(&[fake.address]).watch(WatchRange::default());
     let error = watch.next().await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }), "{error:?}");
 }

@@ -13,13 +13,13 @@ pub(crate) struct Bench {
     #[command(subcommand)]
     pub(crate) load: Command,
     #[command(flatten)]
-    pub(crate) record: Record,
+    pub(crate) result_options: ResultOptions,
 }
 
 /// Options for saving and comparing results.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Result options")]
-pub(crate) struct Record {
+pub(crate) struct ResultOptions {
     /// Save the results to this file as JSON. `-` prints them instead of the table.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
@@ -63,7 +63,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         load: Load,
         #[command(flatten)]
-        what: What,
+        job_options: JobOptions,
     },
     /// Measure the throughput of linearizable reads by job ID.
     ///
@@ -91,7 +91,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         load: Load,
         #[command(flatten)]
-        what: What,
+        job_options: JobOptions,
     },
     /// Measure the delay between a cron tick and the creation of its job.
     ///
@@ -176,7 +176,7 @@ pub(crate) struct Load {
 
 /// Options that describe the jobs to submit.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct What {
+pub(crate) struct JobOptions {
     /// Action to run. The built-in `noop` starts no process; name a configured action to measure real
     /// processes.
     #[arg(long, value_name = "NAME", default_value = "noop")]

@@ -7,12 +7,12 @@ fn cli(args: &[&str]) -> Result<Cli, clap::Error> {
 }
 
 #[test]
-fn the_definition_of_the_command_line_is_sound() {
+fn clap_definition_is_valid() {
     Cli::command().debug_assert();
 }
 
 #[test]
-fn options_for_all_calls_stand_anywhere() {
+fn global_options_are_accepted_anywhere() {
     for args in [
         &["--address", "a:1,b:2", "--output", "json", "--timeout", "5s", "job", "list"][..],
         &["job", "list", "--address", "a:1", "--address", "b:2", "--output=json", "--timeout=5s"],
@@ -25,7 +25,7 @@ fn options_for_all_calls_stand_anywhere() {
 }
 
 #[test]
-fn a_cluster_on_this_machine_is_found_without_options() {
+fn default_addresses_are_local() {
     // The defaults do not apply if the developer has set the variable.
     if std::env::var_os("STINT_ADDRESS").is_none() {
         assert_eq!(cli(&["job", "list"]).unwrap().global.address, ADDRESSES);
@@ -33,7 +33,7 @@ fn a_cluster_on_this_machine_is_found_without_options() {
 }
 
 #[test]
-fn a_wrong_command_line_exits_with_2() {
+fn invalid_command_line_exits_with_2() {
     for args in [
         &["job"][..],
         &["job", "get"],
@@ -63,7 +63,7 @@ fn a_wrong_command_line_exits_with_2() {
 }
 
 #[test]
-fn help_names_every_exit_code_and_hides_what_only_programs_use() {
+fn help_has_exit_codes_but_no_internal_flags() {
     let help = Cli::command().render_long_help().to_string();
     assert!(help.contains("Exit codes:"), "{help}");
     let mut command = Cli::command();
@@ -72,7 +72,7 @@ fn help_names_every_exit_code_and_hides_what_only_programs_use() {
 }
 
 #[test]
-fn a_capacity_is_a_list_of_names_and_amounts() {
+fn capacity_is_a_list_of_names_and_amounts() {
     let parsed = cli(&["worker", "capacity", "00000000002a", "scan=2", "io=1,gpu=0"]).unwrap();
     let Command::Worker(worker::Command::Call(worker::Call::Capacity { capacity, .. })) =
         parsed.command
@@ -84,7 +84,7 @@ fn a_capacity_is_a_list_of_names_and_amounts() {
 }
 
 #[test]
-fn dev_has_the_capacity_of_the_documentation_unless_told_otherwise() {
+fn dev_capacity_has_the_documented_default() {
     for (args, expected) in [
         (&["dev"][..], &[("scan", 1), ("scanCheck", 1)][..]),
         (&["dev", "--capacity", "gpu=2"], &[("gpu", 2)]),

@@ -6,7 +6,7 @@ use futures_util::{StreamExt as _, stream};
 use stint_client::{Client, Timestamp, v0};
 use tokio::time::Instant;
 
-use super::times::{Times, in_a_year, rate};
+use super::times::{Latencies, in_a_year, rate};
 use super::{ACTION, Target, distribution};
 use crate::args::bench::Batch;
 use crate::print::{self, Row, Unit};
@@ -38,7 +38,7 @@ async fn measure(target: &Target, args: Batch, at: Timestamp) -> anyhow::Result<
     let answers: Vec<_> = answers.buffer_unordered(args.clients.into()).collect().await;
     let window = began.elapsed();
     let after = target.meter.read().await?;
-    let (mut accepted, mut times) = (0, Times::default());
+    let (mut accepted, mut times) = (0, Latencies::default());
     for answer in answers {
         let (count, took) = answer?;
         accepted += u64::try_from(count)?;

@@ -6,7 +6,7 @@ use anyhow::{Context as _, bail};
 use stint_client::v0;
 use tokio::time::sleep;
 
-use super::times::{Times, between};
+use super::times::{Latencies, between};
 use super::{ACTION, Target, distribution};
 use crate::exit::Usage;
 use crate::print::{self, Row, Unit};
@@ -15,12 +15,12 @@ use crate::print::{self, Row, Unit};
 const SCHEDULE: &str = "* * * * * *";
 
 /// How often to check whether a signal has stopped the benchmark.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The outcomes of all ticks.
 #[derive(Default)]
 struct Ticks {
-    lateness: Times,
+    lateness: Latencies,
     skipped: u64,
 }
 
@@ -57,12 +57,12 @@ pub(super) async fn run(
             if target.is_stopped() {
                 break;
             }
-            sleep(LOOK_INTERVAL).await;
+            sleep(POLL_INTERVAL).await;
         }
         let mut ticks = Ticks::default();
         for action in actions {
             for tick in client.cron_history(action).await? {
-                ticks.note(&tick);
+                ticks.record(&tick);
             }
         }
         anyhow::Ok(ticks)
@@ -94,7 +94,7 @@ pub(super) async fn run(
 }
 
 impl Ticks {
-    fn note(&mut self, tick: &v0::CronTick) {
+    fn record(&mut self, tick: &v0::CronTick) {
         match (&tick.first, &tick.decided_at) {
             (Some(due), Some(decided)) if tick.skip_reason.is_empty() => {
                 self.lateness.add(between(due, decided));

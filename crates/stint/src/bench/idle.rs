@@ -8,7 +8,7 @@ use super::Target;
 use crate::print::{Row, Unit};
 
 /// How often to check whether a signal has stopped the benchmark.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(target: &Target, seconds: u64) -> anyhow::Result<Vec<Row>> {
     // Warm up, so that connection setup is not measured.
@@ -18,7 +18,7 @@ pub(super) async fn run(target: &Target, seconds: u64) -> anyhow::Result<Vec<Row
         if target.is_stopped() {
             break;
         }
-        sleep(LOOK_INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
     let after = target.meter.read().await?;
     let passed = before.took_until(&after);

@@ -3,7 +3,7 @@
 use stint_client::{Watch, WatchRange, is_over, v0};
 use tokio::time::Instant;
 
-use super::times::Times;
+use super::times::Latencies;
 use super::{ACTION, Target, distribution, remove};
 use crate::print::{Row, Unit};
 
@@ -13,8 +13,8 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
     let mut watch = client.watch(WatchRange::default());
     watch.next().await?;
     let mut ids = Vec::new();
-    let (mut accepted, mut claimed, mut over) =
-        (Times::default(), Times::default(), Times::default());
+    let (mut accepted, mut claimed, mut finished) =
+        (Latencies::default(), Latencies::default(), Latencies::default());
     for _ in 0..count {
         if target.is_stopped() {
             break;
@@ -25,21 +25,21 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
         accepted.add(began.elapsed());
         ids.push(job.id.clone());
         while job.attempt == 0 && !is_over(&job) {
-            job = next_of(&mut watch, &job.id).await?;
+            job = next_job_state(&mut watch, &job.id).await?;
         }
         claimed.add(began.elapsed());
         while !is_over(&job) {
-            job = next_of(&mut watch, &job.id).await?;
+            job = next_job_state(&mut watch, &job.id).await?;
         }
-        over.add(began.elapsed());
+        finished.add(began.elapsed());
     }
-    let mut rows = vec![Row::new("jobs", "jobs, one at a time", Unit::Count(over.count()))];
+    let mut rows = vec![Row::new("jobs", "jobs, one at a time", Unit::Count(finished.count()))];
     let names = ["submitP50", "submitP90", "submitP99", "submitLongest"];
     rows.extend(distribution(names, "submit to accepted", &accepted));
     let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
     rows.extend(distribution(names, "submit to running", &claimed));
     let names = ["doneP50", "doneP90", "doneP99", "doneLongest"];
-    rows.extend(distribution(names, "submit to done", &over));
+    rows.extend(distribution(names, "submit to done", &finished));
     if !keep {
         remove(&target.connections, ids).await?;
     }
@@ -47,7 +47,7 @@ pub(super) async fn run(target: &Target, count: u32, keep: bool) -> anyhow::Resu
 }
 
 /// Waits for the job's next event and returns its new state.
-async fn next_of(watch: &mut Watch, id: &str) -> anyhow::Result<v0::Job> {
+async fn next_job_state(watch: &mut Watch, id: &str) -> anyhow::Result<v0::Job> {
     loop {
         if let Some(job) = watch.next().await?.job.filter(|job| job.id == id) {
             return Ok(job);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use anyhow::bail;
 use stint_client::{Client, Timestamp, is_over, v0};
 
-use super::times::{Times, between, rate};
+use super::times::{Latencies, between, rate};
 use super::{Target, distribution, load, remove};
-use crate::args::bench::{Load, What};
+use crate::args::bench::{JobOptions, Load};
 use crate::command::parameters;
 use crate::print::{self, Row, Unit};
 
@@ -16,17 +16,21 @@ use crate::print::{self, Row, Unit};
 const PAGE: u32 = 1_000;
 
 /// Timings of finished jobs, in log time.
-struct Lives {
-    times: Times,
+struct JobTimings {
+    times: Latencies,
     ends: Vec<Timestamp>,
     first: Timestamp,
     not_done: u64,
 }
 
-pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Result<Vec<Row>> {
+pub(super) async fn run(
+    target: &Target,
+    args: Load,
+    job_options: JobOptions,
+) -> anyhow::Result<Vec<Row>> {
     let job = v0::SubmitJobRequest {
-        action: what.action,
-        parameters: Some(v0::StringMap { entries: parameters(what.params)? }),
+        action: job_options.action,
+        parameters: Some(v0::StringMap { entries: parameters(job_options.params)? }),
         ..Default::default()
     };
     of(target, args, &job).await
@@ -48,9 +52,9 @@ pub(super) async fn of(
     }
     // Take the reading now, so that fetching the job records is not counted.
     let after = target.meter.read().await?;
-    let lives = read(client, &job.action, &ids).await?;
+    let timings = read(client, &job.action, &ids).await?;
     let mut rows = load.rows(args, &load::SUBMISSIONS);
-    rows.extend(lives.rows(load.window));
+    rows.extend(timings.rows(load.window));
     rows.extend(before.rows_until(&after, load.count(), "job"));
     if !args.keep {
         remove(&target.connections, ids).await?;
@@ -59,22 +63,22 @@ pub(super) async fn of(
 }
 
 /// Fetches all job records, first by page and then individually for any that were missed.
-async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<Lives> {
+async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<JobTimings> {
     let mut left: BTreeSet<&str> = ids.iter().map(String::as_str).collect();
-    let mut lives: Option<Lives> = None;
+    let mut timings: Option<JobTimings> = None;
     let mut start = 0;
     loop {
-        let which = v0::ListJobsRequest {
+        let request = v0::ListJobsRequest {
             action: action.to_owned(),
             start,
             limit: Some(PAGE),
             ..Default::default()
         };
-        let page = client.list_jobs(which).await?;
+        let page = client.list_jobs(request).await?;
         let has_ours = page.iter().any(|job| left.contains(job.id.as_str()));
         for job in page.iter().filter(|job| is_over(job)) {
             if left.remove(job.id.as_str()) {
-                add(&mut lives, job);
+                add(&mut timings, job);
             }
         }
         // The benchmark's jobs are the newest, so a page without any is past the end.
@@ -84,34 +88,34 @@ async fn read(client: &Client, action: &str, ids: &[String]) -> anyhow::Result<L
         start += PAGE;
     }
     for id in left {
-        add(&mut lives, &client.wait_job(id, None).await?);
+        add(&mut timings, &client.wait_job(id, None).await?);
     }
-    match lives {
-        Some(lives) => Ok(lives),
+    match timings {
+        Some(timings) => Ok(timings),
         None => bail!("none of the submitted jobs was found"),
     }
 }
 
-fn add(lives: &mut Option<Lives>, job: &v0::Job) {
+fn add(timings: &mut Option<JobTimings>, job: &v0::Job) {
     let (Some(submitted), Some(ended)) = (job.scheduled_at, job.last_updated) else { return };
-    let lives = lives.get_or_insert_with(|| Lives {
-        times: Times::default(),
+    let timings = timings.get_or_insert_with(|| JobTimings {
+        times: Latencies::default(),
         ends: Vec::new(),
         first: submitted,
         not_done: 0,
     });
-    if between(&submitted, &lives.first) > Duration::ZERO {
-        lives.first = submitted;
+    if between(&submitted, &timings.first) > Duration::ZERO {
+        timings.first = submitted;
     }
     if job.status == "done" {
-        lives.times.add(between(&submitted, &ended));
-        lives.ends.push(ended);
+        timings.times.add(between(&submitted, &ended));
+        timings.ends.push(ended);
     } else {
-        lives.not_done += 1;
+        timings.not_done += 1;
     }
 }
 
-impl Lives {
+impl JobTimings {
     fn rows(&self, window: Duration) -> Vec<Row> {
         let ends = self.ends.iter().map(|end| between(&self.first, end));
         let in_window = ends.clone().filter(|end| *end <= window).count();
@@ -151,17 +155,17 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_those_of_the_records() {
-        let mut lives = None;
+    fn rates_come_from_job_records() {
+        let mut timings = None;
         for job in [
             job("done", "2017-01-01T00:00:01Z", "2017-01-01T00:00:02Z"),
             job("done", "2017-01-01T00:00:00Z", "2017-01-01T00:00:01Z"),
             job("done", "2017-01-01T00:00:01Z", "2017-01-01T00:00:06Z"),
             job("error", "2017-01-01T00:00:01Z", "2017-01-01T00:00:09Z"),
         ] {
-            add(&mut lives, &job);
+            add(&mut timings, &job);
         }
-        let rows = lives.unwrap().rows(Duration::from_secs(2));
+        let rows = timings.unwrap().rows(Duration::from_secs(2));
         let value = |name| rows.iter().find(|row| row.name == name).unwrap().value;
         assert_eq!(value("done"), Unit::Count(3));
         assert_eq!(value("otherwise"), Unit::Count(1));

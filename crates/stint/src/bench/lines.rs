@@ -6,58 +6,62 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use stint_client::{Client, Error, LogRange, v0};
 use tokio::time::Instant;
 
-use super::load::{self, Words};
+use super::load::{self, Labels};
 use super::times::rate;
 use super::{Target, remove};
-use crate::args::bench::{Load, What};
+use crate::args::bench::{JobOptions, Load};
 use crate::command::parameters;
 use crate::print::{Row, Unit};
 
-const WORDS: Words = Words {
+const LABELS: Labels = Labels {
     rate: "outputs",
     times: ["outputP50", "outputP90", "outputP99", "outputLongest"],
     accepted: "jobs followed to the end",
     failed: "jobs failed",
-    a_second: "jobs followed",
+    per_second: "jobs followed",
     took: "submit to end of output",
 };
 
 /// Totals across all clients.
 #[derive(Default)]
-struct Seen {
+struct Totals {
     lines: AtomicU64,
     bytes: AtomicU64,
     /// Lines that arrived with an unexpected line number.
     gaps: AtomicU64,
 }
 
-pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Result<Vec<Row>> {
+pub(super) async fn run(
+    target: &Target,
+    args: Load,
+    job_options: JobOptions,
+) -> anyhow::Result<Vec<Row>> {
     let job = v0::SubmitJobRequest {
-        action: what.action,
-        parameters: Some(v0::StringMap { entries: parameters(what.params)? }),
+        action: job_options.action,
+        parameters: Some(v0::StringMap { entries: parameters(job_options.params)? }),
         ..Default::default()
     };
-    let seen = Arc::new(Seen::default());
+    let totals = Arc::new(Totals::default());
     let before = target.meter.read().await?;
     let began = Instant::now();
-    let all = Arc::clone(&seen);
+    let all = Arc::clone(&totals);
     let load = load::run(target, args, move |client| {
-        let (job, seen) = (job.clone(), Arc::clone(&all));
-        async move { follow(&client, job, &seen).await }
+        let (job, totals) = (job.clone(), Arc::clone(&all));
+        async move { follow(&client, job, &totals).await }
     });
     let load = load.await?;
     let took = began.elapsed();
     let after = target.meter.read().await?;
-    let lines = seen.lines.load(Ordering::Relaxed);
-    let mut rows = load.rows(args, &WORDS);
+    let lines = totals.lines.load(Ordering::Relaxed);
+    let mut rows = load.rows(args, &LABELS);
     rows.extend([
         Row::new("lines", "lines received", Unit::Count(lines)),
-        Row::new("gaps", "lines out of sequence", Unit::Count(seen.gaps.load(Ordering::Relaxed))),
+        Row::new("gaps", "lines out of sequence", Unit::Count(totals.gaps.load(Ordering::Relaxed))),
         Row::new("lines", "lines received overall", Unit::PerSecond(rate(lines, took))),
         Row::new(
             "lineBytes",
             "bytes received overall",
-            Unit::PerSecond(rate(seen.bytes.load(Ordering::Relaxed), took)),
+            Unit::PerSecond(rate(totals.bytes.load(Ordering::Relaxed), took)),
         ),
     ]);
     rows.extend(before.rows_until(&after, lines, "line"));
@@ -68,19 +72,23 @@ pub(super) async fn run(target: &Target, args: Load, what: What) -> anyhow::Resu
 }
 
 /// Submits one job and follows its output to the end.
-async fn follow(client: &Client, job: v0::SubmitJobRequest, seen: &Seen) -> Result<String, Error> {
+async fn follow(
+    client: &Client,
+    job: v0::SubmitJobRequest,
+    totals: &Totals,
+) -> Result<String, Error> {
     let id = client.submit_job(job).await?.id;
     let range = LogRange { follow: true, ..Default::default() };
     let mut logs = client.job_logs(&id, range);
     let mut next = 0;
     while let Some(line) = logs.next().await? {
         if line.line_num != next {
-            seen.gaps.fetch_add(1, Ordering::Relaxed);
+            totals.gaps.fetch_add(1, Ordering::Relaxed);
         }
         next = line.line_num + 1;
-        seen.lines.fetch_add(1, Ordering::Relaxed);
+        totals.lines.fetch_add(1, Ordering::Relaxed);
         let bytes = u64::try_from(line.data.len()).unwrap_or(u64::MAX);
-        seen.bytes.fetch_add(bytes, Ordering::Relaxed);
+        totals.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
     Ok(id)
 }

@@ -8,48 +8,48 @@ use stint_client::{Client, Error, v0};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::times::{Times, rate};
+use super::times::{Latencies, rate};
 use super::{Stopped, Target, distribution};
 use crate::args::bench::Load;
 use crate::print::{Row, Unit};
 
 /// The names of a benchmark's results.
-pub(super) struct Words {
+pub(super) struct Labels {
     /// JSON names of the rate and the latencies.
     pub(super) rate: &'static str,
     pub(super) times: [&'static str; 4],
     /// Table labels.
     pub(super) accepted: &'static str,
     pub(super) failed: &'static str,
-    pub(super) a_second: &'static str,
+    pub(super) per_second: &'static str,
     pub(super) took: &'static str,
 }
 
-pub(super) const SUBMISSIONS: Words = Words {
+pub(super) const SUBMISSIONS: Labels = Labels {
     rate: "submit",
     times: ["submitP50", "submitP90", "submitP99", "submitLongest"],
     accepted: "jobs accepted in total",
     failed: "submissions failed",
-    a_second: "jobs accepted",
+    per_second: "jobs accepted",
     took: "submit to accepted",
 };
 
 /// The combined results of all clients.
 #[derive(Debug)]
-pub(super) struct Loaded<T> {
+pub(super) struct LoadResults<T> {
     /// Each client's responses in order, including those that arrived after the deadline.
-    answers: Vec<Vec<T>>,
+    responses: Vec<Vec<T>>,
     /// Latencies of the responses that arrived before the deadline.
-    times: Times,
+    times: Latencies,
     failed: u64,
     /// How long the load ran.
     pub(super) window: Duration,
 }
 
 /// The results of one client.
-struct Share<T> {
-    answers: Vec<T>,
-    times: Times,
+struct ClientResults<T> {
+    responses: Vec<T>,
+    times: Latencies,
     /// Failure counts by error message.
     failures: BTreeMap<String, u64>,
 }
@@ -60,7 +60,7 @@ pub(super) async fn submit(
     target: &Target,
     args: Load,
     job: &v0::SubmitJobRequest,
-) -> anyhow::Result<Loaded<String>> {
+) -> anyhow::Result<LoadResults<String>> {
     let job = job.clone();
     let submit = move |client: Client| {
         let job = job.clone();
@@ -70,7 +70,11 @@ pub(super) async fn submit(
 }
 
 /// Sends requests for the configured duration.
-pub(super) async fn run<T, F, A>(target: &Target, args: Load, ask: F) -> anyhow::Result<Loaded<T>>
+pub(super) async fn run<T, F, A>(
+    target: &Target,
+    args: Load,
+    request: F,
+) -> anyhow::Result<LoadResults<T>>
 where
     F: Fn(Client) -> A + Clone + Send + 'static,
     A: Future<Output = Result<T, Error>> + Send + 'static,
@@ -80,16 +84,20 @@ where
     let end = began + Duration::from_secs(args.seconds);
     let mut clients = JoinSet::new();
     for (_, connection) in (0..args.clients).zip(target.connections.iter().cycle()) {
-        clients.spawn(until(end, target.stopped.clone(), connection.clone(), ask.clone()));
+        clients.spawn(run_client(end, target.stopped.clone(), connection.clone(), request.clone()));
     }
-    let mut all =
-        Loaded { answers: Vec::new(), times: Times::default(), failed: 0, window: Duration::ZERO };
+    let mut all = LoadResults {
+        responses: Vec::new(),
+        times: Latencies::default(),
+        failed: 0,
+        window: Duration::ZERO,
+    };
     let mut failures = BTreeMap::new();
-    while let Some(share) = clients.join_next().await {
-        let Share { answers, times, failures: its } = share?;
-        all.answers.push(answers);
+    while let Some(results) = clients.join_next().await {
+        let ClientResults { responses, times, failures: client_failures } = results?;
+        all.responses.push(responses);
         all.times.add_all(&times);
-        for (text, count) in its {
+        for (text, count) in client_failures {
             all.failed += count;
             *failures.entry(text).or_insert(0_u64) += count;
         }
@@ -104,26 +112,34 @@ where
     Ok(all)
 }
 
-async fn until<T, F, A>(end: Instant, stopped: Stopped, client: Client, ask: F) -> Share<T>
+async fn run_client<T, F, A>(
+    end: Instant,
+    stopped: Stopped,
+    client: Client,
+    request: F,
+) -> ClientResults<T>
 where
     F: Fn(Client) -> A,
     A: Future<Output = Result<T, Error>>,
 {
-    let mut share =
-        Share { answers: Vec::new(), times: Times::default(), failures: BTreeMap::new() };
+    let mut results = ClientResults {
+        responses: Vec::new(),
+        times: Latencies::default(),
+        failures: BTreeMap::new(),
+    };
     while Instant::now() < end && !*stopped.borrow() {
         let began = Instant::now();
-        match ask(client.clone()).await {
-            Ok(answer) => {
-                if Instant::now() <= end || share.answers.is_empty() {
-                    share.times.add(began.elapsed());
+        match request(client.clone()).await {
+            Ok(response) => {
+                if Instant::now() <= end || results.responses.is_empty() {
+                    results.times.add(began.elapsed());
                 }
-                share.answers.push(answer);
+                results.responses.push(response);
             }
-            Err(error) => *share.failures.entry(kind(&error)).or_insert(0) += 1,
+            Err(error) => *results.failures.entry(kind(&error)).or_insert(0) += 1,
         }
     }
-    share
+    results
 }
 
 /// Describes an error without per-request details, so that equal failures are grouped.
@@ -140,34 +156,34 @@ fn kind(error: &Error) -> String {
     }
 }
 
-impl<T: Clone> Loaded<T> {
+impl<T: Clone> LoadResults<T> {
     /// Returns all responses in no particular order.
     pub(super) fn all(&self) -> Vec<T> {
-        self.answers.iter().flatten().cloned().collect()
+        self.responses.iter().flatten().cloned().collect()
     }
 
     /// Returns each client's last response.
     pub(super) fn last(&self) -> impl Iterator<Item = &T> {
-        self.answers.iter().filter_map(|answers| answers.last())
+        self.responses.iter().filter_map(|responses| responses.last())
     }
 
     /// Counts all responses, including those after the deadline.
     pub(super) fn count(&self) -> u64 {
-        u64::try_from(self.answers.iter().map(Vec::len).sum::<usize>()).unwrap_or(u64::MAX)
+        u64::try_from(self.responses.iter().map(Vec::len).sum::<usize>()).unwrap_or(u64::MAX)
     }
 
     /// Returns the request counts, rate and latencies.
-    pub(super) fn rows(&self, args: Load, words: &Words) -> Vec<Row> {
+    pub(super) fn rows(&self, args: Load, labels: &Labels) -> Vec<Row> {
         let accepted = self.times.count();
-        let a_second = Unit::PerSecond(rate(accepted, self.window));
+        let per_second = Unit::PerSecond(rate(accepted, self.window));
         let mut rows = vec![
             Row::new("clients", "clients", Unit::Count(args.clients.into())),
             Row::new("seconds", "seconds", Unit::Count(self.window.as_secs())),
-            Row::new("accepted", words.accepted, Unit::Count(accepted)),
-            Row::new("failed", words.failed, Unit::Count(self.failed)),
-            Row::new(words.rate, words.a_second, a_second),
+            Row::new("accepted", labels.accepted, Unit::Count(accepted)),
+            Row::new("failed", labels.failed, Unit::Count(self.failed)),
+            Row::new(labels.rate, labels.per_second, per_second),
         ];
-        rows.extend(distribution(words.times, words.took, &self.times));
+        rows.extend(distribution(labels.times, labels.took, &self.times));
         rows
     }
 }

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::load::{self, Words};
-use super::{Target, finished, remove};
+use super::load::{self, Labels};
+use super::{Target, create_finished_jobs, remove};
 use crate::args::bench::Load;
 use crate::print::Row;
 
-const WORDS: Words = Words {
+const LABELS: Labels = Labels {
     rate: "read",
     times: ["readP50", "readP90", "readP99", "readLongest"],
     accepted: "jobs read in total",
     failed: "reads failed",
-    a_second: "jobs read by id",
+    per_second: "jobs read by id",
     took: "read latency",
 };
 
 pub(super) async fn run(target: &Target, args: Load, jobs: u32) -> anyhow::Result<Vec<Row>> {
-    let ids: Arc<[String]> = finished(target, jobs).await?.into();
+    let ids: Arc<[String]> = create_finished_jobs(target, jobs).await?.into();
     let next = Arc::new(AtomicUsize::new(0));
     let before = target.meter.read().await?;
     let all = Arc::clone(&ids);
@@ -34,7 +34,7 @@ pub(super) async fn run(target: &Target, args: Load, jobs: u32) -> anyhow::Resul
     });
     let load = load.await?;
     let after = target.meter.read().await?;
-    let mut rows = load.rows(args, &WORDS);
+    let mut rows = load.rows(args, &LABELS);
     rows.extend(before.rows_until(&after, load.count(), "read"));
     if !args.keep {
         remove(&target.connections, ids.to_vec()).await?;

@@ -13,7 +13,7 @@ use crate::print::{Better, Compared, Row};
 /// The file format of a saved run.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Saved {
+pub(super) struct SavedRun {
     /// The benchmark's name, such as `submit` or `life`.
     load: String,
     version: String,
@@ -23,7 +23,7 @@ pub(super) struct Saved {
     figures: BTreeMap<String, f64>,
 }
 
-impl Saved {
+impl SavedRun {
     pub(super) fn of(load: &str, rows: &[Row]) -> Self {
         let at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -66,7 +66,7 @@ impl Saved {
 }
 
 fn compared(name: String, better: Option<Better>, before: f64, now: f64) -> Compared {
-    let ratio = |over: f64, under: f64| if under > 0.0 { over / under } else { 1.0 };
+    let ratio = |dividend: f64, divisor: f64| if divisor > 0.0 { dividend / divisor } else { 1.0 };
     // A maximum is a single sample, too noisy to compare between runs.
     let worse = match better.filter(|_| !name.contains("Longest")) {
         Some(Better::More) => ratio(before, now),
@@ -83,10 +83,10 @@ mod tests {
     use super::*;
     use crate::print::Unit;
 
-    fn rows(a_second: f64, ms: u64) -> Vec<Row> {
+    fn rows(per_second: f64, ms: u64) -> Vec<Row> {
         let took = Unit::Took(Duration::from_millis(ms));
         vec![
-            Row::new("submit", "", Unit::PerSecond(a_second)),
+            Row::new("submit", "", Unit::PerSecond(per_second)),
             Row::new("submitP50", "", took),
             Row::new("submitLongest", "", took),
             Row::new("clients", "", Unit::Count(ms)),
@@ -94,8 +94,8 @@ mod tests {
     }
 
     #[test]
-    fn what_got_worse_is_told_from_what_got_better() {
-        let before = Saved::of("submit", &rows(1_000.0, 10));
+    fn only_regressions_exceed_the_threshold() {
+        let before = SavedRun::of("submit", &rows(1_000.0, 10));
         let worse = |rows: &[Row]| -> Vec<String> {
             let compared = before.compare("submit", rows).expect("the same load");
             compared
@@ -110,16 +110,16 @@ mod tests {
     }
 
     #[test]
-    fn a_saved_run_is_read_back_and_another_load_is_refused() {
+    fn saved_run_is_validated_when_read_back() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("run.json");
-        Saved::of("submit", &rows(1_000.0, 10)).write(&path).expect("write the run");
-        let read = Saved::read(&path).expect("read the run");
+        SavedRun::of("submit", &rows(1_000.0, 10)).write(&path).expect("write the run");
+        let read = SavedRun::read(&path).expect("read the run");
         assert_eq!(read.figures["submitPerSecond"].to_string(), "1000");
         let error = read.compare("life", &rows(1.0, 1)).expect_err("another load");
         assert!(error.to_string().contains("`submit`"), "{error}");
         std::fs::write(&path, "{}").expect("write the file");
-        let error = Saved::read(&path).expect_err("no run");
+        let error = SavedRun::read(&path).expect_err("no run");
         assert!(error.to_string().contains("--json FILE"), "{error}");
     }
 }

@@ -16,16 +16,16 @@ const YEAR: Duration = Duration::from_hours(365 * 24);
 
 /// A latency histogram in microseconds.
 #[derive(Debug, Clone)]
-pub(super) struct Times(Histogram<u64>);
+pub(super) struct Latencies(Histogram<u64>);
 
-impl Default for Times {
+impl Default for Latencies {
     fn default() -> Self {
         let times = Histogram::new_with_bounds(1, LONGEST_US, DIGITS);
         Self(times.expect("the constant bounds are valid"))
     }
 }
 
-impl Times {
+impl Latencies {
     pub(super) fn add(&mut self, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(LONGEST_US);
         self.0.saturating_record(us.max(1));
@@ -40,8 +40,8 @@ impl Times {
     }
 
     /// Returns the given quantile, or zero if there are no samples.
-    pub(super) fn at(&self, share: f64) -> Duration {
-        Duration::from_micros(self.0.value_at_quantile(share))
+    pub(super) fn at(&self, quantile: f64) -> Duration {
+        Duration::from_micros(self.0.value_at_quantile(quantile))
     }
 
     pub(super) fn longest(&self) -> Duration {
@@ -77,8 +77,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_distribution_is_that_of_what_was_added() {
-        let mut times = Times::default();
+    fn quantiles_match_the_samples() {
+        let mut times = Latencies::default();
         (1..=100).for_each(|ms| times.add(Duration::from_millis(ms)));
         let near = |time: Duration, ms: u64| {
             let difference = time.as_micros().abs_diff(u128::from(ms) * 1_000);
@@ -91,13 +91,13 @@ mod tests {
     }
 
     #[test]
-    fn no_times_have_no_distribution() {
-        assert_eq!(Times::default().at(0.99), Duration::ZERO);
+    fn empty_histogram_yields_zero() {
+        assert_eq!(Latencies::default().at(0.99), Duration::ZERO);
         assert_eq!(rate(7, Duration::ZERO).to_string(), "0");
     }
 
     #[test]
-    fn a_time_between_instants_is_never_negative() {
+    fn elapsed_time_is_never_negative() {
         let at = |text: &str| text.parse::<Timestamp>().unwrap();
         let (early, late) = (at("2017-02-17T01:09:47.771Z"), at("2017-02-17T01:09:49Z"));
         assert_eq!(between(&early, &late), Duration::from_millis(1_229));

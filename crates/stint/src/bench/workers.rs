@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cost::Reading;
-use super::times::Times;
+use super::times::Latencies;
 use super::{ACTION, Target, distribution, life, remove};
 use crate::args::bench::Workers;
 use crate::print::{self, Row, Unit};
@@ -22,15 +22,15 @@ use fleet::Fleet;
 const TIMED_JOBS: usize = 200;
 
 /// Timeout for steps that normally complete immediately.
-const WAIT_MAX: Duration = Duration::from_mins(2);
+const STEP_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// How often to check where the workers are connected. This is the resolution of the failover time.
-const LOOK_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) async fn run(target: &Target, args: Workers) -> anyhow::Result<Vec<Row>> {
-    let alone = target.meter.read().await?;
+    let baseline = target.meter.read().await?;
     let (mut fleet, mut jobs) = (Fleet::new(args.lease_ttl)?, Vec::new());
-    let rows = Box::pin(measure(target, args, &alone, &mut fleet, &mut jobs)).await;
+    let rows = Box::pin(measure(target, args, &baseline, &mut fleet, &mut jobs)).await;
     let removed = if args.load.keep { Ok(()) } else { remove(&target.connections, jobs).await };
     let left = fleet.leave(target.client()?).await;
     let rows = rows?;
@@ -40,7 +40,7 @@ pub(super) async fn run(target: &Target, args: Workers) -> anyhow::Result<Vec<Ro
 async fn measure(
     target: &Target,
     args: Workers,
-    alone: &Reading,
+    baseline: &Reading,
     fleet: &mut Fleet,
     jobs: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Row>> {
@@ -48,7 +48,7 @@ async fn measure(
     let mut rows = vec![Row::new("workers", "workers", Unit::Count(args.count.into()))];
     // Wait one lease for the renewals to reach their steady state.
     pause(target, args.lease_ttl.min(Duration::from_secs(args.load.seconds))).await;
-    rows.extend(idle(target, args.load.seconds, alone).await?);
+    rows.extend(idle(target, args.load.seconds, baseline).await?);
     rows.extend(latency(target, args.load.seconds, fleet, jobs).await?);
     if !target.is_stopped() {
         rows.extend(life::of(target, args.load, &fleet.job(ACTION)).await?);
@@ -64,7 +64,7 @@ async fn measure(
     Ok(rows)
 }
 
-async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<Vec<Row>> {
+async fn idle(target: &Target, seconds: u64, baseline: &Reading) -> anyhow::Result<Vec<Row>> {
     print::note(&format!("measuring idle workers for {seconds} s"));
     let before = target.meter.read().await?;
     pause(target, Duration::from_secs(seconds)).await;
@@ -73,7 +73,7 @@ async fn idle(target: &Target, seconds: u64, alone: &Reading) -> anyhow::Result<
     for row in &mut rows {
         row.name = format!("{}Idle", row.name).into();
     }
-    if let Some((without, with)) = alone.memory_bytes().zip(after.memory_bytes()) {
+    if let Some((without, with)) = baseline.memory_bytes().zip(after.memory_bytes()) {
         rows.push(Row::new("memory", "total memory of the replicas", Unit::Bytes(with)));
         let more = Unit::Bytes(with.saturating_sub(without));
         rows.push(Row::new("memoryForWorkers", "memory added by the workers", more));
@@ -88,15 +88,15 @@ async fn latency(
     fleet: &mut Fleet,
     jobs: &mut Vec<String>,
 ) -> anyhow::Result<Vec<Row>> {
-    let (client, mut times) = (target.client()?, Times::default());
+    let (client, mut times) = (target.client()?, Latencies::default());
     let end = Instant::now() + Duration::from_secs(seconds);
     for _ in (0..TIMED_JOBS).take_while(|_| !target.is_stopped() && Instant::now() < end) {
         let began = Instant::now();
         let v0::Job { id, .. } = client.submit_job(fleet.job(fleet::BRIEF)).await?;
         jobs.push(id.clone());
         times.add(fleet.next_start().await?.saturating_duration_since(began));
-        client.wait_job(&id, Some(WAIT_MAX)).await?;
-        fleet.forget_starts();
+        client.wait_job(&id, Some(STEP_TIMEOUT)).await?;
+        fleet.discard_starts();
     }
     let names = ["runningP50", "runningP90", "runningP99", "runningLongest"];
     Ok(distribution(names, "submit to running on a worker", &times).collect())
@@ -118,9 +118,9 @@ async fn failover(
     kill_process(pid, Signal::KILL).with_context(|| format!("cannot kill process {kill}"))?;
     let mut dead = BTreeSet::new();
     while dead.is_empty() || fleet.replicas().iter().any(|address| dead.contains(address)) {
-        let is_patient = killed.elapsed() < WAIT_MAX && !target.is_stopped();
-        ensure!(is_patient, "process {kill} was not a replica, or its workers did not reconnect");
-        sleep(LOOK_INTERVAL).await;
+        let may_wait = killed.elapsed() < STEP_TIMEOUT && !target.is_stopped();
+        ensure!(may_wait, "process {kill} was not a replica, or its workers did not reconnect");
+        sleep(POLL_INTERVAL).await;
         if dead.is_empty() {
             dead = closed(before.iter().chain(&target.route.addresses).collect()).await;
         }
@@ -132,7 +132,7 @@ async fn failover(
     Ok(vec![
         Row::new("moved", "workers of the killed replica", Unit::Count(moved)),
         Row::new("move", "kill -9 to last reconnect", Unit::Took(took)),
-        Row::new("runsEnded", "running jobs interrupted", Unit::Count(fleet.broken_runs())),
+        Row::new("runsEnded", "running jobs interrupted", Unit::Count(fleet.interrupted_runs())),
     ])
 }
 
@@ -140,7 +140,7 @@ async fn failover(
 async fn closed(addresses: BTreeSet<&String>) -> BTreeSet<&String> {
     let mut closed = BTreeSet::new();
     for address in addresses {
-        if matches!(timeout(LOOK_INTERVAL, TcpStream::connect(address)).await, Ok(Err(_))) {
+        if matches!(timeout(POLL_INTERVAL, TcpStream::connect(address)).await, Ok(Err(_))) {
             closed.insert(address);
         }
     }

@@ -129,7 +129,7 @@ mod tests {
     use crate::args::{Cli, Command as Verb, job};
     use clap::Parser as _;
 
-    fn request_of(args: &[&str]) -> Result<Option<v0::BulkJobsRequest>, String> {
+    fn parse_request(args: &[&str]) -> Result<Option<v0::BulkJobsRequest>, String> {
         let all = [&["stint", "job"], args].concat();
         let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
         let Verb::Job(command) = verb else { panic!("{verb:?}") };
@@ -150,26 +150,26 @@ mod tests {
     }
 
     #[test]
-    fn jobs_are_named_or_filtered() {
-        assert_eq!(request_of(&["retry", "a", "b"]), Ok(None));
+    fn jobs_are_selected_by_id_or_filter() {
+        assert_eq!(parse_request(&["retry", "a", "b"]), Ok(None));
         let all =
-            request_of(&["delete", "--all"]).expect("valid arguments").expect("a bulk request");
+            parse_request(&["delete", "--all"]).expect("valid arguments").expect("a bulk request");
         assert!(all.all && all.operation == "delete");
         let args = ["retry", "--failed", "--action", "scan", "--dry-run", "--since", "24h"];
-        let bulk = request_of(&args).expect("valid arguments").expect("a bulk request");
+        let bulk = parse_request(&args).expect("valid arguments").expect("a bulk request");
         let filter = bulk.filter.expect("a filter");
         assert!(filter.failed && filter.action == "scan" && filter.since.is_some());
         assert!(bulk.dry_run && !bulk.all && bulk.operation == "retry");
         let bulk =
-            request_of(&["cancel", "--status", "waiting,running", "--status", "worker_dead"]);
+            parse_request(&["cancel", "--status", "waiting,running", "--status", "worker_dead"]);
         let filter =
             bulk.expect("valid arguments").expect("a bulk request").filter.expect("a filter");
         assert_eq!(filter.status, "waiting,running,worker_dead");
     }
 
     #[test]
-    fn what_could_be_meant_in_two_ways_is_not_done() {
-        for (args, complaint) in [
+    fn ambiguous_selection_is_rejected() {
+        for (args, expected) in [
             (&["cancel"][..], "which jobs to cancel"),
             (&["delete", "--dry-run"], "which jobs to delete"),
             (&["retry", "a", "--failed"], "not both"),
@@ -177,8 +177,8 @@ mod tests {
             (&["cancel", "a", "--dry-run"], "--dry-run is for filters"),
             (&["cancel", "--since", "soon"], "2030-01-31T12:00:00Z"),
         ] {
-            let error = request_of(args).unwrap_err();
-            assert!(error.contains(complaint), "{args:?}: {error}");
+            let error = parse_request(args).unwrap_err();
+            assert!(error.contains(expected), "{args:?}: {error}");
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::print::{self, documents};
 use archive::{Archive, Part};
 
 /// Timeout for each request. On a broken cluster, most are answered either immediately or never.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
@@ -64,23 +64,23 @@ async fn gather(caller: &Caller, at: &str) -> anyhow::Result<Vec<Part>> {
     )?;
     let replicas =
         join_all(seen.status.members.iter().map(|member| replica(caller, &seen, member)));
-    let (replicas, of_cluster) = tokio::join!(replicas, of_cluster(caller, &seen));
-    let mut parts: Vec<_> = of_cluster;
+    let (replicas, cluster_parts) = tokio::join!(replicas, cluster_parts(caller, &seen));
+    let mut parts: Vec<_> = cluster_parts;
     parts.extend(replicas.into_iter().flatten());
-    parts.insert(0, Part::had("SUMMARY.txt", summary(at, &seen, &parts)));
+    parts.insert(0, Part::collected("SUMMARY.txt", summary(at, &seen, &parts)));
     Ok(parts)
 }
 
 /// Collects the cluster-wide state, which any replica can provide.
-async fn of_cluster(caller: &Caller, seen: &Seen) -> Vec<Part> {
+async fn cluster_parts(caller: &Caller, seen: &Seen) -> Vec<Part> {
     let address = seen.own.get(&seen.status.replica).map(|own| own.replica.as_str());
     let member = seen.status.members.iter().find(|member| Some(member.id.as_str()) == address);
     let mut parts = vec![
-        Part::had("cluster.txt", documents::cluster_table(seen)),
-        Part::had("cluster.json", documents::cluster(&seen.status)),
+        Part::collected("cluster.txt", documents::cluster_table(seen)),
+        Part::collected("cluster.json", documents::cluster(&seen.status)),
     ];
-    let asked = member.map_or_else(|| Ok(caller.client.clone()), |member| direct(caller, member));
-    let client = match asked {
+    let request = member.map_or_else(|| Ok(caller.client.clone()), |member| direct(caller, member));
+    let client = match request {
         Ok(client) => client,
         Err(error) => {
             parts.push(Part::missing("workers.json", error.to_string()));
@@ -88,10 +88,10 @@ async fn of_cluster(caller: &Caller, seen: &Seen) -> Vec<Part> {
         }
     };
     let (workers, queues, crons, settings) = tokio::join!(
-        within(client.list_workers()),
-        within(client.list_queues()),
-        within(client.list_all_crons()),
-        within(client.settings()),
+        with_timeout(client.list_workers()),
+        with_timeout(client.list_queues()),
+        with_timeout(client.list_all_crons()),
+        with_timeout(client.settings()),
     );
     parts.extend([
         Part::of("workers.json", workers.map(|workers| documents::workers(&workers))),
@@ -113,7 +113,7 @@ async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
             .ok_or_else(|| "it did not report its status".to_owned()),
     );
     let diagnosed = match direct(caller, member) {
-        Ok(client) => within(client.diagnostics()).await,
+        Ok(client) => with_timeout(client.diagnostics()).await,
         Err(error) => Err(error.to_string()),
     };
     let mut parts = vec![status];
@@ -122,13 +122,13 @@ async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
             let other = format!("{} responded as replica {}", member.client_address, found.replica);
             parts.push(Part::missing(dir, other));
         }
-        Ok(found) => parts.extend(of_diagnostics(&dir, found)),
+        Ok(found) => parts.extend(diagnostics_parts(&dir, found)),
         Err(why) => parts.push(Part::missing(dir, format!("{} ({why})", member.client_address))),
     }
     parts
 }
 
-fn of_diagnostics(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
+fn diagnostics_parts(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
     let log = match found.log_lines_before {
         0 => String::new(),
         before => format!("({before} earlier lines were dropped)\n"),
@@ -138,34 +138,31 @@ fn of_diagnostics(dir: &str, found: DiagnosticsResponse) -> Vec<Part> {
     let health =
         format!("version {}\ncluster time {at}\n/readyz: {}\n", found.version, found.readiness);
     let mut parts = vec![
-        Part::had(format!("{dir}/health.txt"), health),
-        Part::had(format!("{dir}/log.txt"), log),
-        Part::had(format!("{dir}/metrics.txt"), found.metrics),
-        Part::had(format!("{dir}/configuration.toml"), found.configuration),
+        Part::collected(format!("{dir}/health.txt"), health),
+        Part::collected(format!("{dir}/log.txt"), log),
+        Part::collected(format!("{dir}/metrics.txt"), found.metrics),
+        Part::collected(format!("{dir}/configuration.toml"), found.configuration),
     ];
-    parts.extend(
-        found
-            .machine
-            .into_iter()
-            .map(|(name, text)| Part::had(format!("{dir}/machine/{}.txt", file_name(&name)), text)),
-    );
+    parts.extend(found.machine.into_iter().map(|(name, text)| {
+        Part::collected(format!("{dir}/machine/{}.txt", file_name(&name)), text)
+    }));
     parts
 }
 
 /// Builds a client that only talks to this replica.
 fn direct(caller: &Caller, member: &Member) -> Result<stint_client::Client, stint_client::Error> {
     let (ca, token) = (caller.ca.as_deref(), caller.token.as_deref());
-    client(std::slice::from_ref(&member.client_address), ca, token, Some(ANSWER_MAX))
+    client(std::slice::from_ref(&member.client_address), ca, token, Some(REQUEST_TIMEOUT))
 }
 
 /// Awaits a request with a timeout, and turns a failure into a message.
-async fn within<T>(
-    asked: impl Future<Output = Result<T, stint_client::Error>>,
+async fn with_timeout<T>(
+    request: impl Future<Output = Result<T, stint_client::Error>>,
 ) -> Result<T, String> {
-    match tokio::time::timeout(ANSWER_MAX, asked).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no answer within {} s", ANSWER_MAX.as_secs())),
+        Err(_) => Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())),
     }
 }
 
@@ -184,8 +181,8 @@ fn summary(at: &str, seen: &Seen, parts: &[Part]) -> String {
     }
     text.extend(missing.into_iter().map(|(what, why)| format!("  {what}: {why}\n")));
     text += "\nContents:\n";
-    let had = parts.iter().filter(|part| part.content.is_ok());
-    text.extend(had.map(|part| format!("  {}\n", part.name)));
+    let collected = parts.iter().filter(|part| part.content.is_ok());
+    text.extend(collected.map(|part| format!("  {}\n", part.name)));
     text
 }
 
@@ -204,7 +201,7 @@ fn stamp(at: &Timestamp) -> String {
 }
 
 /// Sanitizes a name received from a replica, so that it cannot escape its directory.
-fn file_name(said: &str) -> String {
-    let may = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-    said.chars().take(64).map(|c| if may(c) { c } else { '_' }).collect()
+fn file_name(name: &str) -> String {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    name.chars().take(64).map(|c| if is_allowed(c) { c } else { '_' }).collect()
 }

@@ -30,8 +30,8 @@ pub(super) fn whole(text: &str) -> Option<String> {
         return None;
     }
     let mut id = String::new();
-    for (place, digit) in digits.iter().enumerate() {
-        id.extend(HYPHENS.contains(&place).then_some('-'));
+    for (position, digit) in digits.iter().enumerate() {
+        id.extend(HYPHENS.contains(&position).then_some('-'));
         id.push(digit.to_ascii_lowercase());
     }
     Some(id)
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_whole_id_has_one_spelling_however_it_was_copied() {
+    fn full_id_is_normalized() {
         let id = "0198f3a2-7c41-7bbb-8839-5dcb631b2f7b";
         for text in [id, &id.to_uppercase(), &id.replace('-', ""), &format!(" {id}\n")] {
             assert_eq!(whole(text).as_deref(), Some(id), "{text}");

@@ -22,11 +22,11 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Submit(args) => return submit(caller, *args).await,
         Command::Result { id, wait } => return result::run(caller, &id, wait).await,
         Command::List(args) => {
-            let mut which = which(args);
-            which.parent = ids::job_or_none(caller, &which.parent).await?;
-            let jobs = caller.client.list_jobs(which.clone()).await?;
+            let mut list_request = list_request(args);
+            list_request.parent = ids::job_or_none(caller, &list_request.parent).await?;
+            let jobs = caller.client.list_jobs(list_request.clone()).await?;
             caller.printer.jobs(&jobs)?;
-            if let Some(note) = rest(caller, &which, jobs.len()).await {
+            if let Some(note) = truncation_note(caller, &list_request, jobs.len()).await {
                 print::note(&note);
             }
         }
@@ -123,7 +123,7 @@ fn submission(args: Submit) -> Result<v0::SubmitJobRequest, Usage> {
     })
 }
 
-fn which(args: List) -> v0::ListJobsRequest {
+fn list_request(args: List) -> v0::ListJobsRequest {
     let List { filter, start, order, limit } = args;
     v0::ListJobsRequest {
         action: filter.action,
@@ -150,25 +150,29 @@ fn which(args: List) -> v0::ListJobsRequest {
 }
 
 /// Returns a note about the remaining jobs if the list was truncated.
-async fn rest(caller: &Caller, which: &v0::ListJobsRequest, shown: usize) -> Option<String> {
+async fn truncation_note(
+    caller: &Caller,
+    list_request: &v0::ListJobsRequest,
+    shown: usize,
+) -> Option<String> {
     let shown = u32::try_from(shown).unwrap_or(u32::MAX);
-    let is_whole = shown == 0 || which.limit.is_some_and(|limit| limit > shown);
-    if is_whole || caller.printer.0 != Output::Table {
+    let is_complete = shown == 0 || list_request.limit.is_some_and(|limit| limit > shown);
+    if is_complete || caller.printer.0 != Output::Table {
         return None;
     }
-    let v0::ListJobsRequest { status, start, limit, order, .. } = which.clone();
+    let v0::ListJobsRequest { status, start, limit, order, .. } = list_request.clone();
     let statuses: Vec<_> = status.split(',').filter(|status| !status.is_empty()).collect();
     let plain =
         v0::ListJobsRequest { status: status.clone(), start, limit, order, ..Default::default() };
-    if *which != plain {
+    if *list_request != plain {
         // The cluster only counts jobs by status, so the total for other filters is unknown.
         return Some(format!("{shown} jobs; raise --limit to see any further matches"));
     }
     let now = Timestamp::from(SystemTime::now());
     let counted = caller.client.statistics(Some(now)).await.ok()?.jobs;
-    let is_meant = |status: &String| statuses.is_empty() || statuses.contains(&status.as_str());
+    let is_selected = |status: &String| statuses.is_empty() || statuses.contains(&status.as_str());
     let all: u64 =
-        counted.iter().filter(|(status, _)| is_meant(status)).map(|(_, count)| count).sum();
+        counted.iter().filter(|(status, _)| is_selected(status)).map(|(_, count)| count).sum();
     (all > u64::from(start) + u64::from(shown))
         .then(|| format!("{shown} of {all} jobs; raise --limit to see more"))
 }
@@ -198,12 +202,12 @@ pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::
 
 /// Waits for a job to finish, printing its progress to standard error.
 pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
-    let mut said = String::new();
+    let mut last_printed = String::new();
     let progress = |job: &v0::Job| {
         let text = progress(job);
-        if text != said {
+        if text != last_printed {
             print::note(&text);
-            said = text;
+            last_printed = text;
         }
     };
     let job = caller.client.wait_job_with(id, caller.patience, progress).await?;
@@ -244,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_submission_says_what_the_command_line_says() {
+    fn submission_has_all_given_options() {
         let job = submission_of(&[
             "scan",
             "-p",
@@ -279,15 +283,15 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_set_is_not_set() {
+    fn omitted_options_stay_unset() {
         let job = submission_of(&["noop"]).unwrap();
         let expected = v0::SubmitJobRequest { action: "noop".into(), ..Default::default() };
         assert_eq!(job, expected);
     }
 
     #[test]
-    fn a_wrong_submission_does_not_leave_the_command_line() {
-        for (args, complaint) in [
+    fn invalid_submission_is_rejected_locally() {
+        for (args, expected) in [
             (&["noop", "-p", "A"][..], "NAME=VALUE"),
             (&["noop", "-p", "=b"], "NAME=VALUE"),
             (&["noop", "-p", "A=1", "-p", "A=2"], "twice"),
@@ -299,12 +303,12 @@ mod tests {
             (&[], "ACTION"),
         ] {
             let error = submission_of(args).unwrap_err();
-            assert!(error.contains(complaint), "{args:?}: {error}");
+            assert!(error.contains(expected), "{args:?}: {error}");
         }
     }
 
     #[test]
-    fn progress_says_why_a_job_waits_and_how_it_ended() {
+    fn progress_shows_wait_and_end_reasons() {
         let mut job = v0::Job { id: "a".into(), status: "waiting".into(), ..Default::default() };
         job.wait_reason = "the capacity scan: 1 is in use".into();
         assert_eq!(progress(&job), "job a: waiting: the capacity scan: 1 is in use");

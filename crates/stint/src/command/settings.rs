@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_named_changes() {
+    fn only_given_settings_change() {
         let expected =
             v0::ChangeSettingsRequest { job_history_to_keep: Some(0), ..Default::default() };
         assert_eq!(change_of(&["--job-history-to-keep", "0"]).unwrap(), expected);
@@ -52,15 +52,15 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_nothing_or_to_nonsense_does_not_leave_the_command_line() {
-        for (args, complaint) in [
+    fn empty_or_invalid_change_is_rejected_locally() {
+        for (args, expected) in [
             (&[][..], "--job-history-compaction"),
             (&["--job-history-compaction", "maybe"], "maybe"),
             (&["--job-history-to-keep=-1"], "-1"),
             (&["--job-history-max-age", "30 days"], "duration"),
         ] {
             let error = change_of(args).unwrap_err();
-            assert!(error.contains(complaint), "{args:?}: {error}");
+            assert!(error.contains(expected), "{args:?}: {error}");
         }
     }
 }

@@ -4,7 +4,7 @@
 use tracing_subscriber::EnvFilter;
 
 /// The log targets of stint's crates.
-const PARTS: [&str; 20] = [
+const TARGETS: [&str; 20] = [
     "stint",
     "stint_client",
     "stint_consensus",
@@ -35,7 +35,7 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
     let filter = if written.contains(['[', '{']) {
         written.to_owned()
     } else {
-        let parts = written.split(',').map(str::trim).filter(|part| !part.is_empty());
+        let parts = written.split(',').map(str::trim).filter(|target| !target.is_empty());
         let parts: Result<Vec<_>, _> = parts.map(directive).collect();
         parts.map_err(|wrong| format!("{wrong}; {advice}"))?.join(",")
     };
@@ -50,27 +50,27 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
 
 /// Validates one directive: a level, a target, or `target=level`.
 fn directive(text: &str) -> Result<String, String> {
-    let Some((part, written)) = text.split_once('=') else {
+    let Some((target, written)) = text.split_once('=') else {
         return match level(text) {
             Some(level) => Ok(level),
-            None if PARTS.contains(&first(text)) => Ok(text.to_owned()),
+            None if TARGETS.contains(&crate_name(text)) => Ok(text.to_owned()),
             None => Err(format!("\"{text}\" is not a log level or a stint target")),
         };
     };
     // Only stint's own targets are checked, because the dependencies have hundreds.
-    if first(part).starts_with("stint") && !PARTS.contains(&first(part)) {
+    if crate_name(target).starts_with("stint") && !TARGETS.contains(&crate_name(target)) {
         return Err(format!(
             "unknown target \"{}\"; the targets are {}",
-            first(part),
-            PARTS.join(", ")
+            crate_name(target),
+            TARGETS.join(", ")
         ));
     }
     let level = level(written).ok_or_else(|| format!("\"{written}\" is not a log level"))?;
-    Ok(format!("{part}={level}"))
+    Ok(format!("{target}={level}"))
 }
 
-fn first(part: &str) -> &str {
-    part.split("::").next().unwrap_or(part)
+fn crate_name(target: &str) -> &str {
+    target.split("::").next().unwrap_or(target)
 }
 
 fn level(word: &str) -> Option<String> {
@@ -87,8 +87,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_is_what_people_call_it() {
-        for (written, meant) in [
+    fn valid_filters_are_normalized() {
+        for (written, expected) in [
             ("warning", "warn"),
             ("INFO", "info"),
             (" info , stint_gateway=Warning,", "info,stint_gateway=warn"),
@@ -97,13 +97,13 @@ mod tests {
             ("debug,stint_consensus::raft=off", "debug,stint_consensus::raft=off"),
             ("info,stint_gateway[request{id=a}]=debug", "info,stint_gateway[request{id=a}]=debug"),
         ] {
-            assert_eq!(filter(written).as_deref(), Ok(meant), "{written}");
+            assert_eq!(filter(written).as_deref(), Ok(expected), "{written}");
         }
     }
 
     #[test]
-    fn what_would_log_nothing_is_refused() {
-        for (written, complaint) in [
+    fn filters_that_would_log_nothing_are_rejected() {
+        for (written, expected) in [
             ("wran", "\"wran\" is not a log level or a stint target"),
             ("info,verbose", "\"verbose\" is not a log level"),
             ("info,stint_consensu=debug", "unknown target \"stint_consensu\""),
@@ -113,19 +113,22 @@ mod tests {
             ("info,a[b=", "expected error, warn"),
         ] {
             let error = filter(written).unwrap_err();
-            assert!(error.contains(complaint), "{written}: {error}");
+            assert!(error.contains(expected), "{written}: {error}");
         }
     }
 
     #[test]
-    fn every_crate_is_a_part() {
+    fn every_crate_is_a_known_target() {
         let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         for dir in std::fs::read_dir(crates).unwrap() {
             let name = dir.unwrap().file_name().into_string().unwrap();
-            let part = if name == "stint" { name } else { format!("stint_{name}") };
+            let target = if name == "stint" { name } else { format!("stint_{name}") };
             // This crate never logs.
-            let is_silent = part == "stint_histogram";
-            assert!(is_silent || PARTS.contains(&part.as_str()), "{part} is missing in PARTS");
+            let is_silent = target == "stint_histogram";
+            assert!(
+                is_silent || TARGETS.contains(&target.as_str()),
+                "{target} is missing from TARGETS"
+            );
         }
     }
 }

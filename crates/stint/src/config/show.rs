@@ -29,12 +29,12 @@ pub(crate) enum Reader {
 /// Renders the configuration as TOML. With hidden values, the result cannot be loaded again.
 pub(super) fn text(source: Source<'_>, reader: Reader) -> Result<String, Error> {
     let tree = source.tree()?;
-    let mut shown = Shown { source, reader, out: String::new() };
-    shown.table(&mut Vec::new(), tree.get_ref());
-    Ok(shown.out)
+    let mut renderer = Renderer { source, reader, out: String::new() };
+    renderer.table(&mut Vec::new(), tree.get_ref());
+    Ok(renderer.out)
 }
 
-struct Shown<'a> {
+struct Renderer<'a> {
     source: Source<'a>,
     reader: Reader,
     out: String,
@@ -42,7 +42,7 @@ struct Shown<'a> {
 
 type Entry<'t, 'a> = (&'t str, &'t Spanned<DeValue<'a>>);
 
-impl<'a> Shown<'a> {
+impl<'a> Renderer<'a> {
     /// Writes a table's own keys and then its subtables, as TOML requires.
     fn table<'t>(&mut self, path: &mut Vec<&'t str>, table: &'t DeTable<'a>) {
         let mut entries: Vec<Entry<'t, 'a>> =
@@ -51,7 +51,7 @@ impl<'a> Shown<'a> {
         let (inner, own): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(|(_, value)| is_table(value.get_ref()));
         if !path.is_empty() && (!own.is_empty() || inner.is_empty()) {
-            self.header(&format!("[{}]", name_of(path)));
+            self.header(&format!("[{}]", dotted_key(path)));
         }
         for (key, value) in own {
             self.line(path, key, value);
@@ -62,7 +62,7 @@ impl<'a> Shown<'a> {
                 DeValue::Table(table) => self.table(path, table),
                 DeValue::Array(array) => {
                     for element in array {
-                        self.header(&format!("[[{}]]", name_of(path)));
+                        self.header(&format!("[[{}]]", dotted_key(path)));
                         let members = element.get_ref().as_table().into_iter().flatten();
                         members.for_each(|(key, value)| self.line(path, key.get_ref(), value));
                     }
@@ -84,14 +84,14 @@ impl<'a> Shown<'a> {
 
     fn line(&mut self, path: &[&str], key: &str, value: &Spanned<DeValue<'_>>) {
         let origin = self.source.origin(&value.span());
-        let value = written(value);
+        let value = format_value(value);
         let is_hidden = match self.reader {
             Reader::Program => false,
             Reader::Operator => is_secret(path, key),
-            Reader::Helper => is_secret(path, key) || is_inner(path, key, &value),
+            Reader::Helper => is_secret(path, key) || is_private(path, key, &value),
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
-        let line = format!("{} = {value}", name_of(&[key]));
+        let line = format!("{} = {value}", dotted_key(&[key]));
         // For a multi-line value, the comment follows the last line.
         let width = line.rsplit('\n').next().unwrap_or_default().chars().count();
         let gap = ORIGIN_COLUMN.saturating_sub(width).max(2);
@@ -130,20 +130,20 @@ fn rank<'k>(path: &[&str], key: &'k str) -> (usize, &'k str) {
 /// Returns whether a key is likely to hold a secret.
 fn is_secret(path: &[&str], key: &str) -> bool {
     let is_environment = matches!(path, ["actions", _, "environment"]);
-    let sounds_secret = |name: &&str| name.contains("secret") || name.contains("password");
-    is_environment || path.iter().copied().chain([key]).any(|name| sounds_secret(&name))
+    let looks_secret = |name: &&str| name.contains("secret") || name.contains("password");
+    is_environment || path.iter().copied().chain([key]).any(|name| looks_secret(&name))
 }
 
 /// Returns whether a value is private to the operator: a command, the admin token hash, or a URL with
 /// credentials.
-fn is_inner(path: &[&str], key: &str, value: &str) -> bool {
+fn is_private(path: &[&str], key: &str, value: &str) -> bool {
     let is_command = matches!(path, ["actions", _]) && key == "command";
     let has_user = value.contains("://") && value.contains('@');
     is_command || key == "admin_token_hash" || has_user
 }
 
 /// Formats a dotted key, quoting segments where needed.
-fn name_of(path: &[&str]) -> String {
+fn dotted_key(path: &[&str]) -> String {
     let is_bare = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     let quoted = |name: &&str| match name {
         name if !name.is_empty() && name.chars().all(is_bare) => (*name).to_owned(),
@@ -154,7 +154,7 @@ fn name_of(path: &[&str]) -> String {
 }
 
 /// Formats a value as TOML.
-fn written(value: &Spanned<DeValue<'_>>) -> String {
+fn format_value(value: &Spanned<DeValue<'_>>) -> String {
     let value = toml::Value::deserialize(ValueDeserializer::from(value.clone()));
     value.map_or_else(|error| format!("# {error}"), |value| value.to_string())
 }

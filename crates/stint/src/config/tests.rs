@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::*;
 
-const GOOD: &str = r#"[replica]
+const VALID: &str = r#"[replica]
 id = "000000000001"
 data_dir = "data"
 client_address = "127.0.0.1:7400"
@@ -49,17 +49,17 @@ fn parse(text: &str) -> Result<Config, Error> {
     check::config(Source::of_file(Path::new("/etc/stint/stint.toml"), text))
 }
 
-/// Returns the error for `GOOD` with one replacement, and the line of that replacement.
+/// Returns the error for `VALID` with one replacement, and the line of that replacement.
 fn wrong(from: &str, to: &str) -> (String, usize) {
-    assert!(GOOD.contains(from), "{from}");
-    let (before, _) = GOOD.split_once(from).unwrap();
-    let error = parse(&GOOD.replacen(from, to, 1)).expect_err(to).to_string();
+    assert!(VALID.contains(from), "{from}");
+    let (before, _) = VALID.split_once(from).unwrap();
+    let error = parse(&VALID.replacen(from, to, 1)).expect_err(to).to_string();
     (error, 1 + before.matches('\n').count())
 }
 
 #[test]
-fn a_good_configuration_means_what_it_says() {
-    let config = parse(GOOD).unwrap();
+fn valid_configuration_is_parsed() {
+    let config = parse(VALID).unwrap();
     assert_eq!(config.id.to_string(), "000000000001");
     assert_eq!(config.data_dir, Path::new("/etc/stint/data"), "relative to the file");
     assert_eq!(config.founders.len(), 2);
@@ -79,19 +79,19 @@ fn a_good_configuration_means_what_it_says() {
 }
 
 #[test]
-fn how_fast_snapshots_go_is_the_operators_to_say() {
-    assert_eq!(parse(GOOD).unwrap().timing.snapshot_bytes_per_second, 64 << 20);
+fn snapshot_rate_is_configurable() {
+    assert_eq!(parse(VALID).unwrap().timing.snapshot_bytes_per_second, 64 << 20);
     let slower = "heartbeat = \"50ms\"\nsnapshot_bytes_per_second = \"8MiB\"";
-    let config = parse(&GOOD.replace("heartbeat = \"50ms\"", slower)).unwrap();
+    let config = parse(&VALID.replace("heartbeat = \"50ms\"", slower)).unwrap();
     assert_eq!(config.timing.snapshot_bytes_per_second, 8 << 20);
 }
 
 #[test]
-fn a_cluster_is_open_or_has_a_first_token_and_never_both() {
-    let open = GOOD.replacen("[cluster]", "insecure_open = true\n\n[cluster]", 1);
+fn insecure_open_conflicts_with_an_admin_token() {
+    let open = VALID.replacen("[cluster]", "insecure_open = true\n\n[cluster]", 1);
     assert!(parse(&open).unwrap().gateway.is_open);
     let hash = format!("admin_token_hash = \"{}\"\n\n[[cluster", "0a".repeat(32));
-    let closed = GOOD.replacen("[[cluster", &hash, 1);
+    let closed = VALID.replacen("[[cluster", &hash, 1);
     let config = parse(&closed).unwrap();
     assert_eq!(config.admin_token_hash, Some(TokenHash([0x0a; 32])));
     assert!(!config.gateway.is_open);
@@ -101,11 +101,11 @@ fn a_cluster_is_open_or_has_a_first_token_and_never_both() {
 }
 
 #[test]
-fn pages_are_let_in_by_their_exact_origins() {
-    assert!(parse(GOOD).unwrap().gateway.allowed_origins.is_empty(), "none by default");
+fn allowed_origins_must_be_exact() {
+    assert!(parse(VALID).unwrap().gateway.allowed_origins.is_empty(), "none by default");
     let with = |origins: &str| {
         let key = format!("allowed_origins = {origins}\n\n[cluster]");
-        GOOD.replacen("[cluster]", &key, 1)
+        VALID.replacen("[cluster]", &key, 1)
     };
     let two = parse(&with(r#"["https://a.example", "http://localhost:3000"]"#)).unwrap();
     assert_eq!(two.gateway.allowed_origins.len(), 2);
@@ -123,14 +123,14 @@ fn pages_are_let_in_by_their_exact_origins() {
 }
 
 #[test]
-fn the_bounds_of_a_client_are_what_is_written_or_the_defaults() {
+fn client_limits_are_configurable() {
     let default = stint_gateway::Config::default();
-    let unsaid = parse(GOOD).unwrap().gateway;
-    assert_eq!(unsaid.requests_per_second, default.requests_per_second);
-    assert_eq!(unsaid.requests_at_once, default.requests_at_once);
-    assert_eq!(unsaid.connections_per_address, default.connections_per_address);
+    let defaults = parse(VALID).unwrap().gateway;
+    assert_eq!(defaults.requests_per_second, default.requests_per_second);
+    assert_eq!(defaults.requests_at_once, default.requests_at_once);
+    assert_eq!(defaults.connections_per_address, default.connections_per_address);
     let limits = "[limits]\nrequests_per_second = 7\nconnections_per_address = 8\n\n[raft]";
-    let gateway = parse(&GOOD.replacen("[raft]", limits, 1)).unwrap().gateway;
+    let gateway = parse(&VALID.replacen("[raft]", limits, 1)).unwrap().gateway;
     assert_eq!(gateway.requests_per_second.get(), 7);
     assert_eq!(gateway.connections_per_address.get(), 8);
     assert_eq!(gateway.requests_at_once, default.requests_at_once);
@@ -148,8 +148,8 @@ fn the_bounds_of_a_client_are_what_is_written_or_the_defaults() {
     }
 }
 
-/// The text to replace in `GOOD`, its replacement, and the fragments expected in the error.
-const MISTAKES: &[(&str, &str, &[&str])] = &[
+/// The text to replace in `VALID`, its replacement, and the fragments expected in the error.
+const INVALID_CASES: &[(&str, &str, &[&str])] = &[
     ("data_dir", "data_dri", &["unknown key \"data_dri\"", "expected one of", "\"data_dir\""]),
     ("[worker]", "[wroker]", &["unknown key \"wroker\"", "\"worker\""]),
     ("lease_ttl", "lease_tll", &["unknown key \"lease_tll\"", "\"lease_ttl\"", "in version 0."]),
@@ -247,8 +247,8 @@ const MISTAKES: &[(&str, &str, &[&str])] = &[
 ];
 
 #[test]
-fn a_mistake_is_answered_with_file_line_and_what_would_be_right() {
-    for (from, to, expected) in MISTAKES {
+fn errors_give_location_and_expected_value() {
+    for (from, to, expected) in INVALID_CASES {
         let (error, line) = wrong(from, to);
         let place = format!("/etc/stint/stint.toml:{line}:");
         assert!(error.starts_with(&place), "{to}: not at {place} but {error}");
@@ -265,30 +265,30 @@ fn a_missing_key_is_named() {
         ("command = [\"echo\", \"{param:what}\"]\n", "command"),
         ("id = \"000102030405060708090a0b0c0d0e0f\"\n", "id"),
     ] {
-        let error = parse(&GOOD.replacen(without, "", 1)).unwrap_err().to_string();
+        let error = parse(&VALID.replacen(without, "", 1)).unwrap_err().to_string();
         assert!(error.contains(&format!("missing key \"{key}\"")), "{error}");
         assert!(error.starts_with("/etc/stint/stint.toml:"), "{error}");
     }
 }
 
 #[test]
-fn a_key_that_is_there_twice_is_refused_at_the_second_place() {
-    let text = GOOD.replace("[raft]\n", "[raft]\nheartbeat = \"60ms\"\n");
+fn duplicate_key_is_rejected() {
+    let text = VALID.replace("[raft]\n", "[raft]\nheartbeat = \"60ms\"\n");
     let error = parse(&text).unwrap_err().to_string();
     assert!(error.contains("duplicate key"), "{error}");
 }
 
 #[test]
-fn what_is_advertised_is_what_the_members_say() {
-    let with = |line: &str| GOOD.replacen("[cluster]", &format!("{line}\n\n[cluster]"), 1);
+fn advertised_address_must_match_the_member_list() {
+    let with = |line: &str| VALID.replacen("[cluster]", &format!("{line}\n\n[cluster]"), 1);
     parse(&with("advertise_peer = \"127.0.0.1:7500\"")).unwrap();
     let error = parse(&with("advertise_peer = \"10.0.0.1:7500\"")).unwrap_err().to_string();
     assert!(error.contains("advertise_peer") && error.contains("127.0.0.1:7500"), "{error}");
 }
 
 #[test]
-fn plain_text_beyond_loopback_takes_a_word() {
-    let open = GOOD.replacen("\"127.0.0.1:7400\"", "\"0.0.0.0:7400\"", 1);
+fn plain_text_beyond_loopback_needs_opt_in() {
+    let open = VALID.replacen("\"127.0.0.1:7400\"", "\"0.0.0.0:7400\"", 1);
     assert!(parse(&open).is_err());
     let open = open.replacen("[cluster]", "insecure_plain_text = true\n\n[cluster]", 1);
     assert_eq!(parse(&open).unwrap().client_address.ip().to_string(), "0.0.0.0");
@@ -299,8 +299,8 @@ const PEER_FILES: &str =
     "peer_certificate = \"p.pem\"\npeer_key = \"p.key\"\npeer_ca = \"ca.pem\"\n";
 
 #[test]
-fn certificates_take_the_place_of_the_word_each_for_its_side() {
-    let open = GOOD.replacen("\"127.0.0.1:7400\"", "\"0.0.0.0:7400\"", 1).replacen(
+fn each_public_listener_needs_its_own_certificate() {
+    let open = VALID.replacen("\"127.0.0.1:7400\"", "\"0.0.0.0:7400\"", 1).replacen(
         "\"127.0.0.1:7500\"",
         "\"0.0.0.0:7500\"",
         1,
@@ -316,8 +316,8 @@ fn certificates_take_the_place_of_the_word_each_for_its_side() {
 }
 
 #[test]
-fn the_authority_for_the_processes_of_jobs_goes_with_certificates() {
-    let with = |files: &str| parse(&format!("{GOOD}\n[tls]\n{files}client_ca = \"ca.pem\"\n"));
+fn client_ca_requires_a_client_certificate() {
+    let with = |files: &str| parse(&format!("{VALID}\n[tls]\n{files}client_ca = \"ca.pem\"\n"));
     let config = with(CLIENT_FILES).unwrap();
     let ca = config.worker.unwrap().ca;
     assert_eq!(ca.as_deref(), Some(Path::new("/etc/stint/ca.pem")), "relative to the file");
@@ -326,23 +326,23 @@ fn the_authority_for_the_processes_of_jobs_goes_with_certificates() {
 }
 
 #[test]
-fn half_a_side_of_certificates_is_refused() {
+fn incomplete_tls_files_are_rejected() {
     for (all, lines) in [(CLIENT_FILES, 2), (PEER_FILES, 3)] {
         for without in 0..lines {
             let some = all.lines().enumerate().filter(|(i, _)| *i != without);
             let some: Vec<_> = some.map(|(_, line)| line).collect();
-            let error = parse(&format!("{GOOD}\n[tls]\n{}\n", some.join("\n"))).unwrap_err();
+            let error = parse(&format!("{VALID}\n[tls]\n{}\n", some.join("\n"))).unwrap_err();
             assert!(error.to_string().contains("must be set together"), "{error}");
         }
     }
 }
 
 #[test]
-fn declared_actions_run_only_where_an_operator_lets_them() {
+fn declared_actions_are_opt_in() {
     use stint_worker::{Accepts, Rule};
 
     let accepts = |line: &str| {
-        let text = GOOD.replace("[worker]\n", &format!("[worker]\n{line}\n"));
+        let text = VALID.replace("[worker]\n", &format!("[worker]\n{line}\n"));
         parse(&text).map(|config| config.worker.unwrap().accepts)
     };
     let users = Some(vec!["backup".to_owned()]);
@@ -365,14 +365,14 @@ fn declared_actions_run_only_where_an_operator_lets_them() {
 }
 
 #[test]
-fn a_worker_that_is_not_enabled_is_not_there_but_checked() {
-    let off = GOOD.replace("[worker]\n", "[worker]\nenabled = false\n");
+fn disabled_worker_is_still_validated() {
+    let off = VALID.replace("[worker]\n", "[worker]\nenabled = false\n");
     assert!(parse(&off).unwrap().worker.is_none());
     assert!(parse(&off.replace("lease_ttl = \"2s\"", "lease_ttl = \"1ms\"")).is_err());
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn missing_file_is_named() {
     let error = Config::of_file(Path::new("/nonexistent/stint.toml")).unwrap_err().to_string();
     assert!(error.starts_with("/nonexistent/stint.toml: cannot be read"), "{error}");
 }
@@ -393,7 +393,7 @@ fn the_example_is_accepted() {
 }
 
 #[test]
-fn what_the_example_comments_out_is_what_holds_without_it() {
+fn example_comments_match_the_defaults() {
     let (path, text) = example();
     let is_key = |line: &str| {
         line.strip_prefix("# ")
@@ -405,13 +405,13 @@ fn what_the_example_comments_out_is_what_holds_without_it() {
         .map(|line| if is_key(line) { line.trim_start_matches("# ") } else { line })
         .collect();
     assert!(all.len() > 50 && all.contains(&"heartbeat = \"150ms\""), "{all:?}");
-    let said = check::config(Source::of_file(&path, &all.join("\n"))).unwrap();
-    let unsaid = Config::of_file(&path).unwrap();
-    assert_eq!(format!("{said:?}"), format!("{unsaid:?}"));
+    let explicit = check::config(Source::of_file(&path, &all.join("\n"))).unwrap();
+    let defaults = Config::of_file(&path).unwrap();
+    assert_eq!(format!("{explicit:?}"), format!("{defaults:?}"));
 }
 
 #[test]
-fn a_file_of_actions_is_checked_like_a_configuration() {
+fn actions_file_is_validated() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("actions.toml");
     let text = "[actions.say]\ncommand = [\"echo\"]\n";
@@ -424,7 +424,7 @@ fn a_file_of_actions_is_checked_like_a_configuration() {
 }
 
 #[test]
-fn the_example_has_an_action_of_which_all_is_said() {
+fn example_action_sets_every_option() {
     use stint_core::{Backoff, Span};
 
     let config = Config::of_file(&example().0).unwrap();
@@ -450,11 +450,11 @@ fn the_example_has_an_action_of_which_all_is_said() {
 }
 
 #[test]
-fn the_actions_of_a_worker_that_is_not_enabled_can_be_looked_at() {
+fn actions_of_a_disabled_worker_can_be_listed() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("stint.toml");
     for text in [
-        GOOD.replace("[worker]\n", "[worker]\nenabled = false\n"),
+        VALID.replace("[worker]\n", "[worker]\nenabled = false\n"),
         "[actions.say]\ncommand = [\"echo\"]\n".to_owned(),
     ] {
         std::fs::write(&file, text).unwrap();

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_id_has_one_spelling() {
+    fn cluster_id_must_be_lower_case_hex() {
         let id = ClusterId::try_from("000102030405060708090a0b0c0d0e0f".to_owned()).unwrap();
         assert_eq!(id.0, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
         for text in
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hash_of_a_token_is_64_digits_and_a_token_is_not_repeated() {
+    fn token_hash_is_validated_without_echoing_it() {
         let good = format!("0a{}ff", "00".repeat(30));
         let hash = AdminTokenHash::try_from(good.clone()).unwrap().0.0;
         assert_eq!((hash.first(), hash.last()), (Some(&0x0a), Some(&0xff)));

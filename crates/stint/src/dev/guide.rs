@@ -6,7 +6,7 @@ use std::time::Duration;
 use stint_worker::Action;
 
 use super::plan::Plan;
-use super::replica::{End, Replica};
+use super::replica::{Replica, ReplicaExit};
 use crate::{config, print};
 
 /// What runs, and what to try next.
@@ -16,14 +16,14 @@ pub(super) fn text(
     leader: &str,
     took: Duration,
 ) -> Result<String, config::Error> {
-    let rows = plan.places.iter().zip(replicas).map(|(place, replica)| {
+    let rows = plan.layouts.iter().zip(replicas).map(|(layout, replica)| {
         let role = if replica.id() == leader { "leader" } else { "follower" };
         [
-            place.id.clone(),
+            layout.id.clone(),
             role.to_owned(),
             replica.pid(),
-            format!("http://{}", place.client_address()),
-            place.log.display().to_string(),
+            format!("http://{}", layout.client_address()),
+            layout.log.display().to_string(),
         ]
     });
     let table = print::table_of(&["replica", "role", "pid", "clients", "log"], rows);
@@ -33,35 +33,36 @@ pub(super) fn text(
     let url = plan.addresses().into_iter().next().unwrap_or_default();
     let leading = replicas.iter().find(|replica| replica.id() == leader);
     let pid = leading.map_or_else(|| "PID".to_owned(), Replica::pid);
-    let Examples { body, words } = examples(plan)?;
+    let Examples { body, arguments } = examples(plan)?;
     Ok(format!(
         "A cluster of {count} replicas runs, ready after {seconds:.1} s.\n\n{table}\n\n\
          Its data is in {dir}{kept}.\n\n\
-         {reach}\n\n\
+         {access_notice}\n\n\
          Look at it in a browser: http://{url}/\n\n\
          Try, in another terminal:\n\n  \
          # a job by the v0 API; any replica will do\n  \
          curl -s -X POST http://{url}/api/v0/jobs -H 'Content-Type: application/json' \
          -d '{body}'\n\n  \
          # a job by the command line, with its output as it comes\n  \
-         {stint} job submit {words} --follow\n\n  \
+         {stint} job submit {arguments} --follow\n\n  \
          # what there is\n  \
          {stint} action list\n  {stint} job list\n  {stint} worker list\n  {stint} cluster status\n\n  \
          # kill the leader: what was accepted is kept, and its jobs run elsewhere\n  \
          kill -9 {pid}\n\n\
          Ctrl-C stops all of it.\n",
         count = plan.count(),
-        reach = reach(plan),
+        access_notice = access_notice(plan),
         seconds = took.as_secs_f32(),
         dir = plan.dir().display(),
     ))
 }
 
 /// Who can call it.
-fn reach(plan: &Plan) -> &'static str {
+fn access_notice(plan: &Plan) -> &'static str {
     if plan.is_exposed {
         "It is open on all addresses: whoever reaches these ports can run any command, without a token."
-    } else if ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists()) {
+    } else if ["/.dockerenv", "/run/.containerenv"].iter().any(|marker| Path::new(marker).exists())
+    {
         "It is open: whoever reaches these ports from this machine may call it, without a token.\n\
          This is a container. To reach it from outside:\n\n  \
          docker run -p 127.0.0.1:7401-7403:7401-7403 stint dev --expose"
@@ -76,7 +77,7 @@ struct Examples {
     /// In JSON.
     body: String,
     /// On the command line.
-    words: String,
+    arguments: String,
 }
 
 fn examples(plan: &Plan) -> Result<Examples, config::Error> {
@@ -84,7 +85,7 @@ fn examples(plan: &Plan) -> Result<Examples, config::Error> {
     let Some(actions) = plan.actions()? else {
         let takes = if has("scan", 1) { r#","capacityMap":{"scan":1}"# } else { "" };
         let body = format!(r#"{{"action":"scan"{takes}}}"#);
-        return Ok(Examples { body, words: "count -p N=20".to_owned() });
+        return Ok(Examples { body, arguments: "count -p N=20".to_owned() });
     };
     let can_run = |action: &Action| {
         let declared = &action.declarations.parameters;
@@ -100,13 +101,14 @@ fn examples(plan: &Plan) -> Result<Examples, config::Error> {
     let own = actions.iter().find(|(name, action)| is_plain(name) && can_run(action));
     Ok(Examples {
         body: r#"{"action":"sleep","parameters":{"seconds":"5"}}"#.to_owned(),
-        words: own.map_or_else(|| "sleep -p seconds=5".to_owned(), |(name, _)| name.clone()),
+        arguments: own.map_or_else(|| "sleep -p seconds=5".to_owned(), |(name, _)| name.clone()),
     })
 }
 
 /// How a replica ended, and how it comes back.
-pub(super) fn obituary(plan: &Plan, end: &End) -> String {
-    let config = plan.places.iter().find(|place| place.id == end.id).map(|place| &place.config);
+pub(super) fn exit_notice(plan: &Plan, end: &ReplicaExit) -> String {
+    let config =
+        plan.layouts.iter().find(|layout| layout.id == end.id).map(|layout| &layout.config);
     let config = config.map(|path| path.display().to_string()).unwrap_or_default();
     format!(
         "Replica {} has ended ({}). Its log ends with:\n{}Start it again, in another terminal, \
@@ -114,22 +116,22 @@ pub(super) fn obituary(plan: &Plan, end: &End) -> String {
         end.id,
         end.status,
         end.log_tail,
-        called(),
-        plan.line().display(),
+        invoked_as(),
+        plan.fifo_path().display(),
     )
 }
 
 /// This program as it was called, so that the commands can be copied.
-fn called() -> String {
+fn invoked_as() -> String {
     std::env::args().next().unwrap_or_else(|| "stint".to_owned())
 }
 
 /// The program with the addresses that it does not find by itself.
 fn program(plan: &Plan) -> String {
     if plan.has_default_ports {
-        return called();
+        return invoked_as();
     }
-    format!("{} --address {}", called(), plan.addresses().join(","))
+    format!("{} --address {}", invoked_as(), plan.addresses().join(","))
 }
 
 #[cfg(test)]
@@ -138,12 +140,12 @@ mod tests {
     use crate::dev::plan::tests::plan;
 
     #[test]
-    fn what_is_suggested_can_be_done() {
+    fn suggested_jobs_can_run() {
         let dir = tempfile::tempdir().unwrap();
         let mut plan = plan(dir.path());
-        let of_demo = examples(&plan).unwrap();
-        assert_eq!(of_demo.words, "count -p N=20");
-        assert!(of_demo.body.ends_with(r#""capacityMap":{"scan":1}}"#), "{of_demo:?}");
+        let demo = examples(&plan).unwrap();
+        assert_eq!(demo.arguments, "count -p N=20");
+        assert!(demo.body.ends_with(r#""capacityMap":{"scan":1}}"#), "{demo:?}");
         plan.capacity.clear();
         assert_eq!(examples(&plan).unwrap().body, r#"{"action":"scan"}"#);
 
@@ -152,8 +154,8 @@ mod tests {
         let needs = "[actions.a]\ncommand = [\"echo\", \"{param:x}\"]\n\
                      [actions.b]\ncommand = [\"echo\"]\ncapacity = { gpu = 1 }\n";
         std::fs::write(&file, needs).unwrap();
-        assert_eq!(examples(&plan).unwrap().words, "sleep -p seconds=5");
+        assert_eq!(examples(&plan).unwrap().arguments, "sleep -p seconds=5");
         std::fs::write(&file, format!("{needs}[actions.c]\ncommand = [\"echo\"]\n")).unwrap();
-        assert_eq!(examples(&plan).unwrap().words, "c");
+        assert_eq!(examples(&plan).unwrap().arguments, "c");
     }
 }

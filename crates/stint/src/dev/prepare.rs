@@ -12,21 +12,21 @@ use crate::init;
 
 /// Checks the ports, writes the configurations, and initializes the data directories of a new cluster.
 pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
-    ports_are_free(plan)?;
+    check_ports_free(plan)?;
     let dir = plan.dir();
     fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
-    let known = known_cluster(plan)?;
+    let known = existing_cluster(plan)?;
     if known.is_some() {
-        ports_are_the_same(plan)?;
+        check_ports_unchanged(plan)?;
     }
     let cluster = match known {
         Some(cluster) => cluster,
-        None => drawn()?,
+        None => generate_cluster_id()?,
     };
-    for place in &plan.places {
-        fs::write(&place.config, plan.config(place, cluster))
-            .with_context(|| format!("cannot write {}", place.config.display()))?;
-        let config = Config::of_file(&place.config)?;
+    for layout in &plan.layouts {
+        fs::write(&layout.config, plan.config(layout, cluster))
+            .with_context(|| format!("cannot write {}", layout.config.display()))?;
+        let config = Config::of_file(&layout.config)?;
         if known.is_none() {
             init::prepare(&config)?;
         }
@@ -35,22 +35,22 @@ pub(super) fn all(plan: &Plan) -> anyhow::Result<()> {
 }
 
 /// Returns the ID of the cluster in the directory, or `None` if it is new.
-fn known_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
+fn existing_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
     let mut owners = Vec::new();
-    for place in &plan.places {
-        owners.push((place, init::owner(&place.data_dir)?));
+    for layout in &plan.layouts {
+        owners.push((layout, init::owner(&layout.data_dir)?));
     }
     if owners.iter().all(|(_, owner)| owner.is_none()) {
         return Ok(None);
     }
     let mut cluster = None;
-    for (place, owner) in owners {
+    for (layout, owner) in owners {
         let Some(owner) = owner else {
             bail!(
                 "{}: the data of replica {} is missing, and a replica without its log cannot \
                  rejoin under its old ID. Remove {} to start over",
-                place.data_dir.display(),
-                place.id,
+                layout.data_dir.display(),
+                layout.id,
                 plan.dir().display()
             );
         };
@@ -60,27 +60,27 @@ fn known_cluster(plan: &Plan) -> anyhow::Result<Option<[u8; 16]>> {
 }
 
 /// Checks that the ports have not changed, because the members' addresses are stored in the log.
-fn ports_are_the_same(plan: &Plan) -> anyhow::Result<()> {
-    for place in &plan.places {
+fn check_ports_unchanged(plan: &Plan) -> anyhow::Result<()> {
+    for layout in &plan.layouts {
         // A missing or broken configuration is simply regenerated.
-        let Ok(former) = Config::of_file(&place.config) else { continue };
-        let ports = (former.client_address.port(), former.peer_address.port());
-        if ports != (place.client_port, place.peer_port) {
+        let Ok(previous) = Config::of_file(&layout.config) else { continue };
+        let ports = (previous.client_address.port(), previous.peer_address.port());
+        if ports != (layout.client_port, layout.peer_port) {
             bail!(
                 "{}: this cluster was created with ports {} and {} for replica {}; use the same \
                  --client-port and --peer-port, or another --data-dir",
                 plan.dir().display(),
                 ports.0,
                 ports.1,
-                place.id
+                layout.id
             );
         }
     }
     Ok(())
 }
 
-fn ports_are_free(plan: &Plan) -> anyhow::Result<()> {
-    for address in plan.places.iter().flat_map(|it| [plan.listen_address(it), it.peer_address()]) {
+fn check_ports_free(plan: &Plan) -> anyhow::Result<()> {
+    for address in plan.layouts.iter().flat_map(|it| [plan.listen_address(it), it.peer_address()]) {
         TcpListener::bind(&address).with_context(|| {
             format!(
                 "cannot listen on {address}; is another `stint dev` running? Choose other ports \
@@ -92,7 +92,7 @@ fn ports_are_free(plan: &Plan) -> anyhow::Result<()> {
 }
 
 /// Generates a random cluster ID.
-fn drawn() -> anyhow::Result<[u8; 16]> {
+fn generate_cluster_id() -> anyhow::Result<[u8; 16]> {
     let mut id = [0; 16];
     fs::File::open("/dev/urandom")
         .and_then(|mut source| source.read_exact(&mut id))
@@ -106,33 +106,33 @@ mod tests {
     use crate::dev::plan::tests::plan;
 
     #[test]
-    fn a_directory_that_lost_one_replica_is_not_made_whole() {
+    fn lost_replica_directory_is_not_recreated() {
         let dir = tempfile::tempdir().unwrap();
         let plan = plan(dir.path());
-        assert_eq!(known_cluster(&plan).unwrap(), None);
-        let cluster = drawn().unwrap();
-        for place in &plan.places {
-            fs::write(&place.config, plan.config(place, cluster)).unwrap();
-            init::prepare(&Config::of_file(&place.config).unwrap()).unwrap();
+        assert_eq!(existing_cluster(&plan).unwrap(), None);
+        let cluster = generate_cluster_id().unwrap();
+        for layout in &plan.layouts {
+            fs::write(&layout.config, plan.config(layout, cluster)).unwrap();
+            init::prepare(&Config::of_file(&layout.config).unwrap()).unwrap();
         }
-        assert_eq!(known_cluster(&plan).unwrap(), Some(cluster));
-        ports_are_the_same(&plan).unwrap();
+        assert_eq!(existing_cluster(&plan).unwrap(), Some(cluster));
+        check_ports_unchanged(&plan).unwrap();
 
-        let lost = plan.places.last().unwrap();
+        let lost = plan.layouts.last().unwrap();
         fs::remove_dir_all(&lost.data_dir).unwrap();
-        let error = known_cluster(&plan).unwrap_err().to_string();
+        let error = existing_cluster(&plan).unwrap_err().to_string();
         assert!(error.contains(&lost.id), "{error}");
     }
 
     #[test]
-    fn a_cluster_keeps_its_ports() {
+    fn changed_ports_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let mut plan = plan(dir.path());
-        for place in &plan.places {
-            fs::write(&place.config, plan.config(place, [7; 16])).unwrap();
+        for layout in &plan.layouts {
+            fs::write(&layout.config, plan.config(layout, [7; 16])).unwrap();
         }
-        plan.places.first_mut().unwrap().client_port += 1_000;
-        let error = ports_are_the_same(&plan).unwrap_err().to_string();
+        plan.layouts.first_mut().unwrap().client_port += 1_000;
+        let error = check_ports_unchanged(&plan).unwrap_err().to_string();
         assert!(error.contains("7401"), "{error}");
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Replica {
 
 /// How a replica exited.
 #[derive(Debug)]
-pub(super) struct End {
+pub(super) struct ReplicaExit {
     pub(super) id: String,
     pub(super) status: ExitStatus,
     pub(super) log_tail: String,
@@ -33,14 +33,14 @@ pub(super) struct End {
 
 impl Replica {
     /// Starts the replica, appending its log to its log file.
-    pub(super) fn spawn(place: &Layout) -> anyhow::Result<Self> {
+    pub(super) fn spawn(layout: &Layout) -> anyhow::Result<Self> {
         let program =
             std::env::current_exe().context("cannot determine the path of this program")?;
         let log = File::options()
             .create(true)
             .append(true)
-            .open(&place.log)
-            .with_context(|| format!("cannot write {}", place.log.display()))?;
+            .open(&layout.log)
+            .with_context(|| format!("cannot write {}", layout.log.display()))?;
         let mut command = Command::new(&program);
         // The environment must not override the generated configuration.
         for name in crate::config::variables() {
@@ -48,7 +48,7 @@ impl Replica {
         }
         let mut child = command
             .args(["serve", "--stop-on-stdin-eof", "--config"])
-            .arg(&place.config)
+            .arg(&layout.config)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
@@ -58,9 +58,9 @@ impl Replica {
             .spawn()
             .with_context(|| format!("cannot run {}", program.display()))?;
         Ok(Self {
-            id: place.id.clone(),
+            id: layout.id.clone(),
             pid: child.id(),
-            log: place.log.clone(),
+            log: layout.log.clone(),
             stdin: child.stdin.take(),
             child: Some(child),
         })
@@ -80,12 +80,12 @@ impl Replica {
     }
 
     /// Waits for the replica to exit. This is cancellation safe.
-    pub(super) async fn end(&mut self) -> End {
+    pub(super) async fn end(&mut self) -> ReplicaExit {
         let Some(child) = &mut self.child else { return std::future::pending().await };
         // Waiting only fails for a child that was already reaped.
         let status = child.wait().await.unwrap_or_default();
         self.child = None;
-        End { id: self.id.clone(), status, log_tail: self.log_tail() }
+        ReplicaExit { id: self.id.clone(), status, log_tail: self.log_tail() }
     }
 
     /// Requests a graceful shutdown.

@@ -28,19 +28,19 @@ impl Entry<'_> {
     /// Returns the identity to run with. If the worker must join first, this waits indefinitely for the
     /// cluster.
     pub(super) async fn enter(&self, home: &Home, is_forgotten: bool) -> anyhow::Result<Saved> {
-        let former = match Saved::read(&self.config.worker.data_dir)? {
+        let previous = match Saved::read(&self.config.worker.data_dir)? {
             Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
                 let mut saved = self.resume(saved)?;
-                self.ask_if_revoked(home, &mut saved).await?;
+                self.check_revoked(home, &mut saved).await?;
                 if saved.stage == Stage::Joined {
                     return Ok(saved);
                 }
                 Some(saved)
             }
-            former => former,
+            previous => previous,
         };
-        let stage = former.as_ref().map_or(Stage::Joining, |saved| saved.stage);
-        let lack = match stage {
+        let stage = previous.as_ref().map_or(Stage::Joining, |saved| saved.stage);
+        let problem = match stage {
             Stage::Joining => {
                 "this worker has not joined a cluster; pass --invitation with the output of \
                  `stint worker invite`"
@@ -51,12 +51,12 @@ impl Entry<'_> {
         };
         let invitation = self.invitation().map_err(|why| match stage {
             Stage::Joining => why,
-            Stage::Joined | Stage::Revoked => Usage(format!("{lack}; {why}")),
+            Stage::Joined | Stage::Revoked => Usage(format!("{problem}; {why}")),
         })?;
-        let Some(invitation) = invitation else { bail!(Usage(lack)) };
-        let mut saved = self.applicant(former, &invitation)?;
+        let Some(invitation) = invitation else { bail!(Usage(problem)) };
+        let mut saved = self.identity_for(previous, &invitation)?;
         if saved.stage == Stage::Revoked {
-            bail!(Usage(lack));
+            bail!(Usage(problem));
         }
         home.save(&saved)?;
         if is_forgotten {
@@ -105,9 +105,9 @@ impl Entry<'_> {
 
     /// Checks whether the worker was revoked while offline, if it has a new invitation. If not, the
     /// invitation is recorded as used, so that it cannot undo a later revocation.
-    async fn ask_if_revoked(&self, home: &Home, saved: &mut Saved) -> anyhow::Result<()> {
-        let at_hand = self.invitation().ok().flatten().as_ref().map(name_of);
-        let Some(new) = at_hand.filter(|name| *name != saved.invited_by) else { return Ok(()) };
+    async fn check_revoked(&self, home: &Home, saved: &mut Saved) -> anyhow::Result<()> {
+        let available = self.invitation().ok().flatten().as_ref().map(invitation_id);
+        let Some(new) = available.filter(|name| *name != saved.invited_by) else { return Ok(()) };
         let route = way::route(self.config, &saved.addresses);
         let mut link = stint_dispatch::connect(route, saved.identity.clone());
         match link.news.recv().await {
@@ -129,17 +129,22 @@ impl Entry<'_> {
     }
 
     /// Returns the identity to join with, reusing the saved one where it belongs to this invitation.
-    fn applicant(&self, former: Option<Saved>, invitation: &Invitation) -> anyhow::Result<Saved> {
-        let invited_by = name_of(invitation);
-        let same = former.filter(|saved| {
+    fn identity_for(
+        &self,
+        previous: Option<Saved>,
+        invitation: &Invitation,
+    ) -> anyhow::Result<Saved> {
+        let invited_by = invitation_id(invitation);
+        let same = previous.filter(|saved| {
             saved.identity.cluster == invitation.cluster
                 && self.config.id.is_none_or(|id| id == saved.identity.worker)
                 && (saved.stage == Stage::Joining || saved.invited_by == invited_by)
         });
         let addresses = addresses(invitation);
         let Some(mut saved) = same else {
-            let drawn = draw(invitation.cluster)?;
-            let identity = Identity { worker: self.config.id.unwrap_or(drawn.worker), ..drawn };
+            let generated = draw(invitation.cluster)?;
+            let identity =
+                Identity { worker: self.config.id.unwrap_or(generated.worker), ..generated };
             return Ok(Saved { identity, stage: Stage::Joining, invited_by, addresses });
         };
         if saved.stage == Stage::Joining {
@@ -165,7 +170,7 @@ pub(crate) fn draw(cluster: [u8; 16]) -> anyhow::Result<Identity> {
     Ok(Identity { worker, cluster, token: secret()?.reveal() })
 }
 
-fn name_of(invitation: &Invitation) -> String {
+fn invitation_id(invitation: &Invitation) -> String {
     TokenId::of(invitation.secret.hash()).to_string()
 }
 

@@ -15,15 +15,15 @@ use crate::limits::ADDRESSES_LOOK;
 /// is explicitly allowed.
 pub(super) fn route(config: &Machine, known: &[String]) -> Route {
     let first = if config.addresses.is_empty() { known } else { &config.addresses };
-    let is_unsaid = config.tls.is_none() && !config.is_plain_allowed;
-    let stays_here = is_unsaid && first.iter().all(|address| is_loopback(address));
+    let is_tls_unset = config.tls.is_none() && !config.is_plain_allowed;
+    let is_loopback_only = is_tls_unset && first.iter().all(|address| is_loopback(address));
     let others = known.iter().filter(|address| !first.contains(address));
     let addresses =
-        first.iter().chain(others).filter(|address| !stays_here || is_loopback(address));
+        first.iter().chain(others).filter(|address| !is_loopback_only || is_loopback(address));
     Route {
         addresses: addresses.cloned().collect(),
-        tls: config.tls.clone().or_else(|| (is_unsaid && !stays_here).then(Tls::default)),
-        may_learn: if stays_here { Some(is_loopback) } else { None },
+        tls: config.tls.clone().or_else(|| (is_tls_unset && !is_loopback_only).then(Tls::default)),
+        may_learn: if is_loopback_only { Some(is_loopback) } else { None },
         network: None,
     }
 }
@@ -63,21 +63,21 @@ mod tests {
     use crate::config::Layers;
 
     #[test]
-    fn plain_text_stays_on_loopback_unless_an_operator_says_otherwise() {
-        let (here, there) = ("[::1]:7400", "replica.example:7400");
+    fn plain_text_beyond_loopback_needs_opt_in() {
+        let (loopback, remote) = ("[::1]:7400", "replica.example:7400");
         for (set, known, is_encrypted, tried) in [
-            (None, vec![here], false, vec![here]),
-            (None, vec![here, there], true, vec![here, there]),
-            (Some(("tls.ca", "ca.pem")), vec![here], true, vec![here]),
-            (Some(("machine.insecure_plain_text", "true")), vec![there], false, vec![there]),
-            (Some(("machine.addresses", "['[::1]:7400']")), vec![there], false, vec![here]),
+            (None, vec![loopback], false, vec![loopback]),
+            (None, vec![loopback, remote], true, vec![loopback, remote]),
+            (Some(("tls.ca", "ca.pem")), vec![loopback], true, vec![loopback]),
+            (Some(("machine.insecure_plain_text", "true")), vec![remote], false, vec![remote]),
+            (Some(("machine.addresses", "['[::1]:7400']")), vec![remote], false, vec![loopback]),
         ] {
             let set = set.map(|(key, value)| (key.to_owned(), value.to_owned()));
             let config = Machine::load(&Layers::without_file(set.as_slice()).unwrap()).unwrap();
             let route = route(&config, &known.into_iter().map(str::to_owned).collect::<Vec<_>>());
             assert_eq!(route.addresses, tried, "{set:?}");
             assert_eq!(route.tls.is_some(), is_encrypted, "{set:?}");
-            let may_leave = route.may_learn.is_none_or(|may| may(there));
+            let may_leave = route.may_learn.is_none_or(|may| may(remote));
             assert_eq!(may_leave, is_encrypted || config.is_plain_allowed, "{set:?}");
         }
     }

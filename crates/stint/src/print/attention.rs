@@ -79,10 +79,10 @@ impl Printer {
     pub(crate) fn notifications(self, jobs: &[v0::Job]) -> Result<(), Error> {
         let name = if self.0 == Output::Json { "jobs" } else { "notifications" };
         self.rows(name, jobs, &["job", "notifier", "event", "status", "at"], |job| {
-            let told = |name| job.parameters.as_ref().and_then(|all| all.entries.get(name));
-            let told = |name| told(name).map_or_else(String::new, |value| plain(value));
+            let parameter = |name| job.parameters.as_ref().and_then(|all| all.entries.get(name));
+            let parameter = |name| parameter(name).map_or_else(String::new, |value| plain(value));
             let (id, status) = (plain(&job.id), plain(&job.status));
-            [id, told("notifier"), told("event"), status, brief(job.last_updated)]
+            [id, parameter("notifier"), parameter("event"), status, brief(job.last_updated)]
         })
     }
 

@@ -13,7 +13,7 @@ pub(crate) struct Row {
     /// The name in JSON, without its unit.
     pub(crate) name: Cow<'static, str>,
     /// The label in the table.
-    pub(crate) what: String,
+    pub(crate) label: String,
     pub(crate) value: Unit,
 }
 
@@ -57,10 +57,10 @@ impl Compared {
 impl Row {
     pub(crate) fn new(
         name: impl Into<Cow<'static, str>>,
-        what: impl Into<String>,
+        label: impl Into<String>,
         value: Unit,
     ) -> Self {
-        Self { name: name.into(), what: what.into(), value }
+        Self { name: name.into(), label: label.into(), value }
     }
 
     /// Returns the JSON name, which ends with the unit, and the value. Times are in milliseconds and rates
@@ -88,18 +88,18 @@ impl Row {
 pub(super) fn table(rows: &[Row], compared: Option<&[Compared]>) -> String {
     let Some(compared) = compared else {
         let mut table = table::new(&["figure", "value"]);
-        table.add_rows(rows.iter().map(|row| [row.what.clone(), text(row.value)]));
+        table.add_rows(rows.iter().map(|row| [row.label.clone(), text(row.value)]));
         return table::text(&table);
     };
     let mut table = table::new(&["figure", "value", "before", "ratio"]);
     for row in rows {
         let name = row.figure().0;
-        let beside = compared.iter().find(|one| one.name == name);
-        let (before, ratio) = match beside {
-            Some(one) => (like(row.value, one.before), format!("{:.2}", one.ratio)),
+        let comparison = compared.iter().find(|one| one.name == name);
+        let (before, ratio) = match comparison {
+            Some(one) => (format_in_unit(row.value, one.before), format!("{:.2}", one.ratio)),
             None => (String::new(), String::new()),
         };
-        table.add_row([row.what.clone(), text(row.value), before, ratio]);
+        table.add_row([row.label.clone(), text(row.value), before, ratio]);
     }
     table::text(&table)
 }
@@ -131,7 +131,7 @@ fn text(value: Unit) -> String {
 }
 
 /// Formats a number in the same unit as `unit`.
-fn like(unit: Unit, number: f64) -> String {
+fn format_in_unit(unit: Unit, number: f64) -> String {
     match unit {
         Unit::Count(_) => format!("{number:.0}"),
         Unit::PerSecond(_) => format!("{number:.0}/s"),
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_have_units_in_both_formats() {
+    fn results_have_units_in_both_formats() {
         let rows = [
             Row::new("accepted", "accepted", Unit::Count(7)),
             Row::new("submit", "submissions", Unit::PerSecond(1_234.4)),
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_figure_stands_beside_the_one_of_another_run() {
+    fn comparison_shows_previous_value_and_ratio() {
         let rows = [Row::new("submit", "submissions", Unit::PerSecond(500.0))];
         let name = "submitPerSecond".to_owned();
         let compared = [Compared { name, before: 1_000.0, ratio: 0.5, worse: 2.0 }];

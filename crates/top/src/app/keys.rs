@@ -4,9 +4,9 @@ use std::time::UNIX_EPOCH;
 
 use super::{App, Dialog, Tab};
 use crate::command::{Command, Key};
-use crate::deed::Deed;
 use crate::filter::Filter;
 use crate::limits;
+use crate::operation::Operation;
 use crate::output::Output;
 use crate::picture::Topic;
 
@@ -14,23 +14,23 @@ impl App {
     /// Handles a key press.
     pub(crate) fn press(&mut self, key: Key) {
         if key == Key::Interrupt {
-            self.is_over = true;
+            self.should_quit = true;
             return;
         }
         match self.dialog.take() {
-            Some(Dialog::Typing(text)) => self.typed(text, key),
-            Some(Dialog::Confirm(deed)) => self.answered(deed, key),
+            Some(Dialog::Typing(text)) => self.edit_input(text, key),
+            Some(Dialog::Confirm(operation)) => self.confirm(operation, key),
             // Any key closes the help.
             Some(Dialog::Help) => {}
             None => {
                 if let Some(command) = Command::of(key).filter(|command| self.offers(*command)) {
-                    self.obey(command);
+                    self.run_command(command);
                 }
             }
         }
     }
 
-    fn typed(&mut self, mut text: String, key: Key) {
+    fn edit_input(&mut self, mut text: String, key: Key) {
         match key {
             Key::Enter => return self.search(&text),
             Key::Escape => return,
@@ -57,7 +57,7 @@ impl App {
     fn search(&mut self, text: &str) {
         if let Some(output) = &mut self.output {
             text.trim().clone_into(&mut output.words);
-            return self.go_to_match();
+            return self.next_match();
         }
         let filter = Filter::of(text);
         if let Some(view) = self.views.get_mut(&self.tab) {
@@ -66,34 +66,34 @@ impl App {
         }
         if self.tab == Tab::Jobs {
             self.limit = limits::JOBS_STEP;
-            self.picture.trouble.remove(&Topic::Jobs);
+            self.picture.errors.remove(&Topic::Jobs);
         }
     }
 
     /// Only `y` confirms, so a mistyped key changes nothing.
-    fn answered(&mut self, deed: Deed, key: Key) {
+    fn confirm(&mut self, operation: Operation, key: Key) {
         if matches!(key, Key::Char('y' | 'Y')) {
-            self.note = Some((format!("{} ...", deed.words()), self.now.steady));
-            self.orders.push(deed);
+            self.note = Some((format!("{} ...", operation.describe()), self.now.steady));
+            self.confirmed.push(operation);
         } else if !matches!(key, Key::Char('n' | 'N' | 'q') | Key::Escape) {
-            self.dialog = Some(Dialog::Confirm(deed));
+            self.dialog = Some(Dialog::Confirm(operation));
         }
     }
 
-    fn obey(&mut self, command: Command) {
+    fn run_command(&mut self, command: Command) {
         let page = isize::try_from(self.height.max(2) - 1).unwrap_or(isize::MAX);
         match command {
-            Command::Quit => self.is_over = true,
+            Command::Quit => self.should_quit = true,
             Command::Help => self.dialog = Some(Dialog::Help),
-            Command::NextTab => self.show(self.tab.place() + 1),
-            Command::PreviousTab => self.show(self.tab.place() + Tab::ALL.len() - 1),
-            Command::Show(place) => self.show(place),
-            Command::Up => self.go(-1),
-            Command::Down => self.go(1),
-            Command::PageUp => self.go(-page),
-            Command::PageDown => self.go(page),
-            Command::First => self.go(isize::MIN + 1),
-            Command::Last => self.go(isize::MAX),
+            Command::NextTab => self.show(self.tab.position() + 1),
+            Command::PreviousTab => self.show(self.tab.position() + Tab::ALL.len() - 1),
+            Command::Show(position) => self.show(position),
+            Command::Up => self.move_by(-1),
+            Command::Down => self.move_by(1),
+            Command::PageUp => self.move_by(-page),
+            Command::PageDown => self.move_by(page),
+            Command::First => self.move_by(isize::MIN + 1),
+            Command::Last => self.move_by(isize::MAX),
             Command::Open => self.open(),
             Command::Back => self.back(),
             Command::Filter => {
@@ -101,7 +101,7 @@ impl App {
                 self.dialog =
                     Some(Dialog::Typing(words.unwrap_or_else(|| self.view().filter.text)));
             }
-            Command::NextMatch => self.go_to_match(),
+            Command::NextMatch => self.next_match(),
             Command::Sort => {
                 let columns = crate::screen::columns(self.tab).len();
                 if let Some(view) = self.views.get_mut(&self.tab) {
@@ -115,30 +115,30 @@ impl App {
                 }
             }
             Command::Output => self.output = self.subject().map(Output::of),
-            Command::Cancel => self.ask(self.subject().map(Deed::Cancel)),
-            Command::Delete => self.ask(self.subject().map(Deed::Delete)),
+            Command::Cancel => self.ask(self.subject().map(Operation::Cancel)),
+            Command::Delete => self.ask(self.subject().map(Operation::Delete)),
             Command::Retry => {
                 let key = self.now.wall.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
                 let key = format!("top-{}-{key}", std::process::id());
-                self.ask(self.subject().map(|id| Deed::Retry { id, key }));
+                self.ask(self.subject().map(|id| Operation::Retry { id, key }));
             }
-            Command::Pause => self.ask(self.pausing()),
+            Command::Pause => self.ask(self.pause_operation()),
         }
     }
 
-    fn ask(&mut self, deed: Option<Deed>) {
-        self.dialog = deed.map(Dialog::Confirm);
+    fn ask(&mut self, operation: Option<Operation>) {
+        self.dialog = operation.map(Dialog::Confirm);
     }
 
-    fn show(&mut self, place: usize) {
-        self.tab = Tab::ALL.into_iter().cycle().nth(place).unwrap_or(Tab::Jobs);
+    fn show(&mut self, position: usize) {
+        self.tab = Tab::ALL.into_iter().cycle().nth(position).unwrap_or(Tab::Jobs);
         (self.job, self.output) = (None, None);
     }
 
-    fn go(&mut self, by: isize) {
+    fn move_by(&mut self, by: isize) {
         let height = self.height;
         if let Some(output) = &mut self.output {
-            return output.go(by, height);
+            return output.move_by(by, height);
         }
         if let Some((_, line)) = &mut self.job {
             // The next frame clamps the position to the content.
@@ -147,7 +147,7 @@ impl App {
         }
         let rows = self.rows();
         let Some(view) = self.views.get_mut(&self.tab) else { return };
-        let is_beyond = view.go(&rows, by);
+        let is_beyond = view.move_by(&rows, by);
         if is_beyond && self.tab == Tab::Workers && !self.picture.workers.next.is_empty() {
             self.workers_limit = rows.len() + limits::WORKERS_STEP;
         }
@@ -158,7 +158,7 @@ impl App {
 
     /// Opens the selected job, or lists the jobs of the selected worker, queue or cron.
     fn open(&mut self) {
-        let Some(name) = self.chosen() else { return };
+        let Some(name) = self.selection() else { return };
         let text = match self.tab {
             Tab::Jobs => {
                 self.job = Some((name, 0));
@@ -188,10 +188,10 @@ impl App {
         self.search("");
     }
 
-    fn go_to_match(&mut self) {
+    fn next_match(&mut self) {
         let height = self.height;
         let Some(output) = &mut self.output else { return };
-        if !output.words.is_empty() && !output.go_to_match(height) {
+        if !output.words.is_empty() && !output.next_match(height) {
             self.note = Some((format!("no match for \"{}\"", output.words), self.now.steady));
         }
     }

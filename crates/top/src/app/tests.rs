@@ -12,7 +12,7 @@ use stint_client::v0::{Attempt, Cron, Disk, GetClusterStatusResponse, LogLine, M
 
 use super::*;
 use crate::command::Key;
-use crate::picture::{Detail, Seen, Topic};
+use crate::picture::{ClusterReport, Detail, Topic};
 use crate::{draw, once};
 
 const NOW_S: i64 = 1_800_000_000;
@@ -24,12 +24,12 @@ fn at(seconds: i64) -> Timestamp {
 fn app(may_change: bool) -> App {
     let wall = UNIX_EPOCH + Duration::from_secs(u64::try_from(NOW_S).expect("after 1970"));
     let mut app = App::new("ann".into(), may_change, true, Now { wall, steady: Instant::now() });
-    app.told(News::Jobs(
+    app.apply(Update::Jobs(
         vec![job("aaaaaaa1", "waiting"), job("aaaaaaa2", "running"), job("aaaaaaa3", "error")],
         true,
     ));
-    app.told(News::Cluster(Box::new(seen("000000000001", "000000000002"))));
-    app.told(News::Queues(vec![queue("scan", true), queue("sleep", false)], None));
+    app.apply(Update::Cluster(Box::new(report("000000000001", "000000000002"))));
+    app.apply(Update::Queues(vec![queue("scan", true), queue("sleep", false)], None));
     app
 }
 
@@ -79,7 +79,7 @@ fn queue(action: &str, is_paused: bool) -> Queue {
     }
 }
 
-fn seen(asked: &str, leader: &str) -> Seen {
+fn report(responder: &str, leader: &str) -> ClusterReport {
     let member = |n: u64| Member {
         id: format!("00000000000{n}"),
         is_voter: true,
@@ -109,7 +109,11 @@ fn seen(asked: &str, leader: &str) -> Seen {
         replica_health: status.replica_health.clone(),
         ..Default::default()
     };
-    Seen { status, asked: asked.into(), own: [("000000000001".to_owned(), one)].into() }
+    ClusterReport {
+        status,
+        responder: responder.into(),
+        own: [("000000000001".to_owned(), one)].into(),
+    }
 }
 
 /// Renders a frame of this size and returns its lines.
@@ -131,7 +135,7 @@ fn press(app: &mut App, keys: &str) {
 }
 
 #[test]
-fn jobs_say_why_they_wait_and_how_they_ended_in_80_columns() {
+fn jobs_tab_shows_reasons_in_80_columns() {
     let lines = shown(&mut app(true), 80, 24);
     assert!(
         lines[0].contains("leader 000000000002  voters 3") && lines[0].contains("via 000000000001"),
@@ -160,11 +164,11 @@ fn jobs_say_why_they_wait_and_how_they_ended_in_80_columns() {
 }
 
 #[test]
-fn queues_say_why_their_jobs_wait() {
+fn queues_tab_shows_wait_reasons() {
     let mut app = app(true);
     press(&mut app, "3");
     let reasons = [("sleep".to_owned(), "no worker offers it".to_owned())].into();
-    app.told(News::Queues(vec![queue("scan", true), queue("sleep", false)], Some(reasons)));
+    app.apply(Update::Queues(vec![queue("scan", true), queue("sleep", false)], Some(reasons)));
     let lines = shown(&mut app, 80, 24);
     assert!(
         row(&lines, "scan ")
@@ -173,15 +177,15 @@ fn queues_say_why_their_jobs_wait() {
     );
     assert!(row(&lines, "sleep ").contains("no worker offers it"));
     press(&mut app, "pn");
-    assert!(app.orders().is_empty(), "n declines");
+    assert!(app.take_operations().is_empty(), "n declines");
     press(&mut app, "py");
-    assert_eq!(app.orders(), [Deed::ResumeQueue("scan".into())]);
+    assert_eq!(app.take_operations(), [Operation::ResumeQueue("scan".into())]);
     press(&mut app, "jpy");
-    assert_eq!(app.orders(), [Deed::PauseQueue("sleep".into())]);
+    assert_eq!(app.take_operations(), [Operation::PauseQueue("sleep".into())]);
 }
 
 #[test]
-fn crons_say_when_they_come_and_what_they_skipped() {
+fn crons_tab_shows_next_run_and_skips() {
     let mut app = app(true);
     press(&mut app, "4");
     let cron = Cron {
@@ -194,7 +198,7 @@ fn crons_say_when_they_come_and_what_they_skipped() {
         is_paused: true,
         ..Default::default()
     };
-    app.told(News::Crons(vec![cron]));
+    app.apply(Update::Crons(vec![cron]));
     let lines = shown(&mut app, 100, 24);
     assert!(
         row(&lines, "0 30 3").contains("in 10m00s  1m00s     12      3      paused"),
@@ -203,7 +207,7 @@ fn crons_say_when_they_come_and_what_they_skipped() {
 }
 
 #[test]
-fn the_cluster_says_who_leads_who_is_behind_and_what_is_wrong() {
+fn cluster_tab_shows_leader_lag_and_problems() {
     let mut app = app(true);
     press(&mut app, "5");
     let lines = shown(&mut app, 80, 24);
@@ -221,14 +225,14 @@ fn the_cluster_says_who_leads_who_is_behind_and_what_is_wrong() {
 }
 
 #[test]
-fn details_have_runs_and_children_and_can_be_scrolled() {
+fn details_show_attempts_and_children() {
     let mut app = app(true);
     press(&mut app, "jj\n");
-    assert_eq!(app.wanted().job.as_deref(), Some("aaaaaaa3-bbbb-7ccc-8ddd-eeee0199aaaa"));
+    assert_eq!(app.query().job.as_deref(), Some("aaaaaaa3-bbbb-7ccc-8ddd-eeee0199aaaa"));
     assert!(row(&shown(&mut app, 80, 24), "loading").contains("aaaaaaa3"));
     let mut parent = job("aaaaaaa3", "error");
     (parent.children_left, parent.children_failed) = (Some(1), Some(0));
-    app.told(News::Job(Box::new(Detail {
+    app.apply(Update::Job(Box::new(Detail {
         job: parent,
         children: vec![job("bbbbbbb1", "running")],
     })));
@@ -241,24 +245,24 @@ fn details_have_runs_and_children_and_can_be_scrolled() {
     assert!(shown(&mut app, 80, 10).iter().any(|line| line.contains("bbbbbbb1")));
     app.press(Key::Escape);
     assert_eq!(
-        (app.wanted().job, app.chosen()),
+        (app.query().job, app.selection()),
         (None, Some("aaaaaaa3-bbbb-7ccc-8ddd-eeee0199aaaa".into()))
     );
 }
 
 #[test]
-fn output_is_followed_searched_and_told_apart() {
+fn output_view_follows_and_searches() {
     let mut app = app(true);
     press(&mut app, "jl");
-    let id = app.wanted().output.expect("a job");
+    let id = app.query().output.expect("a job");
     let line = |n: u64, source: &str| LogLine {
         data: format!("\u{1b}[31mword {n}"),
         line_num: n,
         source: source.into(),
     };
-    app.told(News::Lines("another".into(), vec![line(7_777, "stdout")]));
-    app.told(News::Lines(id.clone(), (0..50).map(|n| line(n, "stdout")).collect()));
-    app.told(News::Lines(id.clone(), vec![line(50, "stderr"), line(51, "stint")]));
+    app.apply(Update::Lines("another".into(), vec![line(7_777, "stdout")]));
+    app.apply(Update::Lines(id.clone(), (0..50).map(|n| line(n, "stdout")).collect()));
+    app.apply(Update::Lines(id.clone(), vec![line(50, "stderr"), line(51, "stint")]));
     let lines = shown(&mut app, 80, 24);
     assert!(
         row(&lines, "50 E word 50").ends_with("word 50")
@@ -268,34 +272,36 @@ fn output_is_followed_searched_and_told_apart() {
     press(&mut app, "/word 17\n");
     assert!(row(&shown(&mut app, 80, 24), "17   word 17").contains("17"));
     app.press(Key::End);
-    app.told(News::OutputEnded(id));
+    app.apply(Update::OutputEnded(id));
     assert!(row(&shown(&mut app, 80, 24), "52 lines; complete").contains("output of"));
     app.press(Key::Escape);
-    assert_eq!(app.wanted().output, None);
+    assert_eq!(app.query().output, None);
 }
 
 #[test]
-fn changes_are_asked_about_first_and_each_is_ordered_once() {
+fn operations_run_once_after_confirmation() {
     let mut app = app(true);
     press(&mut app, "c");
     assert!(row(&shown(&mut app, 80, 24), "cancel job").contains("aaaaaaa1"));
     press(&mut app, "xj");
-    assert_eq!((app.orders(), app.dialog.is_some()), (vec![], true), "only y confirms");
+    assert_eq!((app.take_operations(), app.dialog.is_some()), (vec![], true), "only y confirms");
     press(&mut app, "y");
     let id = |n| format!("aaaaaaa{n}-bbbb-7ccc-8ddd-eeee0199aaaa");
-    assert_eq!(app.orders(), [Deed::Cancel(id(1))]);
-    assert_eq!(app.orders(), []);
-    app.told(News::Done(Err("user ann: requires the role operator".into())));
+    assert_eq!(app.take_operations(), [Operation::Cancel(id(1))]);
+    assert_eq!(app.take_operations(), []);
+    app.apply(Update::Done(Err("user ann: requires the role operator".into())));
     assert!(shown(&mut app, 80, 24)[22].contains("failed: user ann"));
     // A finished job can be retried but not canceled.
     press(&mut app, "jjcy");
-    assert_eq!(app.orders(), []);
+    assert_eq!(app.take_operations(), []);
     press(&mut app, "ry");
-    assert!(matches!(app.orders().as_slice(), [Deed::Retry { id: of, .. }] if *of == id(3)));
+    assert!(
+        matches!(app.take_operations().as_slice(), [Operation::Retry { id: of, .. }] if *of == id(3))
+    );
 }
 
 #[test]
-fn a_viewer_is_not_offered_what_would_be_refused() {
+fn viewer_is_offered_no_operations() {
     let mut app = app(false);
     let lines = shown(&mut app, 80, 24);
     assert!(lines[0].contains("(read-only)"));
@@ -320,7 +326,7 @@ fn a_viewer_is_not_offered_what_would_be_refused() {
 }
 
 #[test]
-fn the_help_has_room_in_80_columns_and_24_rows() {
+fn help_fits_in_80_by_24() {
     let mut app = app(true);
     press(&mut app, "?");
     let lines = shown(&mut app, 80, 24);
@@ -337,17 +343,17 @@ fn the_help_has_room_in_80_columns_and_24_rows() {
 }
 
 #[test]
-fn filters_sorts_and_lists_are_chosen_by_keys() {
+fn keys_filter_sort_and_switch_tabs() {
     let mut app = app(true);
     press(&mut app, "/status=waiting exi");
     assert!(row(&shown(&mut app, 80, 24), "1 jobs").contains("/ status=waiting exi_"));
     app.press(Key::Backspace);
-    assert_eq!(app.wanted().filter, Filter::default(), "not applied before Enter");
+    assert_eq!(app.query().filter, Filter::default(), "not applied before Enter");
     app.press(Key::Enter);
-    assert_eq!(app.wanted().filter.request(1).status, "waiting");
+    assert_eq!(app.query().filter.request(1).status, "waiting");
     assert_eq!(app.rows().len(), 1, "the word filters the rows");
     app.press(Key::Escape);
-    assert!(app.wanted().filter.is_empty());
+    assert!(app.query().filter.is_empty());
     press(&mut app, "sss");
     let lines = shown(&mut app, 80, 24);
     assert!(row(&lines, "STATUS^").contains("ACTION"));
@@ -359,64 +365,64 @@ fn filters_sorts_and_lists_are_chosen_by_keys() {
     app.press(Key::Tab);
     press(&mut app, "3\n");
     assert_eq!(
-        (app.tab, app.wanted().filter.text.as_str()),
+        (app.tab, app.query().filter.text.as_str()),
         (Tab::Jobs, "action=scan"),
         "the jobs of a queue"
     );
 }
 
 #[test]
-fn at_the_end_of_the_list_more_is_asked_for_up_to_a_bound() {
+fn end_of_list_loads_more_up_to_the_limit() {
     let mut app = app(true);
-    assert_eq!(app.wanted().limit, limits::JOBS_STEP);
+    assert_eq!(app.query().limit, limits::JOBS_STEP);
     for _ in 0..20 {
         app.press(Key::End);
     }
-    assert_eq!(app.wanted().limit, limits::JOBS_MAX);
-    app.told(News::Jobs(vec![job("aaaaaaa1", "done")], false));
+    assert_eq!(app.query().limit, limits::JOBS_MAX);
+    app.apply(Update::Jobs(vec![job("aaaaaaa1", "done")], false));
     press(&mut app, "/x\n");
     app.press(Key::End);
-    assert_eq!(app.wanted().limit, limits::JOBS_STEP, "there is no more");
+    assert_eq!(app.query().limit, limits::JOBS_STEP, "there is no more");
 }
 
 #[test]
-fn a_lost_replica_a_new_leader_and_silence_are_said() {
+fn cluster_problems_are_reported() {
     let mut app = app(true);
-    app.told(News::Cluster(Box::new(seen("000000000003", "000000000002"))));
+    app.apply(Update::Cluster(Box::new(report("000000000003", "000000000002"))));
     assert!(
         shown(&mut app, 80, 24)[22]
             .contains("000000000001 is not responding, switched to 000000000003")
     );
-    app.told(News::Cluster(Box::new(seen("000000000003", ""))));
+    app.apply(Update::Cluster(Box::new(report("000000000003", ""))));
     let lines = shown(&mut app, 80, 24);
     assert!(
         lines[0].contains("no leader") && lines[22].contains("no longer the leader"),
         "{lines:?}"
     );
-    app.told(News::Cluster(Box::new(seen("000000000003", "000000000001"))));
+    app.apply(Update::Cluster(Box::new(report("000000000003", "000000000001"))));
     assert!(shown(&mut app, 80, 24)[22].contains("000000000001 is now the leader"));
-    let mut warned = seen("000000000003", "000000000001");
+    let mut warned = report("000000000003", "000000000001");
     warned.status.cluster_warnings =
         vec!["one more loss stops all writes".into(), "another".into()];
-    app.told(News::Cluster(Box::new(warned)));
+    app.apply(Update::Cluster(Box::new(warned)));
     app.note = None;
     let lines = shown(&mut app, 80, 24);
     assert!(
         lines[22].contains("(1 more on tab 5) one more loss") && lines[1].contains("running 4")
     );
-    app.told(News::Cluster(Box::new(seen("000000000003", "000000000001"))));
-    app.told(News::Trouble(Topic::Jobs, "no replica answered".into()));
+    app.apply(Update::Cluster(Box::new(report("000000000003", "000000000001"))));
+    app.apply(Update::Failed(Topic::Jobs, "no replica answered".into()));
     assert!(shown(&mut app, 80, 24)[1].contains("update failed: no replica answered"));
     let later = Now { steady: app.now.steady + Duration::from_secs(9), ..app.now };
     app.tick(later);
     let lines = shown(&mut app, 80, 24);
     assert!(lines[1].contains("NO UPDATES FOR 9s") && lines[22].is_empty(), "{lines:?}");
-    app.told(News::Jobs(Vec::new(), false));
+    app.apply(Update::Jobs(Vec::new(), false));
     assert!(shown(&mut app, 80, 24)[1].contains("running 4"), "the view recovers");
 }
 
 #[test]
-fn without_colours_there_are_none() {
+fn colours_can_be_disabled() {
     for has_colours in [true, false] {
         let mut app = app(true);
         app.has_colours = has_colours;
@@ -433,7 +439,7 @@ fn without_colours_there_are_none() {
 }
 
 #[test]
-fn any_size_of_terminal_is_drawn_on() {
+fn any_terminal_size_renders() {
     let mut app = app(true);
     for (columns, rows) in [(1, 1), (10, 3), (40, 8), (41, 9), (80, 24), (300, 100)] {
         for keys in ["1", "2", "3", "4", "5", "?", " ", "1\n", "l", "/abc"] {
@@ -446,10 +452,10 @@ fn any_size_of_terminal_is_drawn_on() {
 }
 
 #[test]
-fn names_cannot_command_the_terminal() {
+fn control_characters_in_names_are_replaced() {
     let mut app = app(true);
     let evil = Job { action: "a\u{1b}[2J\nb".into(), ..job("ccccccc1", "waiting") };
-    app.told(News::Jobs(vec![evil], false));
+    app.apply(Update::Jobs(vec![evil], false));
     let lines = shown(&mut app, 80, 24);
     assert!(row(&lines, "ccccccc1").contains("a\u{fffd}[2J\u{fffd}b"), "{lines:?}");
 }

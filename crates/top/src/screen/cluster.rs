@@ -3,7 +3,7 @@
 use stint_client::v0::{Disk, Member};
 
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
-use crate::picture::{Picture, Seen};
+use crate::picture::{ClusterReport, Picture};
 use crate::text;
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -18,19 +18,19 @@ pub(super) const COLUMNS: &[Column] = &[
 ];
 
 /// The health text of a healthy replica.
-const WELL: &str = "OK";
+const HEALTHY: &str = "OK";
 
 pub(super) fn rows(picture: &Picture) -> Vec<Row> {
-    let Some(seen) = &picture.cluster else { return Vec::new() };
-    seen.status.members.iter().map(|member| row(member, seen)).collect()
+    let Some(report) = &picture.cluster else { return Vec::new() };
+    report.status.members.iter().map(|member| row(member, report)).collect()
 }
 
-fn row(member: &Member, seen: &Seen) -> Row {
-    let own = seen.own.get(&member.id);
+fn row(member: &Member, report: &ClusterReport) -> Row {
+    let own = report.own.get(&member.id);
     let disk = own.and_then(|own| own.disk.as_ref());
-    let health = health(member, seen);
+    let health = health(member, report);
     let (word, tone) = match health {
-        WELL => ("OK", Tone::Good),
+        HEALTHY => ("OK", Tone::Good),
         "" => ("-", Tone::Faint),
         _ => ("see below", Tone::Bad),
     };
@@ -55,9 +55,9 @@ fn row(member: &Member, seen: &Seen) -> Row {
 }
 
 /// Returns the replica's own health report, or else the leader's view of it.
-fn health<'a>(member: &Member, seen: &'a Seen) -> &'a str {
-    let said = seen.own.get(&member.id).unwrap_or(&seen.status);
-    said.replica_health.get(&member.id).map_or("", String::as_str)
+fn health<'a>(member: &Member, report: &'a ClusterReport) -> &'a str {
+    let status = report.own.get(&member.id).unwrap_or(&report.status);
+    status.replica_health.get(&member.id).map_or("", String::as_str)
 }
 
 const fn role(member: &Member) -> &'static str {
@@ -78,8 +78,8 @@ fn free(disk: &Disk) -> Cell {
 
 /// Returns the lines below the table: log position, recent activity and problems.
 pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
-    let Some(seen) = &picture.cluster else { return Vec::new() };
-    let status = &seen.status;
+    let Some(report) = &picture.cluster else { return Vec::new() };
+    let status = &report.status;
     let mut lines = vec![(
         format!(
             "term {}, feature level {}; last index {}, committed {}, applied {}",
@@ -91,23 +91,23 @@ pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
         ),
         Tone::Plain,
     )];
-    lines.push((lately(picture), Tone::Plain));
+    lines.push((recent_activity(picture), Tone::Plain));
     for member in &status.members {
-        let health = health(member, seen);
-        if health != WELL && !health.is_empty() {
+        let health = health(member, report);
+        if health != HEALTHY && !health.is_empty() {
             lines
                 .push((format!("{}: {}", text::plain(&member.id), text::plain(health)), Tone::Bad));
         }
     }
-    lines.extend(warnings(seen).into_iter().map(|warning| (warning, Tone::Bad)));
+    lines.extend(warnings(report).into_iter().map(|warning| (warning, Tone::Bad)));
     lines
 }
 
 /// Returns the distinct warnings from all replicas.
-pub(super) fn warnings(seen: &Seen) -> Vec<String> {
+pub(super) fn warnings(report: &ClusterReport) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
-    let own = seen.own.values().flat_map(|own| &own.warnings);
-    for warning in seen.status.cluster_warnings.iter().chain(own) {
+    let own = report.own.values().flat_map(|own| &own.warnings);
+    for warning in report.status.cluster_warnings.iter().chain(own) {
         let warning = text::plain(warning);
         if !all.contains(&warning) {
             all.push(warning);
@@ -117,7 +117,7 @@ pub(super) fn warnings(seen: &Seen) -> Vec<String> {
 }
 
 /// Summarizes the most recent statistics samples.
-fn lately(picture: &Picture) -> String {
+fn recent_activity(picture: &Picture) -> String {
     const STEPS: usize = 10;
     let latest: Vec<_> = picture.samples.iter().rev().take(STEPS).collect();
     let submitted: u64 = latest.iter().map(|sample| sample.submitted).sum();

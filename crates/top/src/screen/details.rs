@@ -13,7 +13,7 @@ use crate::text;
 pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     let job = &detail.job;
     let mut lines = Vec::new();
-    let mut say = |name: &str, value: String, tone: Tone| {
+    let mut add_row = |name: &str, value: String, tone: Tone| {
         if !value.is_empty() {
             lines.push((format!("{name:<15}{value}"), tone));
         }
@@ -21,39 +21,47 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     let time = |at: Option<&stint_client::Timestamp>| {
         at.map_or_else(String::new, |at| format!("{at}  ({})", text::age(Some(at), now)))
     };
-    say("job", text::plain(&job.id), Tone::Plain);
-    say("action", text::plain(&job.action), Tone::Plain);
-    say("status", text::plain(&job.status), tone_of(&job.status));
-    say("wait reason", text::plain(&job.wait_reason), Tone::Warn);
-    say("end reason", text::plain(&job.end_reason), Tone::Plain);
-    say("worker", text::plain(&job.worker_id), Tone::Plain);
-    say("where", text::plain(&job.r#where), Tone::Plain);
-    say("prefer", text::plain(&job.prefer), Tone::Plain);
-    say("only on", text::plain(&job.pinned_worker_id), Tone::Plain);
-    say("scheduled", time(job.scheduled_at.as_ref()), Tone::Plain);
-    say("updated", time(job.last_updated.as_ref()), Tone::Plain);
-    say("expires", time(job.expires_at.as_ref()), Tone::Plain);
-    say("priority", job.priority.to_string(), Tone::Plain);
+    add_row("job", text::plain(&job.id), Tone::Plain);
+    add_row("action", text::plain(&job.action), Tone::Plain);
+    add_row("status", text::plain(&job.status), tone_of(&job.status));
+    add_row("wait reason", text::plain(&job.wait_reason), Tone::Warn);
+    add_row("end reason", text::plain(&job.end_reason), Tone::Plain);
+    add_row("worker", text::plain(&job.worker_id), Tone::Plain);
+    add_row("where", text::plain(&job.r#where), Tone::Plain);
+    add_row("prefer", text::plain(&job.prefer), Tone::Plain);
+    add_row("only on", text::plain(&job.pinned_worker_id), Tone::Plain);
+    add_row("scheduled", time(job.scheduled_at.as_ref()), Tone::Plain);
+    add_row("updated", time(job.last_updated.as_ref()), Tone::Plain);
+    add_row("expires", time(job.expires_at.as_ref()), Tone::Plain);
+    add_row("priority", job.priority.to_string(), Tone::Plain);
     if job.retries_total > 0 {
-        say("retries left", format!("{} of {}", job.retries_left, job.retries_total), Tone::Plain);
+        add_row(
+            "retries left",
+            format!("{} of {}", job.retries_left, job.retries_total),
+            Tone::Plain,
+        );
     }
     if job.retry_from_id != job.id {
-        say("retry of", text::plain(&job.retry_from_id), Tone::Plain);
+        add_row("retry of", text::plain(&job.retry_from_id), Tone::Plain);
     }
-    say("retried by", text::plain(&job.retried_by_id), Tone::Plain);
-    say("parent", text::plain(&job.parent_id), Tone::Plain);
-    say("cron", text::plain(&job.cron_id), Tone::Plain);
-    say("unique key", text::plain(&job.unique_key), Tone::Plain);
-    say("deadline", text::plain(&job.deadline), Tone::Plain);
-    say("stop timeout", text::plain(&job.stop_timeout), Tone::Plain);
+    add_row("retried by", text::plain(&job.retried_by_id), Tone::Plain);
+    add_row("parent", text::plain(&job.parent_id), Tone::Plain);
+    add_row("cron", text::plain(&job.cron_id), Tone::Plain);
+    add_row("unique key", text::plain(&job.unique_key), Tone::Plain);
+    add_row("deadline", text::plain(&job.deadline), Tone::Plain);
+    add_row("stop timeout", text::plain(&job.stop_timeout), Tone::Plain);
     if let Some(capacity) = &job.capacity_map {
-        say("capacity", text::amounts(&capacity.entries), Tone::Plain);
+        add_row("capacity", text::amounts(&capacity.entries), Tone::Plain);
     }
     for (name, value) in job.parameters.iter().flat_map(|map| &map.entries) {
-        say("parameter", format!("{} = {}", text::plain(name), text::plain(value)), Tone::Plain);
+        add_row(
+            "parameter",
+            format!("{} = {}", text::plain(name), text::plain(value)),
+            Tone::Plain,
+        );
     }
     if let Some(large) = &job.result_reference {
-        say(
+        add_row(
             "result",
             format!("{} bytes in {}", large.bytes, text::plain(&large.location)),
             Tone::Plain,
@@ -61,9 +69,9 @@ pub(crate) fn lines(detail: &Detail, now: SystemTime) -> Vec<(String, Tone)> {
     }
     let name = if job.status == "error" { "failed with" } else { "result" };
     for (number, line) in job.result().lines().enumerate() {
-        say(if number == 0 { name } else { "" }, text::plain(line), Tone::Plain);
+        add_row(if number == 0 { name } else { "" }, text::plain(line), Tone::Plain);
     }
-    say(
+    add_row(
         "output",
         format!("{} (press l to follow)", text::counted(job.line_count, "line")),
         Tone::Plain,

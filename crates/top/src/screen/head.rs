@@ -8,12 +8,12 @@ use super::cluster::warnings;
 
 /// Returns the first line, which names the leader and the connected replica.
 pub(crate) fn cluster(app: &App) -> (String, Tone) {
-    let Some(seen) = &app.picture.cluster else { return ("stint".to_owned(), Tone::Plain) };
-    let status = &seen.status;
+    let Some(report) = &app.picture.cluster else { return ("stint".to_owned(), Tone::Plain) };
+    let status = &report.status;
     if status.leader.is_empty() {
         let text = format!(
             "stint  no leader: changes are unavailable until one is elected  via {}",
-            text::plain(&seen.asked)
+            text::plain(&report.responder)
         );
         return (text, Tone::Bad);
     }
@@ -25,21 +25,21 @@ pub(crate) fn cluster(app: &App) -> (String, Tone) {
     let text = format!(
         "stint  leader {}  voters {voters}  via {}  lag {lag}{user}{role}",
         text::plain(&status.leader),
-        text::plain(&seen.asked),
+        text::plain(&report.responder),
     );
     (text, Tone::Plain)
 }
 
 /// Returns the second line: the job counts, or the reason why the data is stale.
 pub(crate) fn state(app: &App) -> (String, Tone) {
-    if let Some(silence) = app.silence() {
+    if let Some(stale_for) = app.stale_for() {
         let why =
-            app.picture.trouble.values().next().map_or_else(String::new, |why| format!(": {why}"));
+            app.picture.errors.values().next().map_or_else(String::new, |why| format!(": {why}"));
         let text =
-            format!("NO UPDATES FOR {}; the data shown is stale{why}", text::length(silence));
+            format!("NO UPDATES FOR {}; the data shown is stale{why}", text::length(stale_for));
         return (text::plain(&text), Tone::Bad);
     }
-    if let Some(why) = app.picture.trouble.values().next() {
+    if let Some(why) = app.picture.errors.values().next() {
         return (text::plain(&format!("update failed: {why}")), Tone::Bad);
     }
     let queues = &app.picture.queues;
@@ -55,9 +55,9 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
         0 => String::new(),
         some => format!("   {} paused", text::counted(some, "queue")),
     };
-    let kept = kept(app);
+    let history_counts = history_counts(app);
     let text = format!(
-        "running {}   due {}{oldest}   scheduled {}{paused}{kept}",
+        "running {}   due {}{oldest}   scheduled {}{paused}{history_counts}",
         sum(|queue| queue.running),
         sum(|queue| queue.due),
         sum(|queue| queue.scheduled),
@@ -66,7 +66,7 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
 }
 
 /// Formats the counts of finished jobs in the history, by status.
-fn kept(app: &App) -> String {
+fn history_counts(app: &App) -> String {
     const LIVE: [&str; 4] = ["waiting", "running", "cancel_request", "worker_resurrection"];
     let is_over = |status: &str| !LIVE.contains(&status);
     let counts = app.picture.counts.iter().filter(|(status, n)| **n > 0 && is_over(status));

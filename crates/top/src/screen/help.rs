@@ -13,8 +13,9 @@ pub(crate) fn lines(app: &App) -> Vec<String> {
             )
     };
     let line = |entry: &crate::command::Entry| format!("{:<10} {}", entry.shown, entry.help);
-    let told = ENTRIES.iter().filter(|entry| !entry.help.is_empty() && is_allowed(entry.command));
-    told.map(line).collect()
+    let documented =
+        ENTRIES.iter().filter(|entry| !entry.help.is_empty() && is_allowed(entry.command));
+    documented.map(line).collect()
 }
 
 /// Returns the bottom line, which lists the keys that currently apply.

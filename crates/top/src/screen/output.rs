@@ -8,14 +8,14 @@ use crate::text;
 pub(crate) fn head(output: &Output, height: usize) -> String {
     let first = output.first(height);
     let count = output.lines.len();
-    let place = match (output.place, output.has_ended) {
+    let position = match (output.position, output.has_ended) {
         (Some(_), _) => format!("line {} of {count}; press end to follow", first + 1),
         (None, true) => format!("{}; complete", text::counted(count, "line")),
         (None, false) => format!("{}; following", text::counted(count, "line")),
     };
     let words =
         if output.words.is_empty() { String::new() } else { format!("   / {}", output.words) };
-    format!("output of {}   {place}{words}", output.job)
+    format!("output of {}   {position}{words}", output.job)
 }
 
 /// Returns the visible lines.

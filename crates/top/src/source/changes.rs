@@ -6,10 +6,10 @@ use stint_client::{Client, WatchRange};
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use super::tell;
-use crate::app::{Tab, Wanted};
+use super::send;
+use crate::app::{Query, Tab};
 use crate::limits;
-use crate::picture::{News, Topic};
+use crate::picture::{Topic, Update};
 
 /// Event counters by subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -41,10 +41,10 @@ impl Changes {
     }
 
     /// Returns whether any event since `before` affects the visible data.
-    pub(crate) const fn matter_to(&self, wanted: &Wanted, before: &Self) -> bool {
+    pub(crate) const fn affects(&self, query: &Query, before: &Self) -> bool {
         // The full worker list is too large to fetch after every job event, so it only refreshes
         // periodically.
-        if matches!(wanted.tab, Tab::Workers) && wanted.limit == 0 {
+        if matches!(query.tab, Tab::Workers) && query.limit == 0 {
             return false;
         }
         let jobs = self.jobs != before.jobs;
@@ -52,7 +52,7 @@ impl Changes {
         let queues = self.queues != before.queues;
         // The header always shows job counts and paused queues.
         jobs || queues
-            || match wanted.tab {
+            || match query.tab {
                 Tab::Jobs | Tab::Workers | Tab::Queues => workers,
                 Tab::Crons => self.crons != before.crons,
                 Tab::Cluster => false,
@@ -64,16 +64,16 @@ impl Changes {
 pub(crate) async fn watch(
     client: Client,
     changes: Arc<watch::Sender<Changes>>,
-    sender: mpsc::Sender<News>,
+    sender: mpsc::Sender<Update>,
 ) {
     loop {
         let mut events = client.watch(WatchRange::default()).with_all_crons();
         loop {
             match events.next().await {
-                Ok(event) if event.kind == "bookmark" => tell(&sender, News::Watching).await,
+                Ok(event) if event.kind == "bookmark" => send(&sender, Update::Watching).await,
                 Ok(event) => changes.send_modify(|changes| changes.count(&event.kind)),
                 Err(error) => {
-                    tell(&sender, News::Trouble(Topic::Changes, error.to_string())).await;
+                    send(&sender, Update::Failed(Topic::Changes, error.to_string())).await;
                     break;
                 }
             }
@@ -81,7 +81,7 @@ pub(crate) async fn watch(
         if sender.is_closed() {
             return;
         }
-        sleep(limits::FAILURE_PAUSE).await;
+        sleep(limits::RETRY_DELAY).await;
         changes.send_modify(Changes::count_all);
     }
 }
@@ -92,9 +92,9 @@ mod tests {
     use crate::filter::Filter;
 
     #[test]
-    fn only_what_is_shown_is_looked_at_again() {
-        let wanted =
-            |tab| Wanted { tab, filter: Filter::default(), limit: 1, job: None, output: None };
+    fn only_relevant_events_trigger_a_refresh() {
+        let query =
+            |tab| Query { tab, filter: Filter::default(), limit: 1, job: None, output: None };
         let before = Changes::default();
         for (kind, tab, matters) in [
             ("job_claimed", Tab::Jobs, true),
@@ -108,7 +108,7 @@ mod tests {
         ] {
             let mut after = before;
             after.count(kind);
-            assert_eq!(after.matter_to(&wanted(tab), &before), matters, "{kind} {tab:?}");
+            assert_eq!(after.affects(&query(tab), &before), matters, "{kind} {tab:?}");
         }
     }
 }

@@ -8,29 +8,29 @@ use stint_client::{Client, Error, LogRange, Logs};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::tell;
-use crate::app::Wanted;
+use super::send;
+use crate::app::Query;
 use crate::limits;
-use crate::picture::{News, Topic};
+use crate::picture::{Topic, Update};
 
 /// Lines that arrive within this time are sent as one batch.
-const TOGETHER: Duration = Duration::from_millis(50);
+const BATCH_WINDOW: Duration = Duration::from_millis(50);
 /// Maximum lines in one batch.
-const TOGETHER_MAX: usize = 2_000;
+const BATCH_LINES_MAX: usize = 2_000;
 
 /// Follows whichever job's output is open.
 pub(super) async fn follow(
     client: Client,
-    mut wanted: watch::Receiver<Wanted>,
-    sender: mpsc::Sender<News>,
+    mut query: watch::Receiver<Query>,
+    sender: mpsc::Sender<Update>,
 ) {
     loop {
-        let output = wanted.borrow_and_update().output.clone();
-        let is_other = |now: &Wanted| now.output != output;
+        let output = query.borrow_and_update().output.clone();
+        let is_changed = |now: &Query| now.output != output;
         let changed = match &output {
-            None => wanted.wait_for(is_other).await,
+            None => query.wait_for(is_changed).await,
             Some(job) => tokio::select! {
-                changed = wanted.wait_for(is_other) => changed,
+                changed = query.wait_for(is_changed) => changed,
                 never = all_lines(&client, job, &sender) => match never {},
             },
         };
@@ -41,13 +41,13 @@ pub(super) async fn follow(
 }
 
 /// Streams one job's output, then waits forever.
-async fn all_lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) -> Infallible {
+async fn all_lines(client: &Client, job: &str, sender: &mpsc::Sender<Update>) -> Infallible {
     lines(client, job, sender).await;
     std::future::pending().await
 }
 
 /// Streams one job's output to its end, starting a few screens before the current last line.
-async fn lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) {
+async fn lines(client: &Client, job: &str, sender: &mpsc::Sender<Update>) {
     let mut offset = None;
     loop {
         let outcome = async {
@@ -58,31 +58,31 @@ async fn lines(client: &Client, job: &str, sender: &mpsc::Sender<News>) {
             offset = Some(from);
             let range = LogRange { follow: true, offset: from, limit: 0 };
             let mut logs = client.job_logs(job, range);
-            while let Some(lines) = some(&mut logs).await? {
+            while let Some(lines) = next_batch(&mut logs).await? {
                 offset = lines.last().map(|line| line.line_num + 1).or(offset);
-                tell(sender, News::Lines(job.to_owned(), lines)).await;
+                send(sender, Update::Lines(job.to_owned(), lines)).await;
             }
             Ok::<_, Error>(())
         };
         match outcome.await {
-            Ok(()) => return tell(sender, News::OutputEnded(job.to_owned())).await,
+            Ok(()) => return send(sender, Update::OutputEnded(job.to_owned())).await,
             Err(error) => {
-                tell(sender, News::Trouble(Topic::Output, error.to_string())).await;
+                send(sender, Update::Failed(Topic::Output, error.to_string())).await;
                 if error.code().is_some() {
                     return;
                 }
-                sleep(limits::FAILURE_PAUSE).await;
+                sleep(limits::RETRY_DELAY).await;
             }
         }
     }
 }
 
 /// Waits for the next line, and batches it with those that follow immediately.
-async fn some(logs: &mut Logs) -> Result<Option<Vec<LogLine>>, Error> {
+async fn next_batch(logs: &mut Logs) -> Result<Option<Vec<LogLine>>, Error> {
     let Some(first) = logs.next().await? else { return Ok(None) };
     let mut lines = vec![first];
-    let until = Instant::now() + TOGETHER;
-    while lines.len() < TOGETHER_MAX {
+    let until = Instant::now() + BATCH_WINDOW;
+    while lines.len() < BATCH_LINES_MAX {
         match timeout_at(until, logs.next()).await {
             Ok(Ok(Some(line))) => lines.push(line),
             // The next call sees the end or the error again.

@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::WAIT_MAX;
-use crate::bench::{AT_ONCE_MAX, Target};
+use super::STEP_TIMEOUT;
+use crate::bench::{CONCURRENCY_MAX, Target};
 use crate::exit::Usage;
 use crate::limits::LOOK_PAUSE;
 use crate::{config, machine, print};
@@ -36,7 +36,7 @@ pub(super) struct Fleet {
     /// A label that only these workers have.
     label: String,
     starts: mpsc::UnboundedReceiver<Instant>,
-    broken: Arc<AtomicU64>,
+    interrupted: Arc<AtomicU64>,
     _dir: TempDir,
 }
 
@@ -50,18 +50,18 @@ impl Fleet {
         );
         std::fs::write(&file, actions).with_context(|| file.display().to_string())?;
         let (started, starts) = mpsc::unbounded_channel();
-        let broken = Arc::default();
+        let interrupted = Arc::default();
         let label = format!("bench-{}", std::process::id());
         let config = Config {
             actions: config::read_actions(&file)?,
             capacity: [("bench".to_owned(), 1)].into_iter().collect(),
             labels: [(label.clone(), String::new())].into(),
-            runner: Some(Arc::new(Runs { started, broken: Arc::clone(&broken) })),
+            runner: Some(Arc::new(Runs { started, interrupted: Arc::clone(&interrupted) })),
             ttl,
             ..Config::new(dir.path().to_owned())
         };
         config.check().map_err(|error| Usage(format!("--lease-ttl: {error}")))?;
-        Ok(Self { workers: Vec::new(), config, label, starts, broken, _dir: dir })
+        Ok(Self { workers: Vec::new(), config, label, starts, interrupted, _dir: dir })
     }
 
     /// Joins `count` workers and waits until they are all live.
@@ -69,8 +69,8 @@ impl Fleet {
         print::note(&format!("joining {count} workers"));
         stint_gateway::raise_open_files();
         let client = target.client()?;
-        let asked = v0::InviteWorkerRequest { uses: Some(count.into()), ..Default::default() };
-        let invitation = Invitation::parse(&client.invite_worker(asked).await?.invitation)
+        let request = v0::InviteWorkerRequest { uses: Some(count.into()), ..Default::default() };
+        let invitation = Invitation::parse(&client.invite_worker(request).await?.invitation)
             .map_err(|why| anyhow!("invalid invitation: {why}"))?;
         let one = async || {
             let identity = machine::draw(invitation.cluster)?;
@@ -79,15 +79,18 @@ impl Fleet {
             // Retry, because a join whose response was lost may have succeeded and would leave a stray
             // worker.
             while let Err(error) = stint_dispatch::join(&target.route, &secret, &identity).await {
-                let may_pass = matches!(error, stint_work::Error::Unavailable(_));
-                ensure!(may_pass && began.elapsed() < WAIT_MAX, "a worker failed to join: {error}");
+                let is_transient = matches!(error, stint_work::Error::Unavailable(_));
+                ensure!(
+                    is_transient && began.elapsed() < STEP_TIMEOUT,
+                    "a worker failed to join: {error}"
+                );
             }
             let link = stint_dispatch::connect(target.route.clone(), identity);
             let cluster = Arc::clone(&link.cluster);
             anyhow::Ok((Worker::start(link, self.config.clone())?, cluster))
         };
         let joining = stream::iter(0..count).take_while(|_| ready(!target.is_stopped()));
-        let all: Vec<_> = joining.map(|_| one()).buffer_unordered(AT_ONCE_MAX).collect().await;
+        let all: Vec<_> = joining.map(|_| one()).buffer_unordered(CONCURRENCY_MAX).collect().await;
         let (joined, failed): (Vec<_>, Vec<_>) = all.into_iter().partition(Result::is_ok);
         self.workers.extend(joined.into_iter().flatten());
         failed.into_iter().next().transpose()?;
@@ -99,7 +102,7 @@ impl Fleet {
             if live >= u64::try_from(self.workers.len())? {
                 return Ok(());
             }
-            ensure!(began.elapsed() < WAIT_MAX, "only {live} of {count} workers became live");
+            ensure!(began.elapsed() < STEP_TIMEOUT, "only {live} of {count} workers became live");
             sleep(LOOK_PAUSE).await;
         }
     }
@@ -112,18 +115,18 @@ impl Fleet {
 
     /// Waits for the next run of [`BRIEF`] or [`ENDLESS`] and returns its start time.
     pub(super) async fn next_start(&mut self) -> anyhow::Result<Instant> {
-        let start = timeout(WAIT_MAX, self.starts.recv()).await;
+        let start = timeout(STEP_TIMEOUT, self.starts.recv()).await;
         start.ok().flatten().context("timed out waiting for a job to start on a worker")
     }
 
     /// Discards pending start times, so that a job's second attempt is not mistaken for the next job.
-    pub(super) fn forget_starts(&mut self) {
+    pub(super) fn discard_starts(&mut self) {
         while self.starts.try_recv().is_ok() {}
     }
 
     /// Returns how many runs of [`ENDLESS`] were interrupted.
-    pub(super) fn broken_runs(&self) -> u64 {
-        self.broken.load(Ordering::Relaxed)
+    pub(super) fn interrupted_runs(&self) -> u64 {
+        self.interrupted.load(Ordering::Relaxed)
     }
 
     /// Returns the replica address that each worker is or was last connected to.
@@ -142,7 +145,7 @@ impl Fleet {
                 worker.shutdown().await;
                 client.revoke_worker(&cluster.me().to_string()).await.map(drop)
             });
-        let left: Vec<_> = leaving.buffer_unordered(AT_ONCE_MAX).collect().await;
+        let left: Vec<_> = leaving.buffer_unordered(CONCURRENCY_MAX).collect().await;
         let left: Result<(), _> = left.into_iter().collect();
         left.with_context(|| format!("failed to revoke some workers with the label {}", self.label))
     }
@@ -151,7 +154,7 @@ impl Fleet {
 #[derive(Debug)]
 struct Runs {
     started: mpsc::UnboundedSender<Instant>,
-    broken: Arc<AtomicU64>,
+    interrupted: Arc<AtomicU64>,
 }
 
 impl Runner for Runs {
@@ -165,7 +168,7 @@ impl Runner for Runs {
         if job.spec.action != ENDLESS {
             return Box::pin(ready(0));
         }
-        let counted = Counted(Arc::clone(&self.broken));
+        let counted = DropCounter(Arc::clone(&self.interrupted));
         Box::pin(async move {
             let _counted = counted;
             pending().await
@@ -174,9 +177,9 @@ impl Runner for Runs {
 }
 
 /// Increments a counter when the run that holds it is dropped.
-struct Counted(Arc<AtomicU64>);
+struct DropCounter(Arc<AtomicU64>);
 
-impl Drop for Counted {
+impl Drop for DropCounter {
     fn drop(&mut self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }

@@ -15,27 +15,28 @@ pub(super) async fn is_wanted(
     wanted: &v0::PutCronRequest,
     is_agreed: bool,
 ) -> anyhow::Result<bool> {
-    let former = match caller.client.cron(&wanted.action, &wanted.name).get().await {
-        Ok(former) => former,
+    let existing = match caller.client.cron(&wanted.action, &wanted.name).get().await {
+        Ok(existing) => existing,
         Err(Error::Refused { code: Code::NoSuchCron, .. }) => return Ok(true),
         Err(error) => return Err(error.into()),
     };
-    let changes = changes(&former, wanted);
+    let changes = changes(&existing, wanted);
     if changes.is_empty() {
-        print::note(&format!("{} has this cron already", former.action));
+        print::note(&format!("{} has this cron already", existing.action));
         return Ok(true);
     }
-    let name = if former.name.is_empty() { String::new() } else { format!(" \"{}\"", former.name) };
+    let name =
+        if existing.name.is_empty() { String::new() } else { format!(" \"{}\"", existing.name) };
     print::note(&format!(
         "{} already has a cron{name}, which would change:\n{}",
-        former.action,
+        existing.action,
         changes.join("\n")
     ));
     Ok(is_agreed || command::is_agreed("Change it? Type yes to confirm:")?)
 }
 
 /// Returns one line for each changed field, with its old and new value.
-fn changes(former: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
+fn changes(existing: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
     // The cluster stores a `CRON_TZ=` prefix as the time zone. Invalid schedules are left for it to reject.
     let read = Schedule::parse(&wanted.schedule, Some(&wanted.time_zone)).ok();
     let schedule = read.as_ref().map_or(wanted.schedule.as_str(), Schedule::text);
@@ -47,44 +48,44 @@ fn changes(former: &v0::Cron, wanted: &v0::PutCronRequest) -> Vec<String> {
         |text: &str, default: &str| if text.is_empty() { default.into() } else { text.to_owned() };
     let amounts = |map: &Option<v0::CapacityMap>| map.as_ref().map(|map| listed(&map.entries));
     let parameters = |map: &Option<v0::StringMap>| map.as_ref().map(|map| listed(&map.entries));
-    let each = [
-        ("schedule", former.schedule.clone(), schedule.to_owned()),
-        ("time zone", or(&former.time_zone, "UTC"), or(time_zone, "UTC")),
-        ("missed", or(&former.missed, "one"), or(&wanted.missed, "one")),
-        ("missed window", or(&former.missed_window, "10s"), or(&wanted.missed_window, "10s")),
-        ("overlap", or(&former.overlap, "allow"), or(&wanted.overlap, "allow")),
-        ("jitter", or(&former.jitter, "none"), or(&wanted.jitter, "none")),
-        ("everywhere", former.everywhere.to_string(), wanted.everywhere.to_string()),
-        ("except", names(&former.except), names(&wanted.except)),
-        ("only", names(&former.only), names(&wanted.only)),
+    let fields = [
+        ("schedule", existing.schedule.clone(), schedule.to_owned()),
+        ("time zone", or(&existing.time_zone, "UTC"), or(time_zone, "UTC")),
+        ("missed", or(&existing.missed, "one"), or(&wanted.missed, "one")),
+        ("missed window", or(&existing.missed_window, "10s"), or(&wanted.missed_window, "10s")),
+        ("overlap", or(&existing.overlap, "allow"), or(&wanted.overlap, "allow")),
+        ("jitter", or(&existing.jitter, "none"), or(&wanted.jitter, "none")),
+        ("everywhere", existing.everywhere.to_string(), wanted.everywhere.to_string()),
+        ("except", names(&existing.except), names(&wanted.except)),
+        ("only", names(&existing.only), names(&wanted.only)),
         (
             "retries",
-            retries(former.retries, former.no_retries),
+            retries(existing.retries, existing.no_retries),
             retries(wanted.retries, wanted.no_retries),
         ),
         (
             "capacity",
-            amounts(&former.capacity_map).unwrap_or_default(),
+            amounts(&existing.capacity_map).unwrap_or_default(),
             amounts(&wanted.capacity_map).unwrap_or_default(),
         ),
         (
             "parameters",
-            parameters(&former.parameters).unwrap_or_default(),
+            parameters(&existing.parameters).unwrap_or_default(),
             parameters(&wanted.parameters).unwrap_or_default(),
         ),
-        ("deadline", or(&former.deadline, "none"), or(&wanted.deadline, "none")),
-        ("stop timeout", or(&former.stop_timeout, "none"), or(&wanted.stop_timeout, "none")),
+        ("deadline", or(&existing.deadline, "none"), or(&wanted.deadline, "none")),
+        ("stop timeout", or(&existing.stop_timeout, "none"), or(&wanted.stop_timeout, "none")),
         (
             "paused",
-            former.is_paused.to_string(),
-            wanted.paused.unwrap_or(former.is_paused).to_string(),
+            existing.is_paused.to_string(),
+            wanted.paused.unwrap_or(existing.is_paused).to_string(),
         ),
     ];
     let shown = |text: &str| or(&print::plain(text), "none");
-    let line = |(name, is, becomes): (&str, String, String)| {
-        format!("  {name}: {} becomes {}", shown(&is), shown(&becomes))
+    let line = |(name, old, new): (&str, String, String)| {
+        format!("  {name}: {} becomes {}", shown(&old), shown(&new))
     };
-    each.into_iter().filter(|(_, is, becomes)| is != becomes).map(line).collect()
+    fields.into_iter().filter(|(_, old, new)| old != new).map(line).collect()
 }
 
 fn retries(count: u32, is_none: bool) -> String {
@@ -105,7 +106,7 @@ fn names(calendars: &[String]) -> String {
 mod tests {
     use super::*;
 
-    fn there() -> v0::Cron {
+    fn existing_cron() -> v0::Cron {
         v0::Cron {
             action: "update_db".into(),
             schedule: "0 30 3 * * *".into(),
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_put_takes_away_is_said() {
+    fn reset_fields_are_listed_as_changes() {
         let wanted =
             v0::PutCronRequest { schedule: "0 30 4 * * *".into(), ..v0::PutCronRequest::default() };
         let expected = [
@@ -130,18 +131,18 @@ mod tests {
             "  except: closed, holidays becomes none",
             "  parameters: A=\u{fffd}b becomes none",
         ];
-        assert_eq!(changes(&there(), &wanted), expected);
+        assert_eq!(changes(&existing_cron(), &wanted), expected);
     }
 
     #[test]
-    fn the_same_in_other_words_is_no_change() {
+    fn equivalent_spelling_is_not_a_change() {
         let wanted = v0::PutCronRequest {
             schedule: "CRON_TZ=europe/berlin 0 30 3 * * *".into(),
             overlap: "skip".into(),
             except: vec!["holidays".into(), "closed".into()],
-            parameters: there().parameters,
+            parameters: existing_cron().parameters,
             ..v0::PutCronRequest::default()
         };
-        assert_eq!(changes(&there(), &wanted), Vec::<String>::new());
+        assert_eq!(changes(&existing_cron(), &wanted), Vec::<String>::new());
     }
 }

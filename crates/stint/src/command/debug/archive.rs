@@ -31,7 +31,7 @@ impl Part {
         Self { name: name.into(), content }
     }
 
-    pub(super) fn had(name: impl Into<String>, content: String) -> Self {
+    pub(super) fn collected(name: impl Into<String>, content: String) -> Self {
         Self::of(name, Ok(content))
     }
 
@@ -66,7 +66,7 @@ impl<'a> Archive<'a> {
 
     pub(super) fn add(&mut self, part: &Part) -> anyhow::Result<()> {
         let Ok(text) = &part.content else { return Ok(()) };
-        let text = scrubbed(text, self.token);
+        let text = redact(text, self.token);
         let end = text.floor_char_boundary(FILE_BYTES_MAX);
         let (text, rest) = text.split_at(end);
         let mut bytes = Cow::Borrowed(text.as_bytes());
@@ -92,7 +92,7 @@ impl<'a> Archive<'a> {
 
 /// Redacts the caller's token and anything else that looks like one. Replicas never log or return tokens, so
 /// this is a second line of defence.
-fn scrubbed<'t>(text: &'t str, token: Option<&str>) -> Cow<'t, str> {
+fn redact<'t>(text: &'t str, token: Option<&str>) -> Cow<'t, str> {
     let text = match token.filter(|token| !token.is_empty() && text.contains(*token)) {
         Some(token) => Cow::Owned(text.replace(token, HIDDEN)),
         None => Cow::Borrowed(text),
@@ -105,8 +105,8 @@ fn scrubbed<'t>(text: &'t str, token: Option<&str>) -> Cow<'t, str> {
     while let Some(at) = rest.find(TOKEN.0) {
         let (before, found) = rest.split_at(at);
         let body = found.split_at(TOKEN.0.len()).1;
-        let is_of_token = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        let len = body.find(|c| !is_of_token(c)).unwrap_or(body.len());
+        let is_token_char = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        let len = body.find(|c| !is_token_char(c)).unwrap_or(body.len());
         let (shown, after) =
             if len >= TOKEN.1 { (HIDDEN, body.split_at(len).1) } else { (TOKEN.0, body) };
         out.push_str(before);
@@ -122,21 +122,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_looks_like_a_token_is_hidden_and_names_of_metrics_are_not() {
+    fn tokens_are_redacted_but_metric_names_are_not() {
         let token = format!("stint_{}", "aB3-_".repeat(9).split_at(43).0);
         let text = format!("stint_raft_is_leader 1\nbearer {token}, mine is x\"secret\"\n{token}");
         let hidden = "stint_raft_is_leader 1\nbearer (hidden), mine is x\"(hidden)\"\n(hidden)";
-        assert_eq!(scrubbed(&text, Some("secret")), hidden);
-        assert_eq!(scrubbed("stint_", None), "stint_");
-        assert_eq!(scrubbed("nothing", Some("")), "nothing");
+        assert_eq!(redact(&text, Some("secret")), hidden);
+        assert_eq!(redact("stint_", None), "stint_");
+        assert_eq!(redact("nothing", Some("")), "nothing");
     }
 
     #[test]
-    fn a_file_that_is_too_long_says_that_it_is_cut() {
+    fn long_file_is_truncated_with_a_note() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.tar.gz");
         let mut archive = Archive::create(&path, "a", None).unwrap();
-        archive.add(&Part::had("long.txt", "é".repeat(FILE_BYTES_MAX))).unwrap();
+        archive.add(&Part::collected("long.txt", "é".repeat(FILE_BYTES_MAX))).unwrap();
         archive.add(&Part::missing("gone.txt", "why".to_owned())).unwrap();
         archive.finish().unwrap();
         let file = flate2::read::GzDecoder::new(File::open(&path).unwrap());

@@ -45,14 +45,14 @@ pub(super) fn read(
         [] => file.file_name().unwrap_or_default().as_encoded_bytes(),
         key => key,
     };
-    jobs(&stint_text::plain_blanks(text.into()), defaults, scope).map_err(|wrong| {
-        let shown = wrong.iter().take(WRONG_JOBS_SHOWN);
+    jobs(&stint_text::plain_blanks(text.into()), defaults, scope).map_err(|errors| {
+        let shown = errors.iter().take(WRONG_JOBS_SHOWN);
         let shown: Vec<_> =
             shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();
         Usage(format!(
             "{}\n{}; nothing was submitted",
             shown.join("\n"),
-            counted(wrong.len(), "error")
+            counted(errors.len(), "error")
         ))
     })
 }
@@ -62,24 +62,24 @@ fn jobs(
     defaults: &SubmitJobRequest,
     scope: &[u8],
 ) -> Result<Vec<OnLine<SubmitJobRequest>>, Vec<OnLine<String>>> {
-    let (mut jobs, mut wrong) = (Vec::new(), Vec::new());
-    let mut equals: HashMap<u128, u32> = HashMap::new();
+    let (mut jobs, mut errors) = (Vec::new(), Vec::new());
+    let mut duplicates: HashMap<u128, u32> = HashMap::new();
     let scope = Sha256::new_with_prefix(Sha256::digest(scope));
-    for (line, json) in objects(text).map_err(|wrong| vec![wrong])? {
-        match stint_gateway::job_of_json(json).and_then(|job| completed(job, defaults)) {
+    for (line, json) in objects(text).map_err(|errors| vec![errors])? {
+        match stint_gateway::job_of_json(json).and_then(|job| with_defaults(job, defaults)) {
             Ok(job) if job.idempotency_key.is_empty() => {
                 let hash: [u8; 32] =
                     scope.clone().chain_update(job.encode_to_vec()).finalize().into();
                 let hash = u128::from_be_bytes(*hash.first_chunk().expect("SHA-256 has 32 bytes"));
-                let number = equals.entry(hash).and_modify(|count| *count += 1).or_default();
+                let number = duplicates.entry(hash).and_modify(|count| *count += 1).or_default();
                 let idempotency_key = format!("{hash:032x}.{number}");
                 jobs.push((line, SubmitJobRequest { idempotency_key, ..job }));
             }
             Ok(job) => jobs.push((line, job)),
-            Err(why) => wrong.push((line, why)),
+            Err(why) => errors.push((line, why)),
         }
     }
-    if wrong.is_empty() { Ok(jobs) } else { Err(wrong) }
+    if errors.is_empty() { Ok(jobs) } else { Err(errors) }
 }
 
 /// Splits a text into JSON objects, skipping whitespace, commas, comments and array brackets.
@@ -134,7 +134,7 @@ fn object_bytes(text: &str, line: usize) -> Result<usize, OnLine<String>> {
 }
 
 /// Fills in the job's missing fields from the command line.
-fn completed(
+fn with_defaults(
     mut job: SubmitJobRequest,
     defaults: &SubmitJobRequest,
 ) -> Result<SubmitJobRequest, String> {
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_has_the_same_key_however_it_is_saved_and_in_every_version() {
+    fn idempotency_key_is_stable() {
         let lines = "{\"action\":\"a\"}\n{\"action\":\"a\"}\n";
         let expected = ["b2c916f8c8852eedc522c266209022b0.0", "b2c916f8c8852eedc522c266209022b0.1"];
         for text in [
@@ -189,8 +189,8 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_with_the_line_of_its_job() {
-        for (text, words) in [
+    fn error_has_the_line_of_its_job() {
+        for (text, expected) in [
             ("{\"action\":\"a\"\n{\"action\":\"b\"}", "on line 4"),
             ("{\"action\":\"a", "truncated"),
             ("[{\"action\":\"a\"},\n", "never closed"),
@@ -200,18 +200,18 @@ mod tests {
             (r#"{"action":"a","where":"gpu &&"}"#, "where: "),
         ] {
             let text = format!("{{\"action\":\n\"a\"}}\n{text}");
-            let wrong = jobs(&text, &SubmitJobRequest::default(), b"").unwrap_err();
-            assert!(matches!(&*wrong, [(3, why)] if why.contains(words)), "{text}: {wrong:?}");
+            let errors = jobs(&text, &SubmitJobRequest::default(), b"").unwrap_err();
+            assert!(matches!(&*errors, [(3, why)] if why.contains(expected)), "{text}: {errors:?}");
         }
     }
 
     #[test]
-    fn a_line_wins_over_the_command_line() {
+    fn job_fields_override_the_command_line() {
         let job = |json| stint_gateway::job_of_json(json).unwrap();
         let defaults =
             job(r#"{"action":"a","priority":9,"retries":2,"parameters":{"A":"1","B":"1"}}"#);
         let line = job(r#"{"retries":0,"parameters":{"A":"2"}}"#);
         let both = job(r#"{"action":"a","priority":9,"retries":0,"parameters":{"A":"2","B":"1"}}"#);
-        assert_eq!(completed(line, &defaults), Ok(both));
+        assert_eq!(with_defaults(line, &defaults), Ok(both));
     }
 }

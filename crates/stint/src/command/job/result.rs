@@ -28,25 +28,25 @@ pub(super) async fn run(caller: &Caller, id: &str, waits: bool) -> anyhow::Resul
             &json!({"id": id, "status": status, "result": result, "resultReference": file}),
         )?;
     } else if exit == Exit::Done {
-        of_success(&job)?;
+        print_success(&job)?;
     } else {
         if !waits {
             print::note(&progress(&job));
         }
-        of_failure(&job);
+        print_failure(&job);
     }
     Ok(exit)
 }
 
-fn of_success(job: &v0::Job) -> anyhow::Result<()> {
+fn print_success(job: &v0::Job) -> anyhow::Result<()> {
     match (&job.result, &job.result_reference) {
         (Some(text), _) if io::stdout().is_terminal() && !text.ends_with('\n') => {
             print::line(text)?;
         }
         (Some(text), _) => print::text(text)?,
         (None, Some(file)) => {
-            let elsewhere = || format!("{}, and cannot be read here", whereabouts(job, file));
-            print::raw(opened(file).with_context(elsewhere)?)?;
+            let elsewhere = || format!("{}, and cannot be read here", describe_location(job, file));
+            print::raw(open_verified(file).with_context(elsewhere)?)?;
         }
         (None, None) => print::note(&format!("job {} has no result", job.id)),
     }
@@ -54,19 +54,19 @@ fn of_success(job: &v0::Job) -> anyhow::Result<()> {
 }
 
 /// Prints a failed job's result to standard error, so that scripts do not mistake a traceback for the result.
-fn of_failure(job: &v0::Job) {
+fn print_failure(job: &v0::Job) {
     if let Some(reason) = &job.result {
         print::note(reason.trim_end());
     }
     if let Some(file) = &job.result_reference {
-        print::note(&whereabouts(job, file));
+        print::note(&describe_location(job, file));
     }
     if !job.retried_by_id.is_empty() {
         print::note(&format!("for its retry: stint job result {}", job.retried_by_id));
     }
 }
 
-fn whereabouts(job: &v0::Job, file: &v0::ResultReference) -> String {
+fn describe_location(job: &v0::Job, file: &v0::ResultReference) -> String {
     let (bytes, location) = (file.bytes, plain(&file.location));
     format!(
         "job {}: the result ({bytes} bytes) is stored in {location} on worker {}",
@@ -75,7 +75,7 @@ fn whereabouts(job: &v0::Job, file: &v0::ResultReference) -> String {
 }
 
 /// Opens the result file if this machine has it. The path comes from a worker, so its checksum must match.
-fn opened(reference: &v0::ResultReference) -> anyhow::Result<Take<File>> {
+fn open_verified(reference: &v0::ResultReference) -> anyhow::Result<Take<File>> {
     let found = fs::metadata(&reference.location)?;
     ensure!(
         found.is_file() && found.len() == reference.bytes,

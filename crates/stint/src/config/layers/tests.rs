@@ -39,13 +39,13 @@ fn load(variables: &[(&str, &str)], set: &[(&str, &str)]) -> Result<(Config, Str
 
 /// Like [`load`], for any file contents.
 fn load_text(
-    said: &str,
+    explicit: &str,
     variables: &[(&str, &str)],
     set: &[(&str, &str)],
 ) -> Result<(Config, String), Error> {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("stint.toml");
-    std::fs::write(&file, said).expect("a file");
+    std::fs::write(&file, explicit).expect("a file");
     let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
     let set: Vec<_> =
         set.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
@@ -62,7 +62,7 @@ fn line<'a>(shown: &'a str, key: &str) -> &'a str {
 }
 
 #[test]
-fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
+fn flags_override_variables_which_override_the_file() {
     let variable = ("STINT_RAFT__HEARTBEAT", "60ms");
     let flag = ("raft.heartbeat", "70ms");
     for (variables, set, expected_ms, origin) in [
@@ -86,7 +86,7 @@ fn the_command_line_wins_over_the_environment_and_that_over_the_file() {
 }
 
 #[test]
-fn a_value_is_a_text_or_toml_as_its_key_wants_it() {
+fn override_is_parsed_according_to_its_key() {
     let members = r#"[{ id = "123456789012", peer_address = "127.0.0.1:7500",
         client_address = "127.0.0.1:7400" }]"#;
     let (config, _) = load(
@@ -116,7 +116,7 @@ fn a_value_is_a_text_or_toml_as_its_key_wants_it() {
 }
 
 #[test]
-fn a_mistake_is_told_of_the_layer_that_made_it() {
+fn error_names_the_layer_that_caused_it() {
     for (variables, set, expected) in [
         (
             &[("STINT_RAFT__HEARTBEAT", "soon")][..],
@@ -143,7 +143,7 @@ fn a_mistake_is_told_of_the_layer_that_made_it() {
 }
 
 #[test]
-fn other_variables_of_ours_set_no_key() {
+fn unrelated_stint_variables_are_ignored() {
     let variables = [
         ("STINT_ADDRESS", "nowhere"),
         ("STINT_WORKER_ID", "x"),
@@ -155,7 +155,7 @@ fn other_variables_of_ours_set_no_key() {
 }
 
 #[test]
-fn the_filter_of_the_log_has_a_variable_of_its_own_with_precedence() {
+fn stint_log_overrides_the_log_level_variable() {
     let own = ("STINT_LOG", "debug");
     let (config, _) = load(&[own, ("STINT_LOG__LEVEL", "warn")], &[]).expect("a configuration");
     assert_eq!(config.log.level, "debug");
@@ -164,7 +164,7 @@ fn the_filter_of_the_log_has_a_variable_of_its_own_with_precedence() {
 }
 
 #[test]
-fn what_is_shown_is_the_same_configuration() {
+fn shown_configuration_round_trips() {
     let variables = [("STINT_WORKER__RUNS_MAX", "7"), ("STINT_REPLICA__INSECURE_OPEN", "true")];
     let (config, shown) = load(&variables, &[("log.level", "warn")]).expect("a configuration");
     let file = config.data_dir.with_file_name("stint.toml");
@@ -173,7 +173,7 @@ fn what_is_shown_is_the_same_configuration() {
 }
 
 #[test]
-fn secrets_are_shown_only_if_they_are_asked_for() {
+fn secrets_are_hidden_by_default() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("stint.toml");
     std::fs::write(&file, FILE).expect("a file");
@@ -183,7 +183,7 @@ fn secrets_are_shown_only_if_they_are_asked_for() {
 }
 
 /// Returns the keys that the parser accepts in a table, taken from its error for an unknown key.
-fn taken(table: &str) -> Vec<String> {
+fn accepted_keys(table: &str) -> Vec<String> {
     let with_key = match FILE.split_once(&format!("[{table}]\n")) {
         Some((before, after)) => format!("{before}[{table}]\nzzz = 1\n{after}"),
         None => format!("{FILE}\n[{table}]\nzzz = 1\n"),
@@ -195,7 +195,7 @@ fn taken(table: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_table_of_keys_has_all_that_the_file_can_have() {
+fn key_table_covers_the_file_format() {
     let error = check::config(Source::of_file(Path::new("stint.toml"), "zzz = 1\n")).unwrap_err();
     let error = error.to_string();
     let tables: Vec<_> = error.split('"').skip(3).step_by(2).map(str::to_owned).collect();
@@ -204,7 +204,7 @@ fn the_table_of_keys_has_all_that_the_file_can_have() {
     // Actions have arbitrary names, and `[webhook]` is reloaded with them, so the key table need not list
     // them.
     for table in tables.iter().filter(|table| !["actions", "webhook"].contains(&table.as_str())) {
-        for key in taken(table) {
+        for key in accepted_keys(table) {
             let path = format!("{table}.{key}");
             assert!(known.contains(&path), "{path} is not in the table in keys.rs");
         }
@@ -212,8 +212,8 @@ fn the_table_of_keys_has_all_that_the_file_can_have() {
 }
 
 #[test]
-fn what_the_table_of_keys_says_of_defaults_is_what_holds() {
-    let unsaid = load(&[], &[]).expect("a configuration").0;
+fn key_table_defaults_match_the_real_ones() {
+    let defaults = load(&[], &[]).expect("a configuration").0;
     let all: Vec<_> =
         keys::defaults().into_iter().map(|(key, value)| (key, value.to_string())).collect();
     for (key, value) in &all {
@@ -221,22 +221,22 @@ fn what_the_table_of_keys_says_of_defaults_is_what_holds() {
         if FILE.contains(&format!("\n{} =", key.rsplit('.').next().unwrap_or_default())) {
             continue;
         }
-        let said = load(&[], &[(key, value)]).expect(key).0;
+        let explicit = load(&[], &[(key, value)]).expect(key).0;
         let of = |config: &Config| {
             format!("{config:?}").replace(&config.data_dir.display().to_string(), "data")
         };
-        assert_eq!(of(&said), of(&unsaid), "{key}");
+        assert_eq!(of(&explicit), of(&defaults), "{key}");
     }
 }
 
 #[test]
-fn a_file_of_very_many_actions_may_have_something_over_it() {
+fn large_file_accepts_overrides() {
     let many = (0..4_000).map(|n| format!("[actions.a{n}]\ncommand = [\"true\"]\n"));
-    let said = FILE.to_owned() + &many.collect::<String>();
-    assert!(said.len() > 100_000);
+    let explicit = FILE.to_owned() + &many.collect::<String>();
+    assert!(explicit.len() > 100_000);
     let set = [("raft.heartbeat", "70ms")];
     let (config, shown) =
-        load_text(&said, &[("STINT_LOG", "debug")], &set).expect("a configuration");
+        load_text(&explicit, &[("STINT_LOG", "debug")], &set).expect("a configuration");
     assert_eq!(config.worker.expect("a worker").actions.len(), 4_001);
     assert!(line(&shown, "heartbeat").ends_with("# --set raft.heartbeat"), "{shown}");
 }

@@ -14,11 +14,11 @@ fn read(bytes: &[u8]) -> Result<String, String> {
 }
 
 #[test]
-fn a_configuration_is_the_same_whatever_has_saved_it() {
+fn file_encoding_does_not_change_the_result() {
     let script = "[actions.script]\ncommand = [\"sh\", \"-c\", '''\ncd /tmp\necho here\n''']\n";
-    let text = format!("{GOOD}{script}");
-    let meant = read(text.as_bytes()).unwrap();
-    assert!(meant.contains(r"cd /tmp\necho here\n"), "{meant}");
+    let text = format!("{VALID}{script}");
+    let expected = read(text.as_bytes()).unwrap();
+    assert!(expected.contains(r"cd /tmp\necho here\n"), "{expected}");
     let windows = text.replace('\n', "\r\n");
     let utf16 = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for (name, bytes) in [
@@ -28,13 +28,13 @@ fn a_configuration_is_the_same_whatever_has_saved_it() {
         ("no-break spaces", text.replace(" = ", "\u{a0}= ").into_bytes()),
         ("no final newline", text.trim_end().as_bytes().to_vec()),
     ] {
-        assert_eq!(read(&bytes).unwrap(), meant, "{name}");
+        assert_eq!(read(&bytes).unwrap(), expected, "{name}");
     }
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_its_line() {
-    let (before, after) = GOOD.split_once("\"echo\"").unwrap();
+fn unparsable_value_is_reported_with_its_line() {
+    let (before, after) = VALID.split_once("\"echo\"").unwrap();
     let old = [before.as_bytes(), b"\"Pr\xfcft\"", after.as_bytes()].concat();
     let line = before.matches('\n').count() + 1;
     let error = read(&old).unwrap_err();
@@ -44,12 +44,12 @@ fn what_cannot_be_read_is_told_with_its_line() {
 }
 
 #[test]
-fn actions_apart_are_read_where_they_lie() {
+fn actions_file_paths_are_relative_to_it() {
     let dir = tempfile::tempdir().unwrap();
     let (file, apart) = (dir.path().join("stint.toml"), dir.path().join("more/actions.toml"));
     fs::create_dir(dir.path().join("more")).unwrap();
     fs::write(dir.path().join("more/main.key"), "a-test-secret-0123\r\n").unwrap();
-    let text = GOOD.replace("[worker]\n", "[worker]\nactions_file = \"more/actions.toml\"\n");
+    let text = VALID.replace("[worker]\n", "[worker]\nactions_file = \"more/actions.toml\"\n");
     fs::write(&file, &text).unwrap();
     let webhook = "[webhook]\nsecret_files = { main = \"main.key\" }\n";
     let more = "[actions.more]\ncommand = [\"echo\"]\nworking_dir = \"here\"\n";
@@ -75,21 +75,21 @@ fn actions_apart_are_read_where_they_lie() {
 }
 
 #[test]
-fn what_no_job_could_start_with_is_found_with_its_place() {
+fn unrunnable_actions_are_reported_with_their_line() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("stint.toml");
     let found = |text: &str| {
         fs::write(&file, text).unwrap();
         let Found { missing, doubts } = look(&Layers::file(&file)).unwrap();
-        let told = |errors: &[Error]| {
+        let join_errors = |errors: &[Error]| {
             errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
         };
-        (told(&missing), told(&doubts))
+        (join_errors(&missing), join_errors(&doubts))
     };
-    assert_eq!(found(GOOD), Default::default());
+    assert_eq!(found(VALID), Default::default());
     let actions = "[actions.a]\ncommand = [\"sh\", \"-c\", \"\u{a0}ls\"]\nuser = \"no-such\"\n\
                    [actions.b]\ncommand = [\"/no/such\"]\nworking_dir = \"there\"\n";
-    for before in [GOOD, ""] {
+    for before in [VALID, ""] {
         let (missing, doubts) = found(&format!("{before}{actions}"));
         let line = before.matches('\n').count();
         for (at, words) in [
@@ -98,13 +98,13 @@ fn what_no_job_could_start_with_is_found_with_its_place() {
             (6, "actions.b.working_dir: there is no directory"),
         ] {
             let place = format!("stint.toml:{}:", line + at);
-            let is_told = missing.lines().any(|it| it.contains(&place) && it.contains(words));
-            assert!(is_told, "{place} {words}: {missing}");
+            let is_reported = missing.lines().any(|it| it.contains(&place) && it.contains(words));
+            assert!(is_reported, "{place} {words}: {missing}");
         }
         assert!(doubts.contains("line 1 of argument 2"), "{doubts}");
     }
     let (_, doubts) = found("[actions.a]\nshell = \"echo {param:b}\"\n");
     assert!(doubts.contains("stint.toml:2:") && doubts.contains("$STINT_PARAM_NAME"), "{doubts}");
-    let off = GOOD.replace("[worker]\n", "[worker]\nenabled = false\n");
+    let off = VALID.replace("[worker]\n", "[worker]\nenabled = false\n");
     assert_eq!(found(&format!("{off}{actions}")), Default::default(), "the worker is disabled");
 }

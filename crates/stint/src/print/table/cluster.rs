@@ -24,19 +24,19 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
         "clients",
         "peers",
     ]);
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for member in &status.members {
         let own = seen.own.get(&member.id);
         let health = own.unwrap_or(status).replica_health.get(&member.id);
         let health = health.map_or("-", String::as_str);
-        if health != WELL {
-            wrong.push(format!("{}: {}", plain(&member.id), plain(health)));
+        if health != HEALTHY {
+            problems.push(format!("{}: {}", plain(&member.id), plain(health)));
         }
         let worker = seen.workers.iter().find(|worker| worker.id == member.id);
         table.add_row([
             plain(&member.id),
             role(member).to_owned(),
-            if health == WELL { WELL } else { "see below" }.to_owned(),
+            if health == HEALTHY { HEALTHY } else { "see below" }.to_owned(),
             member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
             member.version.as_deref().map_or("-".to_owned(), plain),
             member.newest_feature_level.map_or("-".to_owned(), |level| level.to_string()),
@@ -50,8 +50,8 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
         ]);
     }
     let leader = if status.leader.is_empty() { "none" } else { &status.leader };
-    wrong.extend(status.cluster_warnings.iter().map(|warning| plain(warning)));
-    let wrong: Vec<_> = wrong.iter().map(|line| format!("\n{line}")).collect();
+    problems.extend(status.cluster_warnings.iter().map(|warning| plain(warning)));
+    let problems: Vec<_> = problems.iter().map(|line| format!("\n{line}")).collect();
     format!(
         "leader {}, term {}, feature level {}; from replica {} (version {}): last index {}, committed {}, \
          applied {}\n\n\
@@ -65,8 +65,8 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
         status.committed_index,
         status.applied_index,
         text(&table),
-        if wrong.is_empty() { "" } else { "\n" },
-        wrong.concat(),
+        if problems.is_empty() { "" } else { "\n" },
+        problems.concat(),
     )
 }
 
@@ -103,7 +103,7 @@ pub(in crate::print) fn statistics(statistics: &v0::GetStatisticsResponse) -> St
 }
 
 /// The health text of a healthy replica.
-const WELL: &str = "OK";
+const HEALTHY: &str = "OK";
 
 const fn role(member: &v0::Member) -> &'static str {
     match (member.is_leader, member.is_voter) {
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_of_the_statistics_is_a_line() {
+    fn each_statistics_sample_is_one_line() {
         let sample = v0::Sample {
             submitted: 12,
             ended: [("done".to_owned(), 9), ("error".to_owned(), 1), ("cancel".to_owned(), 0)]
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_is_shown_and_each_replica_by_its_own_words() {
+    fn own_health_report_overrides_the_leaders() {
         let [one, two, three] = ["000000000001", "000000000002", "000000000003"];
         let health = |of: &[(&str, &str)]| {
             of.iter().map(|(id, text)| ((*id).to_owned(), (*text).to_owned())).collect()

@@ -21,7 +21,7 @@ pub(in crate::print) fn crons(crons: &[v0::Cron]) -> String {
             zone(cron),
             next_run(cron, local::brief),
             cron.last_tick.as_ref().map_or_else(|| "-".to_owned(), local::brief),
-            or_dash(&last_run(cron).map(|(how, _)| how).unwrap_or_default()),
+            or_dash(&last_run(cron).map(|(status, _)| status).unwrap_or_default()),
             or_dash(&failing.unwrap_or_default()),
         ];
         table.add_row([plain(&cron.action)].into_iter().chain(name).chain(rest));
@@ -44,8 +44,8 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
     row("time zone", zone(cron));
     row("next run", next_run(cron, local::full));
     row("last tick", at(cron.last_tick.as_ref()));
-    if let Some((how, job)) = last_run(cron) {
-        row("last run", format!("{} (job {})", or_dash(&how), plain(job)));
+    if let Some((status, job)) = last_run(cron) {
+        row("last run", format!("{} (job {})", or_dash(&status), plain(job)));
     }
     if let Some(health) = &cron.health {
         row("last success", at(health.last_success.as_ref()));
@@ -79,9 +79,9 @@ pub(in crate::print) fn cron(cron: &v0::Cron) -> String {
 /// Returns the status and job ID of the latest run. An unfinished run takes precedence over the last finished
 /// one.
 fn last_run(cron: &v0::Cron) -> Option<(String, &str)> {
-    let is_under_way = matches!(cron.last_job_status.as_str(), "waiting" | "running");
+    let is_unfinished = matches!(cron.last_job_status.as_str(), "waiting" | "running");
     let ended = cron.health.as_ref().and_then(|health| health.last_run.as_ref());
-    let Some(ended) = ended.filter(|_| !is_under_way) else {
+    let Some(ended) = ended.filter(|_| !is_unfinished) else {
         let is_known = !cron.last_job_id.is_empty() || !cron.last_job_status.is_empty();
         return is_known.then(|| (cron.last_job_status.clone(), cron.last_job_id.as_str()));
     };
@@ -98,22 +98,30 @@ fn retries(cron: &v0::Cron) -> String {
 }
 
 /// Formats upcoming ticks in local time, and also in the schedule's zone if that differs.
-pub(in crate::print) fn preview(foretold: &v0::PreviewScheduleResponse) -> String {
-    let theirs = Some(foretold.time_zone.as_str()).filter(|name| !name.is_empty()).unwrap_or("UTC");
-    by_clocks(&foretold.ticks, (&local::zone_name(), &Zone::here()), theirs)
+pub(in crate::print) fn preview(upcoming: &v0::PreviewScheduleResponse) -> String {
+    let schedule_zone =
+        Some(upcoming.time_zone.as_str()).filter(|name| !name.is_empty()).unwrap_or("UTC");
+    in_both_zones(&upcoming.ticks, &local::zone_name(), &Zone::here(), schedule_zone)
 }
 
-fn by_clocks(ticks: &[Timestamp], (name, here): (&str, &Zone), theirs: &str) -> String {
+fn in_both_zones(
+    ticks: &[Timestamp],
+    local_name: &str,
+    here: &Zone,
+    schedule_zone: &str,
+) -> String {
     let lines = |zone: &Zone| -> Vec<String> {
         ticks.iter().map(|tick| local::day_and_time(tick, zone)).collect()
     };
-    let ours = lines(here);
+    let local_times = lines(here);
     // If this version does not know the schedule's zone, show only local time.
-    let others = Zone::named(theirs).map(|zone| lines(&zone)).filter(|others| *others != ours);
-    let Some(others) = others else { return ours.join("\n") };
-    let mut table = new(&[name, &plain(theirs)]);
-    for (ours, others) in ours.into_iter().zip(others) {
-        table.add_row([ours, others]);
+    let schedule_times = Zone::named(schedule_zone)
+        .map(|zone| lines(&zone))
+        .filter(|schedule_times| *schedule_times != local_times);
+    let Some(schedule_times) = schedule_times else { return local_times.join("\n") };
+    let mut table = new(&[local_name, &plain(schedule_zone)]);
+    for (local_times, schedule_times) in local_times.into_iter().zip(schedule_times) {
+        table.add_row([local_times, schedule_times]);
     }
     text(&table)
 }
@@ -128,12 +136,12 @@ pub(in crate::print) fn ticks(ticks: &[v0::CronTick]) -> String {
         } else {
             first
         };
-        table.add_row([when, at(one.decided_at.as_ref()), or_dash(&one.job_status), became(one)]);
+        table.add_row([when, at(one.decided_at.as_ref()), or_dash(&one.job_status), outcome(one)]);
     }
     text(&table)
 }
 
-fn became(tick: &v0::CronTick) -> String {
+fn outcome(tick: &v0::CronTick) -> String {
     let on = if tick.worker_id.is_empty() {
         String::new()
     } else {
@@ -148,7 +156,7 @@ fn became(tick: &v0::CronTick) -> String {
 
 /// Formats a tick and its outcome as one line for `stint watch`.
 pub(super) fn tick(tick: &v0::CronTick) -> String {
-    format!("{} became {}", super::at(tick.last.as_ref()), became(tick))
+    format!("{} became {}", super::at(tick.last.as_ref()), outcome(tick))
 }
 
 fn next_run(cron: &v0::Cron, shown: fn(&Timestamp) -> String) -> String {
@@ -173,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cron_is_one_line_says_how_its_last_run_ended_and_cannot_command_the_terminal() {
+    fn cron_row_is_one_sanitized_line() {
         let next = time("2017-02-22T03:00:00Z");
         let cron = v0::Cron {
             action: "scan\u{1b}[31m\n".into(),
@@ -191,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn crons_are_listed_with_their_names_where_any_has_one() {
+    fn name_column_appears_only_when_needed() {
         let cron = v0::Cron { action: "report".into(), ..Default::default() };
         assert!(!crons(std::slice::from_ref(&cron)).contains("NAME"));
         let weekly = v0::Cron { name: "weekly".into(), ..cron.clone() };
@@ -201,15 +209,15 @@ mod tests {
     }
 
     #[test]
-    fn ticks_to_come_are_shown_by_both_clocks_where_they_differ() {
+    fn upcoming_ticks_show_both_zones_if_they_differ() {
         let ticks = [time("2026-12-24T02:30:00Z"), time("2027-07-01T02:30:00Z")];
         let [berlin, tokyo] =
             ["Europe/Berlin", "Asia/Tokyo"].map(|name| (name, Zone::named(name).expect("a zone")));
         assert_eq!(
-            by_clocks(&ticks, (berlin.0, &berlin.1), berlin.0),
+            in_both_zones(&ticks, berlin.0, &berlin.1, berlin.0),
             "Thu 2026-12-24 03:30:00 +01:00\nThu 2027-07-01 04:30:00 +02:00"
         );
-        let both = by_clocks(&ticks, (berlin.0, &berlin.1), tokyo.0);
+        let both = in_both_zones(&ticks, berlin.0, &berlin.1, tokyo.0);
         let lines: Vec<_> = both.lines().collect();
         assert!(
             lines[0].starts_with("EUROPE/BERLIN") && lines[0].ends_with("ASIA/TOKYO"),

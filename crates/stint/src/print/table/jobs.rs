@@ -33,14 +33,14 @@ pub(in crate::print) enum Medium {
     Elsewhere,
 }
 
-pub(in crate::print) fn jobs(jobs: &[v0::Job], place: Medium, now: SystemTime) -> String {
-    match place {
+pub(in crate::print) fn jobs(jobs: &[v0::Job], medium: Medium, now: SystemTime) -> String {
+    match medium {
         Medium::Terminal { columns, is_coloured } => brief(jobs, columns, is_coloured, now),
-        Medium::Elsewhere => whole(jobs, now),
+        Medium::Elsewhere => full_table(jobs, now),
     }
 }
 
-fn whole(jobs: &[v0::Job], now: SystemTime) -> String {
+fn full_table(jobs: &[v0::Job], now: SystemTime) -> String {
     let mut table = new(&[
         "id",
         "action",
@@ -71,9 +71,9 @@ fn whole(jobs: &[v0::Job], now: SystemTime) -> String {
 }
 
 fn brief(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -> String {
-    let has_room = columns > COLUMNS && jobs.iter().any(|job| !job.wait_reason.is_empty());
+    let shows_reason = columns > COLUMNS && jobs.iter().any(|job| !job.wait_reason.is_empty());
     let mut head = vec!["id", "action", "status", "worker", "scheduled", "took", "exit"];
-    head.extend(has_room.then_some("waits because"));
+    head.extend(shows_reason.then_some("waits because"));
     let mut table = new(&head);
     if is_coloured {
         table.enforce_styling();
@@ -83,14 +83,16 @@ fn brief(jobs: &[v0::Job], columns: usize, is_coloured: bool, now: SystemTime) -
         let status = Cell::new(plain(&job.status));
         let mut row = vec![
             Cell::new(plain(&job.id).chars().take(id_chars).collect::<String>()),
-            Cell::new(cut(&plain(&job.action), ACTION_COLUMNS)),
+            Cell::new(truncate(&plain(&job.action), ACTION_COLUMNS)),
             if is_coloured { status.fg(colour(&job.status)) } else { status },
             Cell::new(or_dash(&job.worker_id)),
             Cell::new(job.scheduled_at.as_ref().map_or("-".to_owned(), local::brief)),
             Cell::new(took(job, now)),
             Cell::new(exit(job)),
         ];
-        row.extend(has_room.then(|| Cell::new(cut(&plain(&job.wait_reason), columns - COLUMNS))));
+        row.extend(
+            shows_reason.then(|| Cell::new(truncate(&plain(&job.wait_reason), columns - COLUMNS))),
+        );
         table.add_row(row);
     }
     text(&table)
@@ -120,7 +122,7 @@ fn id_chars(jobs: &[v0::Job]) -> usize {
 }
 
 /// Truncates the text to a display width, adding an ellipsis.
-fn cut(text: &str, columns: usize) -> String {
+fn truncate(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();
     }
@@ -192,14 +194,14 @@ mod tests {
         ["0198f3a2-7c41-7bbb-8839-5dcb631b2f7b", "0198f3a2-7c41-7bbc-8839-5dcb631b2f7b"];
 
     #[test]
-    fn a_job_is_one_line_and_cannot_command_the_terminal() {
+    fn job_row_is_one_sanitized_line() {
         let job = v0::Job {
             action: "scan\u{1b}[31m\n".into(),
             wait_reason: "the capacity scan: 1 is in use".into(),
             ..job(IDS[0], "waiting")
         };
-        for place in [Medium::Elsewhere, Medium::Terminal { columns: 150, is_coloured: false }] {
-            let shown = jobs(std::slice::from_ref(&job), place, SystemTime::now());
+        for medium in [Medium::Elsewhere, Medium::Terminal { columns: 150, is_coloured: false }] {
+            let shown = jobs(std::slice::from_ref(&job), medium, SystemTime::now());
             assert_eq!(shown.lines().count(), 2, "{shown}");
             assert!(!shown.contains('\u{1b}'), "{shown}");
             assert!(shown.ends_with("in use"), "{shown}");
@@ -231,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn what_scripts_read_stands_where_it_stood() {
+    fn piped_columns_keep_their_positions() {
         let shown = jobs(&[job(IDS[0], "done")], Medium::Elsewhere, SystemTime::now());
         let columns: Vec<_> = shown.lines().last().unwrap().split_whitespace().collect();
         assert_eq!(columns[..5], [IDS[0], "scan", "done", "00000000002a", "0"], "{shown}");
@@ -239,18 +241,18 @@ mod tests {
     }
 
     #[test]
-    fn only_a_terminal_that_wants_colours_gets_them() {
+    fn only_colour_terminals_get_colours() {
         let coloured = Medium::Terminal { columns: 100, is_coloured: true };
-        for (place, expected) in
+        for (medium, expected) in
             [(coloured, true), (AT_TERMINAL, false), (Medium::Elsewhere, false)]
         {
-            let shown = jobs(&[job(IDS[0], "error")], place, SystemTime::now());
-            assert_eq!(shown.contains('\u{1b}'), expected, "{place:?}: {shown}");
+            let shown = jobs(&[job(IDS[0], "error")], medium, SystemTime::now());
+            assert_eq!(shown.contains('\u{1b}'), expected, "{medium:?}: {shown}");
         }
     }
 
     #[test]
-    fn a_length_is_short() {
+    fn durations_are_abbreviated() {
         for (ms, expected) in [
             (0, "0.0s"),
             (4_250, "4.2s"),

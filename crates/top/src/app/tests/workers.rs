@@ -5,7 +5,7 @@ use stint_client::v0::{CapacityMap, ListWorkersResponse, Worker};
 use super::*;
 
 #[test]
-fn workers_say_what_is_in_use_and_how_long_their_lease_lasts() {
+fn workers_tab_shows_capacity_and_lease() {
     let mut app = app(true);
     press(&mut app, "2");
     let map = |n| Some(CapacityMap { entries: [("scan".to_owned(), n)].into() });
@@ -21,7 +21,7 @@ fn workers_say_what_is_in_use_and_how_long_their_lease_lasts() {
     };
     let draining = Worker { draining: true, ..worker("000000000002", "running") };
     let workers = vec![worker("000000000001", "running"), draining, worker("000000000003", "dead")];
-    app.told(News::Workers(ListWorkersResponse { workers, ..Default::default() }));
+    app.apply(Update::Workers(ListWorkersResponse { workers, ..Default::default() }));
     let lines = shown(&mut app, 80, 24);
     let line = row(&lines, "running    1");
     assert!(
@@ -37,11 +37,11 @@ fn workers_say_what_is_in_use_and_how_long_their_lease_lasts() {
     press(&mut app, "jp");
     assert!(row(&shown(&mut app, 80, 24), "resume worker").contains("000000000002"));
     press(&mut app, "y");
-    assert_eq!(app.orders(), [Deed::ResumeWorker("000000000002".into())]);
+    assert_eq!(app.take_operations(), [Operation::ResumeWorker("000000000002".into())]);
 }
 
 #[test]
-fn of_a_thousand_workers_a_page_is_asked_for_and_the_cluster_filters_by_label() {
+fn workers_are_paged_and_filtered_by_the_cluster() {
     let mut app = app(true);
     press(&mut app, "2");
     let worker = |number| Worker {
@@ -49,8 +49,8 @@ fn of_a_thousand_workers_a_page_is_asked_for_and_the_cluster_filters_by_label() 
         labels: [("arch".into(), "arm".into()), ("host".into(), format!("h{number}"))].into(),
         ..Default::default()
     };
-    app.told(News::Workers(ListWorkersResponse {
-        workers: (0..app.wanted().limit).map(worker).collect(),
+    app.apply(Update::Workers(ListWorkersResponse {
+        workers: (0..app.query().limit).map(worker).collect(),
         next: "more".into(),
         refused: vec!["its invitation has expired".into()],
         total: Some(1_000),
@@ -61,9 +61,12 @@ fn of_a_thousand_workers_a_page_is_asked_for_and_the_cluster_filters_by_label() 
     assert!(row(&lines, "the first 100 of 1000").contains("998"));
     assert!(row(&lines, "invitation").contains("expired"));
     press(&mut app, "Gj/status=dead where=gpu && zone != us\n");
-    let wanted = app.wanted();
-    let asked = wanted.filter.workers(wanted.limit);
-    assert_eq!((&*asked.status, &*asked.r#where, asked.limit), ("dead", "gpu && zone != us", 200));
+    let query = app.query();
+    let request = query.filter.workers(query.limit);
+    assert_eq!(
+        (&*request.status, &*request.r#where, request.limit),
+        ("dead", "gpu && zone != us", 200)
+    );
     press(&mut app, "s");
-    assert_eq!(app.wanted().limit, 0, "sorting needs all workers");
+    assert_eq!(app.query().limit, 0, "sorting needs all workers");
 }

@@ -6,7 +6,7 @@ use stint_client::{Client, Error};
 
 /// A change to the cluster. Each requires the `operator` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Deed {
+pub(crate) enum Operation {
     /// Cancels the job with this ID.
     Cancel(String),
     /// Deletes a job and its output.
@@ -41,9 +41,9 @@ impl fmt::Display for CronName {
     }
 }
 
-impl Deed {
+impl Operation {
     /// Describes the operation for the confirmation prompt.
-    pub(crate) fn words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self {
             Self::Cancel(id) => format!("cancel job {id}"),
             Self::Delete(id) => format!("delete job {id} and its output"),
@@ -63,7 +63,7 @@ impl Deed {
     ///
     /// # Errors
     /// If the cluster refuses it or the outcome is unknown.
-    pub(crate) async fn carry_out(&self, client: &Client) -> Result<String, Error> {
+    pub(crate) async fn execute(&self, client: &Client) -> Result<String, Error> {
         match self {
             Self::Cancel(id) => {
                 client.cancel_job(id).await?;

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use stint_client::v0::{GetClusterStatusResponse, Job, ListJobsRequest, Queue};
 use stint_client::{Client, Code, Error, Timestamp};
 
-use crate::app::{Tab, Wanted};
-use crate::picture::{Detail, News, Seen};
+use crate::app::{Query, Tab};
+use crate::picture::{ClusterReport, Detail, Update};
 use crate::{Options, limits};
 
 /// Maximum queues for which a wait reason is fetched: about one screen.
@@ -22,7 +22,7 @@ const REPLICAS_MAX: usize = 16;
 
 /// A client for the cluster, and one for each replica.
 #[derive(Clone)]
-pub(crate) struct Eyes {
+pub(crate) struct Fetcher {
     options: Options,
     addresses: Vec<String>,
     client: Client,
@@ -30,21 +30,21 @@ pub(crate) struct Eyes {
     replicas: BTreeMap<String, Client>,
 }
 
-impl Eyes {
+impl Fetcher {
     /// Discovers all replicas, so that requests can fail over to ones that the user did not name.
     ///
     /// # Errors
     /// If no replica responds or the addresses are invalid.
     pub(crate) async fn open(options: &Options) -> Result<Self, Error> {
         let mut addresses = options.addresses.clone();
-        let client = (options.connect)(&addresses, options.patience)?;
+        let client = (options.connect)(&addresses, options.timeout)?;
         for member in client.cluster_status().await?.members {
             if !addresses.iter().any(|known| known.ends_with(&member.client_address)) {
                 addresses.push(member.client_address);
             }
         }
-        let patience = limits::LOOK_MAX.min(options.patience);
-        let client = (options.connect)(&addresses, patience)?;
+        let timeout = limits::REFRESH_TIMEOUT.min(options.timeout);
+        let client = (options.connect)(&addresses, timeout)?;
         Ok(Self { options: options.clone(), addresses, client, replicas: BTreeMap::new() })
     }
 
@@ -60,60 +60,64 @@ impl Eyes {
     ///
     /// # Errors
     /// The first request that fails.
-    pub(crate) async fn look(&mut self, wanted: &Wanted) -> Result<Vec<News>, Error> {
+    pub(crate) async fn fetch(&mut self, query: &Query) -> Result<Vec<Update>, Error> {
         let client = &self.client;
-        let mut news = Vec::new();
-        if let Some(id) = &wanted.job {
-            news.push(News::Job(Box::new(detail(client, id).await?)));
+        let mut updates = Vec::new();
+        if let Some(id) = &query.job {
+            updates.push(Update::Job(Box::new(detail(client, id).await?)));
         }
-        match wanted.tab {
+        match query.tab {
             Tab::Jobs => {
-                let (jobs, has_more) = jobs(client, wanted).await?;
-                news.push(News::Jobs(jobs, has_more));
+                let (jobs, has_more) = jobs(client, query).await?;
+                updates.push(Update::Jobs(jobs, has_more));
             }
             Tab::Workers => {
-                let request = wanted.filter.workers(wanted.limit);
-                news.push(News::Workers(client.workers_where(request).await?));
+                let request = query.filter.workers(query.limit);
+                updates.push(Update::Workers(client.workers_where(request).await?));
             }
-            Tab::Crons => news.push(News::Crons(client.list_all_crons().await?)),
+            Tab::Crons => updates.push(Update::Crons(client.list_all_crons().await?)),
             Tab::Queues | Tab::Cluster => {}
         }
         // The header needs the queues on every tab.
         let queues = client.list_queues().await?;
-        let reasons = match wanted.tab {
+        let reasons = match query.tab {
             Tab::Queues => Some(reasons(client, &queues).await?),
             Tab::Jobs | Tab::Workers | Tab::Crons | Tab::Cluster => None,
         };
-        news.push(News::Queues(queues, reasons));
-        Ok(news)
+        updates.push(Update::Queues(queues, reasons));
+        Ok(updates)
     }
 
     /// Fetches the cluster status from one replica and the leader, and optionally from every other replica.
     ///
     /// # Errors
     /// If no replica responds.
-    pub(crate) async fn status(&mut self, is_each_asked: bool) -> Result<News, Error> {
+    pub(crate) async fn status(&mut self, queries_all: bool) -> Result<Update, Error> {
         let status = self.client.cluster_status().await?;
-        let asked = status.replica.clone();
+        let responder = status.replica.clone();
         let others: Vec<_> = status
             .members
             .iter()
-            .filter(|member| member.id != asked && (is_each_asked || member.is_leader))
+            .filter(|member| member.id != responder && (queries_all || member.is_leader))
             .map(|member| member.client_address.clone())
             .collect();
         let clients: Vec<_> = others.iter().filter_map(|address| self.replica(address)).collect();
         let answers = join_all(clients.iter().map(Client::cluster_status)).await;
         let mut own: BTreeMap<String, GetClusterStatusResponse> =
             answers.into_iter().flatten().map(|answer| (answer.replica.clone(), answer)).collect();
-        own.insert(asked.clone(), status.clone());
+        own.insert(responder.clone(), status.clone());
         let by_leader = own.get(&status.leader).cloned();
-        Ok(News::Cluster(Box::new(Seen { status: by_leader.unwrap_or(status), asked, own })))
+        Ok(Update::Cluster(Box::new(ClusterReport {
+            status: by_leader.unwrap_or(status),
+            responder,
+            own,
+        })))
     }
 
     /// # Errors
     /// If no replica responds.
-    pub(crate) async fn statistics(&self) -> Result<News, Error> {
-        Ok(News::Statistics(self.client.statistics(None).await?))
+    pub(crate) async fn statistics(&self) -> Result<Update, Error> {
+        Ok(Update::Statistics(self.client.statistics(None).await?))
     }
 
     /// Returns a client for one replica, or `None` if its address is invalid.
@@ -121,7 +125,7 @@ impl Eyes {
         if let Some(known) = self.replicas.get(address) {
             return Some(known.clone());
         }
-        let client = (self.options.connect)(&[address.to_owned()], limits::OTHERS_MAX).ok()?;
+        let client = (self.options.connect)(&[address.to_owned()], limits::STATUS_TIMEOUT).ok()?;
         if self.replicas.len() >= REPLICAS_MAX {
             self.replicas.clear();
         }
@@ -132,8 +136,8 @@ impl Eyes {
 
 /// Fetches the job list, and whether there may be more. Pages are short when few jobs match, so this fetches
 /// several, but never scans the whole history.
-async fn jobs(client: &Client, wanted: &Wanted) -> Result<(Vec<Job>, bool), Error> {
-    let mut request = wanted.filter.request(wanted.limit);
+async fn jobs(client: &Client, query: &Query) -> Result<(Vec<Job>, bool), Error> {
+    let mut request = query.filter.request(query.limit);
     let mut jobs = Vec::new();
     for _ in 0..PAGES_MAX {
         let page = client.page_jobs(request.clone()).await?;
@@ -142,10 +146,10 @@ async fn jobs(client: &Client, wanted: &Wanted) -> Result<(Vec<Job>, bool), Erro
         if page.next.is_empty() {
             return Ok((jobs, false));
         }
-        if found >= wanted.limit {
+        if found >= query.limit {
             break;
         }
-        (request.after, request.limit) = (page.next, Some(wanted.limit - found));
+        (request.after, request.limit) = (page.next, Some(query.limit - found));
     }
     Ok((jobs, true))
 }
