@@ -1,4 +1,4 @@
-//! A machine's end: the cluster as a worker reaches it over the network.
+//! The remote worker's side: access to the cluster over the network.
 
 mod route;
 mod search;
@@ -22,10 +22,10 @@ use crate::wire::{self, Identity};
 pub use route::{Route, Tls};
 use stream::{Asked, Carrier};
 
-/// Makes `identity` a worker of the cluster, by the secret of an invitation. To repeat it is safe.
+/// Joins the cluster as `identity`, using an invitation secret. This is idempotent.
 ///
 /// # Errors
-/// [`Error::Refused`] with the cluster's reason, [`Error::Unavailable`] if no replica answers for a while.
+/// [`Error::Refused`] with the cluster's reason, or [`Error::Unavailable`] if no replica answers in time.
 pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Result<(), Error> {
     let joining = search::first(
         route,
@@ -40,8 +40,8 @@ pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Resul
     joining.await.map(drop)
 }
 
-/// The link of a machine that has joined. It finds a replica, and another whenever that is gone, until it is
-/// dropped. Must be called within a runtime.
+/// Connects a remote worker that has joined. The link finds a replica, and fails over to another until it is
+/// dropped. Must be called within a Tokio runtime.
 pub fn connect(route: Route, identity: Identity) -> Link {
     let (tell, news) = mpsc::channel(NEWS_MAX);
     let (calls, asked) = mpsc::channel(CALLS_MAX);
@@ -78,7 +78,7 @@ impl Remote {
             Ok(Some(to_worker::Kind::Unavailable(why))) => Err(Error::Unavailable(why)),
             Ok(Some(to_worker::Kind::Refused(why))) => Err(Error::Refused(why)),
             Ok(Some(answer)) => Ok(answer),
-            Ok(None) | Err(_) => Err(Error::Unavailable("no replica has answered".to_owned())),
+            Ok(None) | Err(_) => Err(Error::Unavailable("no replica answered in time".to_owned())),
         }
     }
 }
@@ -147,5 +147,5 @@ impl Reach for Remote {
 }
 
 fn unexpected() -> Error {
-    Error::Unavailable("the replica's answer is of another kind than the question".to_owned())
+    Error::Unavailable("the replica sent an unexpected kind of answer".to_owned())
 }

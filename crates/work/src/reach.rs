@@ -1,4 +1,4 @@
-//! What a worker says and asks.
+//! The calls that a worker can make to its cluster.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -7,110 +7,112 @@ use stint_core::{Command, JobId, Refusal, Reply, Retention, WorkerId};
 
 use crate::Error;
 
-/// A question on its way. It ends within a bounded time, and can be dropped.
+/// A pending call. It completes within a bounded time, and can be canceled by dropping it.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// How one worker reaches its cluster.
+/// One worker's client for its cluster.
 pub trait Reach: Send + Sync {
-    /// The worker.
+    /// Returns the worker's ID.
     fn me(&self) -> WorkerId;
 
-    /// Has a command of this worker carried out.
+    /// Proposes a command as this worker, and returns its answer.
     fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>>;
 
-    /// Asks for one [`News::Offered`](crate::News::Offered), as soon as there is something.
+    /// Requests one [`News::Offered`](crate::News::Offered) as soon as a job is available.
     fn want(&self, want: Want);
 
-    /// A page of the declared actions, from the name behind `after` on. Those that are not newer than
-    /// `known` come without their definitions.
+    /// Returns a page of the declared actions with names after `after`. Definitions that are not newer than
+    /// `known` are omitted.
     fn declared(&self, known: u64, after: String) -> Call<'_, Catalog>;
 
-    /// What belongs into the message of a notification that this worker holds.
+    /// Returns the context for the message of a notification job that this worker holds.
     fn background(&self, job: JobId) -> Call<'_, Background>;
 
-    /// Has some of the history removed that the settings do not keep, for a compaction that this worker holds.
+    /// Removes one batch of history beyond the retention settings, for a compaction job that this worker
+    /// holds.
     fn compact(&self, job: JobId) -> Call<'_, Compacted>;
 
-    /// Where clients reach the replicas, the best one first.
+    /// Returns the replicas' client addresses, the preferred one first.
     fn addresses(&self) -> Vec<String>;
 
-    /// The replica that the worker is part of, if it is.
+    /// Returns the replica that hosts this worker, or `None` for a remote worker.
     fn host(&self) -> Option<&dyn Host>;
 }
 
-/// What only the worker of a replica has: the disk beside it.
+/// A local worker's access to its hosting replica, whose disk it shares.
 pub trait Host: Send + Sync {
-    /// For how long the disk has not taken what was written, if it seems to hang.
+    /// Returns the age of the oldest pending write, if the disk appears to hang.
     fn disk_hangs_for(&self) -> Option<Duration>;
 
-    /// Has the replica's status warn of this, in the place of the last warning.
+    /// Sets or clears this worker's warning in the replica's status.
     fn warn(&self, warning: Option<String>);
 }
 
-/// What a worker has room for.
+/// The kinds of jobs that a worker can accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Want {
     /// Any job.
     Jobs,
-    /// It is full, which is just when people are to be told that jobs are late.
+    /// Only notification jobs. A full worker still takes these, since that is when alerts about late jobs are
+    /// needed.
     Notifications,
 }
 
-/// Declared actions in the order of their names.
+/// A page of declared actions, sorted by name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Catalog {
-    /// None is older than at this number.
+    /// The declaration number that this page is current as of.
     pub number: u64,
     /// The actions.
     pub actions: Vec<Listed>,
-    /// Whether more come behind them.
+    /// Whether more pages follow.
     pub has_more: bool,
 }
 
 /// One declared action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
-    /// Its name.
+    /// The action's name.
     pub name: String,
-    /// Its text, unless the worker knows that.
+    /// The action's definition, unless the worker already has it.
     pub definition: Option<String>,
-    /// It is declared no more, but has jobs that are not over.
+    /// Whether the action is no longer declared but still has unfinished jobs.
     pub is_leaving: bool,
-    /// Its `where` leaves this worker out.
+    /// Whether the action's `where` excludes this worker.
     pub is_for_others: bool,
 }
 
-/// What the job of a notification does not say itself.
+/// The context for a notification that its job's parameters do not contain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Background {
-    /// The note with which the output of its earlier attempts ends.
+    /// The final note in the output of the notification's earlier attempts.
     pub last_note: Option<String>,
-    /// Whether its subject is failing now, if that is known.
+    /// Whether the notification's subject is failing now, if known.
     pub is_failing: Option<bool>,
-    /// The last lines of the job that it tells of; `None` if they cannot be read now.
+    /// The last output lines of the job that the notification is about, or `None` if they cannot be read now.
     pub output: Option<String>,
-    /// The cluster's id in hexadecimal; `None` below the sixth level, where older workers still send.
+    /// The cluster ID in hexadecimal. `None` below feature level 6, where older workers may still send notifications.
     pub cluster: Option<String>,
 }
 
-/// One step of a compaction.
+/// The result of one compaction step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Compacted {
-    /// What history is to keep; `None` if it is not compacted.
+    /// The retention policy, or `None` if compaction is disabled.
     pub rule: Option<Retention>,
-    /// Nothing when all is done.
+    /// The amounts removed, which are all zero when the compaction is complete.
     pub removed: Removed,
 }
 
-/// What has gone from history.
+/// The amounts removed from history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Removed {
-    /// Jobs.
+    /// The number of jobs.
     pub jobs: u64,
-    /// What was left of deleted jobs.
+    /// The number of tombstones of deleted jobs.
     pub tombstones: u64,
-    /// Lines of their output.
+    /// The number of output lines.
     pub lines: u64,
-    /// Bytes of their records.
+    /// The total size of the records.
     pub bytes: u64,
 }

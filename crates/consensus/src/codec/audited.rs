@@ -1,7 +1,7 @@
-//! Who changed what: one record for each proposal of a client, refused ones too.
+//! The audit log: one record for each client proposal, including refused ones.
 //!
-//! The audit log follows from the log, but is no part of the state: who asked travels in the proposal, and
-//! each replica keeps the record on disk beside history, in the same transaction.
+//! The audit log is derived from the Raft log but is not part of the state. The origin travels in the
+//! proposal, and each replica writes the record in the same transaction as history.
 
 use std::collections::BTreeMap;
 
@@ -13,38 +13,38 @@ use stint_storage::Audited;
 
 use super::{Garbled, decode_audit, encode_audit};
 
-/// Who asked for a change, and from where.
+/// The client that requested a change.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Origin {
-    /// The user; empty in an open cluster.
+    /// The user name; empty if the cluster has no authentication.
     pub user: String,
-    /// The token that said so.
+    /// The token that authenticated the user.
     pub token: Option<TokenId>,
     /// The address of the client.
     pub remote: String,
-    /// The id of the request, as the client and the logs know it.
+    /// The request ID that the client and the server logs show.
     pub request_id: String,
 }
 
-/// One change, or an attempt at one that was refused.
+/// One change, or a refused attempt at one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditRecord {
-    /// The entry of the log.
+    /// The log index of the entry.
     pub index: u64,
-    /// When the leader stamped it.
+    /// The leader's timestamp for the entry.
     pub at: Timestamp,
-    /// Who asked for it.
+    /// The client that requested the change.
     pub origin: Origin,
     /// The name of the command.
     pub operation: String,
-    /// The id of what it is about; empty if it is about the cluster.
+    /// The ID of the affected object; empty if the change affects the whole cluster.
     pub object: String,
-    /// Why it was not carried out, if it was not.
+    /// The refusal, if the command was rejected.
     pub refusal: Option<Refusal>,
 }
 
 impl AuditRecord {
-    /// What is known before the command is applied.
+    /// Creates the record before the command is applied, when its outcome is still unknown.
     pub(crate) fn begin(index: u64, at: Timestamp, origin: Origin, command: &Command) -> Self {
         let (operation, object) = subject(command);
         Self { index, at, origin, operation: operation.to_owned(), object, refusal: None }
@@ -59,7 +59,7 @@ impl AuditRecord {
     }
 }
 
-/// What a command does, and to what.
+/// Returns the operation name and the affected object of a command.
 #[expect(clippy::too_many_lines, reason = "one arm for each command")]
 fn subject(command: &Command) -> (&'static str, String) {
     match command {
@@ -138,7 +138,7 @@ fn subject(command: &Command) -> (&'static str, String) {
     }
 }
 
-/// How many of what a text of declarations changes, and not the texts: `jobs: +2 actions, -1 cron`.
+/// Summarizes a declaration by counting its changes, for example `jobs: +2 actions, -1 cron`.
 fn summary(new: &Declare) -> String {
     let mut counts = BTreeMap::new();
     for change in &new.changes {
@@ -163,7 +163,7 @@ fn summary(new: &Declare) -> String {
     format!("{}: {}", named(&new.set), counts.join(", "))
 }
 
-/// The ids of the first jobs, and how many more there are.
+/// Lists the IDs of the first jobs of a batch, and counts the rest.
 fn batch(jobs: &[NewJob]) -> String {
     let ids: Vec<_> = jobs.iter().take(stint_core::limits::BULK_MAX).map(|new| new.id).collect();
     match jobs.len() - ids.len() {
@@ -172,19 +172,19 @@ fn batch(jobs: &[NewJob]) -> String {
     }
 }
 
-/// The ids, as many as there can be.
+/// Joins job IDs with commas, up to the bulk limit.
 fn jobs_of(jobs: &[JobId]) -> String {
     let jobs = jobs.iter().take(stint_core::limits::BULK_MAX);
     jobs.map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// The action of a cron, and behind a slash the name that it may have.
+/// Formats a cron as `action` or `action/name`.
 fn cron(cron: &CronKey) -> String {
     let name = cron.name.iter().map(|name| format!("/{}", named(name)));
     std::iter::once(named(&cron.action)).chain(name).collect()
 }
 
-/// As much of an action's name as there can be: a client may send more.
+/// Truncates a name to the maximum valid length, since a client may send a longer one.
 fn named(action: &str) -> String {
     action.chars().take(stint_core::limits::NAME_BYTES_MAX).collect()
 }

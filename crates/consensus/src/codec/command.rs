@@ -1,4 +1,4 @@
-//! Commands: the payload of a log entry.
+//! Encodes commands, which are the payload of log entries.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -27,7 +27,7 @@ use super::{
 use crate::codec::audited::Origin;
 use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 
-/// A command without its time, which only the leader knows.
+/// Encodes a command without a timestamp, which only the leader assigns.
 pub(crate) fn encode_command(command: &Command) -> Bytes {
     let level = wire_level(needed_to_keep(command));
     pb::Proposal { command: Some(to_wire(command)), level, ..pb::Proposal::default() }
@@ -35,7 +35,7 @@ pub(crate) fn encode_command(command: &Command) -> Bytes {
         .into()
 }
 
-/// Bytes that a command may have, encoded.
+/// Returns the maximum encoded size of a command.
 pub(crate) const fn bytes_max(command: &Command) -> usize {
     if let Command::Declare(_) | Command::SubmitAll(_) = command {
         DECLARATIONS_BYTES_MAX
@@ -44,19 +44,18 @@ pub(crate) const fn bytes_max(command: &Command) -> usize {
     }
 }
 
-/// The level that a replica has to know to have this command in its log.
+/// Returns the feature level that a replica must support to store this command in its log.
 fn needed_to_keep(command: &Command) -> Level {
     if let Command::RaiseLevel { to } = command { *to } else { command.needs_level() }
 }
 
-/// The level that a replica has to know to have this entry in its log, of which it reads no more.
+/// Returns the feature level that an encoded proposal requires, without decoding the command.
 pub(crate) fn level_of(proposal: &[u8]) -> Decoded<Level> {
     let proposal: pb::ProposalLevel = decode("proposal", proposal)?;
     Ok(Level::new(proposal.level))
 }
 
-/// Puts the time before an encoded command. Messages of protobuf that stand one after the other
-/// are one message.
+/// Prepends the timestamp to an encoded command. Concatenated protobuf messages decode as one message.
 pub(crate) fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
     let time = pb::Proposal { at_ms: at.as_ms(), ..pb::Proposal::default() };
     let mut bytes = Vec::with_capacity(time.encoded_len() + command.len());
@@ -65,8 +64,8 @@ pub(crate) fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Whether the bytes of a peer are a command that every replica can apply, within bounds and
-/// without a time of its own: the time is the leader's to say. Answers the command.
+/// Validates and decodes a command forwarded by a peer. Every replica must be able to apply it, it must be
+/// within the size limit, and it must have no timestamp, because the leader assigns that.
 pub(crate) fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
     let size = bytes.len();
     let is_within = |most: usize| {
@@ -76,27 +75,27 @@ pub(crate) fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
     is_within(DECLARATIONS_BYTES_MAX)?;
     let (_, command, _) = decode_audited(bytes)?;
     is_within(bytes_max(&command))?;
-    // A time that is spelled out as zero would win over the one that stands before it.
+    // An explicitly encoded zero would override the timestamp that the leader prepends.
     if decode::<TimeAlone>("proposal", bytes)?.at_ms.is_none() {
         return Ok(command);
     }
-    Err(Garbled::new("proposal", "it brings a time of its own"))
+    Err(Garbled::new("proposal", "it already has a timestamp"))
 }
 
-/// [`pb::Proposal`], of which it is only asked whether it has a time.
+/// A [`pb::Proposal`] reduced to its timestamp, to detect whether the field is present.
 #[derive(Clone, PartialEq, prost::Message)]
 struct TimeAlone {
     #[prost(uint64, optional, tag = "1")]
     at_ms: Option<u64>,
 }
 
-/// When, what, and who asked for it.
+/// Decodes a proposal into its timestamp, command and origin.
 pub(crate) fn decode_audited(bytes: &[u8]) -> Decoded<(Timestamp, Command, Option<Origin>)> {
     let proposal = decode_whole("proposal", bytes, |proposal: &pb::Proposal| proposal.level)?;
     let command = proposal.command.ok_or_else(|| missing("command"))?;
     let origin = proposal.origin.map(origin_of).transpose()?;
     let command = from_wire(command)?;
-    // Whatever the proposal says of itself.
+    // Do not trust the feature level that the proposal declares.
     let level = needed_to_keep(&command);
     if level > Level::NEWEST {
         return Err(Garbled::TooNew { what: "proposal", level });
@@ -104,13 +103,14 @@ pub(crate) fn decode_audited(bytes: &[u8]) -> Decoded<(Timestamp, Command, Optio
     Ok((at(proposal.at_ms), command, origin))
 }
 
-/// The same, but for who asked.
+/// Decodes a proposal into its timestamp and command.
 #[cfg(test)]
 pub(crate) fn decode_proposal(bytes: &[u8]) -> Decoded<(Timestamp, Command)> {
     decode_audited(bytes).map(|(at, command, _)| (at, command))
 }
 
-/// What this version knows of a command. Not for the log, which all replicas must read alike.
+/// Decodes a command and ignores unknown fields. Never use this for the log, which all replicas must read
+/// identically.
 pub(crate) fn decode_known(bytes: &[u8]) -> Decoded<Command> {
     let proposal: pb::Proposal = decode("proposal", bytes)?;
     from_wire(proposal.command.ok_or_else(|| missing("command"))?)
@@ -306,7 +306,7 @@ fn submit_all(jobs: &[NewJob]) -> pb::SubmitAll {
     pb::SubmitAll { jobs: jobs.iter().map(submit).collect() }
 }
 
-/// Each selector is parsed once, however many jobs have it.
+/// Decodes a batch, parsing each distinct selector only once.
 fn submit_all_of(all: pb::SubmitAll) -> Decoded<Vec<NewJob>> {
     let (mut jobs, mut known) = (Vec::with_capacity(all.jobs.len()), BTreeMap::new());
     for mut new in all.jobs {
@@ -342,7 +342,7 @@ fn bulk_of(bulk: pb::Bulk) -> Decoded<Bulk> {
         (true, true, false) => {
             bulk.retry.into_iter().map(submit_of).collect::<Decoded<_>>().map(Bulk::Retry)
         }
-        _ => Err(Garbled::new("bulk", "it is of more than one kind")),
+        _ => Err(Garbled::new("bulk", "it mixes several operations")),
     }
 }
 

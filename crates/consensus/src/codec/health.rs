@@ -1,4 +1,4 @@
-//! How actions, schedules and checks are doing, what checks report, and storms of notifications.
+//! Encodes the health of actions, schedules and checks, check reports, and notification storms.
 
 use std::collections::BTreeMap;
 
@@ -92,7 +92,7 @@ pub(super) fn storm(storm: &Storm) -> pb::Storm {
 
 pub(super) fn storm_of(storm: pb::Storm) -> Decoded<Storm> {
     let last = Notification::from_parameters(&storm.last.unwrap_or_default().entries.into());
-    let last = last.ok_or_else(|| missing("notification of a storm"))?;
+    let last = last.ok_or_else(|| missing("storm notification"))?;
     Ok(Storm {
         until: at(storm.until_ms),
         sent: storm.sent,
@@ -115,7 +115,7 @@ pub(super) fn report_of(wire: pb::Report) -> Decoded<Command> {
         0 => Report::Start,
         1 => Report::Success,
         2 => Report::Failure { exit_code: wire.exit_code, output: wire.output },
-        other => return Err(Garbled::new("kind of a report", other)),
+        other => return Err(Garbled::new("report kind", other)),
     };
     Ok(Command::Report { check: wire.check, report, run: wire.run })
 }

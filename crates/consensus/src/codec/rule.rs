@@ -1,4 +1,4 @@
-//! Rules, and what is used up of their rates.
+//! Encodes rules and the token buckets of their rate limits.
 
 use std::num::NonZeroU32;
 
@@ -27,7 +27,7 @@ pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
 }
 
 pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
-    let pb::RuleKey { kind, name, schedule } = key.ok_or_else(|| missing("key of a rule"))?;
+    let pb::RuleKey { kind, name, schedule } = key.ok_or_else(|| missing("rule key"))?;
     Ok(match kind {
         0 => RuleKey::Notifier(name),
         1 => RuleKey::Pool(name),
@@ -39,11 +39,11 @@ pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
         7 => RuleKey::Exclusive(name),
         8 => RuleKey::Cluster,
         9 => RuleKey::Alerts(Subject::Condition(name)),
-        other => return Err(Garbled::new("kind of a rule", other)),
+        other => return Err(Garbled::new("rule kind", other)),
     })
 }
 
-/// In a change the set is empty: it is that of all changes.
+/// Encodes a rule. Inside a declaration `set` is empty, because the declaration names the set.
 pub(super) fn rule(set: &str, rule: &Rule) -> pb::Rule {
     let rest = pb::Rule { key: Some(key(&rule.key())), set: set.to_owned(), ..pb::Rule::default() };
     match rule {
@@ -133,7 +133,7 @@ fn notifier_of(notifier: pb::Notifier) -> Decoded<Notifier> {
     Ok(Notifier {
         action: notifier.action,
         parameters: notifier.parameters.unwrap_or_default().entries.into(),
-        storm_max: NonZeroU32::new(notifier.storm_max).ok_or_else(|| missing("limit of storms"))?,
+        storm_max: NonZeroU32::new(notifier.storm_max).ok_or_else(|| missing("storm limit"))?,
         storm_within: Span::from_ms(notifier.storm_within_ms),
     })
 }
@@ -166,7 +166,7 @@ fn per_key_of(per_key: pb::PerKey) -> Decoded<PerKey> {
         if is_parameter { KeyPart::Parameter(text) } else { KeyPart::Text(text) }
     });
     let max_running =
-        NonZeroU32::new(per_key.max_running).ok_or_else(|| missing("limit of a key"))?;
+        NonZeroU32::new(per_key.max_running).ok_or_else(|| missing("per-key limit"))?;
     Ok(PerKey { key: key.collect(), max_running })
 }
 

@@ -1,5 +1,5 @@
-//! One value of each kind that is stored or sent. Each `match` names every variant, so that a new
-//! one is missed here until it has a sample.
+//! A sample of every type that is stored or sent. The matches are exhaustive, so a new variant fails to
+//! compile until it is added here.
 
 mod configuration;
 mod declared;
@@ -67,7 +67,7 @@ fn traits() -> ActionTraits {
     }
 }
 
-/// An action of which all is said that can be.
+/// Returns an action offer with every first-level field set.
 fn whole_offer() -> ActionOffer {
     let declared = Declaration {
         description: "a file".to_owned(),
@@ -106,7 +106,7 @@ fn actions() -> std::collections::BTreeMap<String, ActionOffer> {
     [("encode".to_owned(), traits().into()), ("mix".to_owned(), whole_offer())].into()
 }
 
-/// The name of a command; add a sample below for each that is new.
+/// Returns the name of a command. When you add a command here, add a sample below.
 pub(crate) fn command_name(command: &Command) -> &'static str {
     match command {
         Command::Tick => "tick",
@@ -176,7 +176,7 @@ pub(crate) fn commands() -> Vec<Command> {
     [of_jobs(), of_queues(), of_the_cluster(), of_life(), members::changes()].concat()
 }
 
-/// The commands of drains and of children.
+/// Returns the commands for draining workers and for child job tokens.
 fn of_life() -> Vec<Command> {
     let worker = worker_id();
     vec![
@@ -224,7 +224,7 @@ fn of_the_cluster() -> Vec<Command> {
     ]
 }
 
-/// What is asked of many jobs at once.
+/// Returns the bulk and queue commands.
 fn of_queues() -> Vec<Command> {
     let retry = NewJob {
         id: JobId::from_bytes([8; 16]),
@@ -388,7 +388,7 @@ pub(crate) fn job() -> Job {
     }
 }
 
-/// The parts of a checkpoint without its jobs, which stand in chunks.
+/// Returns the parts of a checkpoint header. Jobs are stored in chunks and are left out.
 pub(crate) fn parts() -> Parts {
     let worker = |status| Worker {
         inherited_up_to: LeaseId(0),

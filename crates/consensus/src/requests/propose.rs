@@ -1,6 +1,6 @@
-//! From a command to its entry: stamped here if this replica leads, else sent to the one that does.
+//! Proposes commands. The leader timestamps them and appends them to the log; a follower forwards them.
 //!
-//! The leader encodes a command once, and followers and disks get those bytes.
+//! A command is encoded once, and the same bytes go to followers and disks.
 
 use std::sync::Arc;
 
@@ -28,29 +28,29 @@ use crate::requests::gather::{PACE, gather};
 use crate::requests::memory::{Filling, Source};
 use crate::requests::room::Need;
 
-/// What became of one proposal.
+/// The outcome of one proposal attempt.
 #[derive(Debug, Clone)]
 pub(crate) enum Proposed {
-    /// It is in the log, at this index, and applied by the leader.
+    /// The entry is committed at this index, and the leader has applied it.
     Answered(u64, Result<Reply, Refusal>),
-    /// It is not in the log: this replica does not lead.
+    /// The entry is not in the log, because this replica is not the leader.
     NotLeader,
-    /// It is not in the log, for this reason.
+    /// The entry is not in the log, because of this error.
     Refused(Error),
-    /// It may be in the log.
+    /// The entry may be in the log.
     Unknown(String),
 }
 
-/// A proposal that waits to be made, here or by the leader.
+/// A queued proposal.
 pub(crate) struct Forward {
     command: Bytes,
     answer: oneshot::Sender<Proposed>,
 }
 
-/// Whether proposing it again cannot do anything twice: ids, lease numbers and line numbers see to
-/// that. A claim asks for more each time; of two deletions the second would say that there was
-/// nothing, or delete what was put in between; a token that is created twice may have been revoked
-/// in between; a job that was compacted may have been submitted anew under its key.
+/// Returns whether a command is idempotent, which job IDs, lease numbers and line numbers ensure for most.
+/// The exceptions: a repeated claim takes more jobs. A repeated deletion reports a missing object, or deletes
+/// one created in between. A token may have been revoked before it is created again. A compacted job may have
+/// been resubmitted under its key.
 fn may_be_repeated(command: &Command) -> bool {
     match command {
         Command::Claim { .. }
@@ -123,7 +123,7 @@ impl Replica {
 }
 
 impl Inner {
-    /// Has the command carried out, wherever the leader is, within the time of a request.
+    /// Proposes a command through the leader, within the request timeout.
     pub(crate) async fn propose(
         &self,
         command: Command,
@@ -156,7 +156,7 @@ impl Inner {
             command = with_origin(&command, origin);
         }
         if command.len() > bytes_max {
-            // An entry that storage cannot take would be the end of every leader in turn.
+            // An entry too large for storage would crash each leader in turn.
             let what = "a command, in bytes,".into();
             let number = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
             let (got, limit) = (number(command.len()), number(bytes_max));
@@ -186,7 +186,7 @@ impl Inner {
             let left = end.saturating_duration_since(Instant::now());
             let outcome = match tokio::time::timeout(left, attempt).await {
                 Ok(outcome) => outcome,
-                Err(_) => Proposed::Unknown("no answer came in time".to_owned()),
+                Err(_) => Proposed::Unknown("the request timed out".to_owned()),
             };
             let why = match outcome {
                 Proposed::Answered(index, answer) => {
@@ -209,7 +209,8 @@ impl Inner {
         }
     }
 
-    /// Refuses a machine the id of a member. The state knows nothing of a founder without a worker.
+    /// Rejects a remote worker that uses a member's ID. The state cannot check this, because it does not know
+    /// about an initial member that has no worker.
     fn id_of_a_member(&self, command: &Command) -> Option<Refusal> {
         let Command::Machines(change) = command else { return None };
         let MachinesChange::Admit { worker, .. } = **change else { return None };
@@ -222,12 +223,12 @@ impl Inner {
         if self.queues.forwards.send(Forward { command, answer }).await.is_err() {
             return Proposed::Refused(Error::ShuttingDown);
         }
-        // Whoever sends it has been stopped, and may have sent it.
+        // The forwarding task has stopped, possibly after sending the proposal.
         answered.await.unwrap_or_else(|_| Proposed::Unknown("this replica has stopped".to_owned()))
     }
 
-    /// Proposes what a peer has sent. Nothing that could not be applied may get into the log: it
-    /// would stop every replica.
+    /// Validates and proposes commands forwarded by a peer. An entry that cannot be applied must never enter
+    /// the log, because it would stop every replica.
     pub(crate) async fn propose_for_peer(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         if failpoint!("consensus::forward::heard").is_err() {
             return vec![Proposed::NotLeader; commands.len()];
@@ -243,13 +244,13 @@ impl Inner {
                 self.propose_with_room(commands, &decoded).await
             }
             Err(garbled) => {
-                tracing::warn!(%garbled, "a peer's proposals were refused");
+                tracing::warn!(%garbled, "rejected invalid proposals from a peer");
                 vec![Proposed::Refused(Error::Unavailable(garbled.to_string())); commands.len()]
             }
         }
     }
 
-    /// Proposes those for which there is room here.
+    /// Proposes the commands for which there is enough memory and disk space, and rejects the others.
     async fn propose_with_room(&self, commands: Vec<Bytes>, decoded: &[Command]) -> Vec<Proposed> {
         if self.room_for(Need::Memory(Source::Clients)).is_ok() {
             return self.propose_here(commands).await;
@@ -269,21 +270,21 @@ impl Inner {
         refused.into_iter().map(answer).collect()
     }
 
-    /// Proposes as the leader, in one message to Raft, and waits for all the answers.
+    /// Submits commands to Raft as one batch on the leader, and waits for all outcomes.
     pub(crate) async fn propose_here(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
         if count == 0 {
             return Vec::new();
         }
         if self.silence().is_some() {
-            // It would be in this replica's log, and its outcome unknown for as long as that lasts.
+            // Without a quorum the entries would stay uncommitted in the local log, with an unknown outcome.
             return vec![Proposed::NotLeader; count];
         }
         if let Err(error) = self.room_for(Need::Upkeep) {
             return vec![Proposed::Refused(error); count];
         }
         let Some(at) = self.clock.wait(self.timing.request).await else {
-            let why = "the clocks of most replicas are not known yet".to_owned();
+            let why = "cluster time is unknown until a majority of replicas responds".to_owned();
             return vec![Proposed::Refused(Error::Unavailable(why)); count];
         };
         if let Err(why) = failpoint!("consensus::propose::begin") {
@@ -292,7 +293,8 @@ impl Inner {
         let entries: Vec<_> =
             commands.into_iter().map(|command| Payload(stamp(at, &command))).collect();
         let Ok(mut answers) = self.raft.client_write_many(entries).await else {
-            // Raft has not taken it. Why it has stopped is kept in `failure`; another may lead.
+            // Raft has stopped and did not accept the batch. `failure` has the reason, and another replica
+            // may lead.
             return vec![Proposed::NotLeader; count];
         };
         let mut outcomes = Vec::with_capacity(count);
@@ -314,10 +316,10 @@ impl Inner {
         outcomes
     }
 
-    /// Proposes what callers here want, wherever the leader is.
+    /// Batches local proposals and sends them to the leader.
     pub(crate) async fn forward(self: Arc<Self>, queue: mpsc::Receiver<Forward>) {
         gather(PACE, queue, |gathered| {
-            // Whoever has given up is not proposed for: he has been told that it may be in the log.
+            // Drop proposals whose callers timed out. They were told that the outcome is unknown.
             gathered.retain(|forward| !forward.answer.is_closed());
             (!gathered.is_empty()).then(|| self.send_forwards(one_message(gathered)))
         })
@@ -329,9 +331,9 @@ impl Inner {
         let (commands, waiting): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|forward| (forward.command, forward.answer)).unzip();
         let mut outcomes = self.ask_leader(commands).await;
-        outcomes.resize(count, Proposed::Unknown("the leader's answer was cut short".to_owned()));
+        outcomes.resize(count, Proposed::Unknown("the leader's answer is incomplete".to_owned()));
         for (waiting, outcome) in waiting.into_iter().zip(outcomes) {
-            // Whoever asked may have given up.
+            // The caller may have timed out.
             drop(waiting.send(outcome));
         }
     }
@@ -339,9 +341,9 @@ impl Inner {
     async fn ask_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
         if self.raft.is_leader() {
-            // Whoever waits for it waits no longer either.
+            // The callers time out after the same duration.
             let answers = self.propose_here(commands);
-            let why = "no answer came in time".to_owned();
+            let why = "the request timed out".to_owned();
             let answers = tokio::time::timeout(self.timing.request, answers).await;
             return answers.unwrap_or_else(|_| vec![Proposed::Unknown(why); count]);
         }
@@ -369,8 +371,8 @@ impl Inner {
     }
 }
 
-/// What to say of a proposal that ends with `error`: where an earlier attempt may be in the log, that it
-/// may be there.
+/// Returns the error to report. If an earlier attempt may be in the log, the outcome is unknown regardless of
+/// `error`.
 fn after(unknown: Option<String>, error: Error) -> Error {
     match (unknown, error) {
         (None, error) | (Some(_), error @ Error::Unknown(_)) => error,
@@ -378,7 +380,7 @@ fn after(unknown: Option<String>, error: Error) -> Error {
     }
 }
 
-/// Takes from the front what goes into one message: at least one, and then up to a bound.
+/// Removes one size-limited batch from the front, with at least one proposal.
 fn one_message(batch: &mut Vec<Forward>) -> Vec<Forward> {
     let mut bytes = 0;
     let fits = |forward: &&Forward| {
@@ -391,8 +393,8 @@ fn one_message(batch: &mut Vec<Forward>) -> Vec<Forward> {
     std::mem::replace(batch, rest)
 }
 
-/// Whether the peer cannot have seen the call: there was no connection, or it was not the one that
-/// was meant, which says so before it looks any further.
+/// Returns whether the peer cannot have processed the request: the connection failed, or the peer rejected
+/// the sender or cluster before reading the proposals.
 fn was_not_sent(status: &tonic::Status) -> bool {
     let mut source = std::error::Error::source(status);
     while let Some(error) = source {
@@ -404,7 +406,7 @@ fn was_not_sent(status: &tonic::Status) -> bool {
     matches!(status.code(), tonic::Code::FailedPrecondition | tonic::Code::PermissionDenied)
 }
 
-/// The outcome as the peer service tells it.
+/// Encodes an outcome for the peer service.
 pub(crate) fn to_wire(outcome: Proposed) -> pb::ProposeResult {
     use pb::propose_result::Result as Wire;
     let is_memory_full = matches!(outcome, Proposed::Refused(Error::MemoryFull(_)));
@@ -421,8 +423,8 @@ pub(crate) fn to_wire(outcome: Proposed) -> pb::ProposeResult {
     pb::ProposeResult { result: Some(result), is_memory_full }
 }
 
-/// The answer comes along although this replica applies the entry, too: older ones need it, and to keep the
-/// answers of all entries until somebody has heard of his index would be more than to read this one.
+/// Decodes an outcome. The leader sends the answer although this replica applies the entry too. Older
+/// versions need it, and decoding it is cheaper than keeping every entry's answer until its index is known.
 fn of_wire(result: pb::ProposeResult) -> Proposed {
     use pb::propose_result::Result as Wire;
     match result.result {

@@ -1,5 +1,5 @@
-//! How much room on the disk a proposal needs: new work stops first, and what was taken is carried
-//! on with, as long as the reserve lasts. What frees space is part of that.
+//! Admits proposals according to free disk space. New work is rejected first. Accepted work, and commands
+//! that free space, continue until only the reserve is left.
 
 use bytes::Bytes;
 use stint_core::{Bulk, COMPACTION_ACTION, Command, Line, SENDER_PREFIX, State, Stream};
@@ -11,16 +11,15 @@ use crate::inner::Inner;
 use crate::limits::FULL_DISK_TAIL_BYTES_MAX;
 use crate::requests::memory::Source;
 
-/// What a command is to the disk.
+/// The resources that a command needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Need {
-    /// It brings something new, which stays in the memory of every replica too: refused while there is
-    /// hardly any left, or the disk is full.
+    /// New data that also stays in every replica's memory. Rejected when memory is low or the disk is full.
     Memory(Source),
-    /// It brings something new: refused while the disk is full.
+    /// New data on disk. Rejected when the disk is full.
     Work,
-    /// It carries on with what was taken, or frees space: refused only when nothing but the reserve is
-    /// left, which is for votes and for cutting the log.
+    /// Continues accepted work or frees space. Rejected only when the disk is down to the reserve, which is
+    /// kept for votes and log purges.
     Upkeep,
 }
 
@@ -98,7 +97,7 @@ fn is_tail(lines: &[Line]) -> bool {
 }
 
 impl Inner {
-    /// Whether there is room for this, and otherwise what to do about it.
+    /// Checks that the resources are available. The error tells the operator what to do.
     pub(crate) fn room_for(&self, need: Need) -> Result<(), Error> {
         if let Need::Memory(source) = need {
             self.memory_for(source)?;
@@ -113,16 +112,16 @@ impl Inner {
             Ok(false) => {
                 let dir = store.dir().display();
                 Err(Error::DiskFull(format!(
-                    "{dir}; free some space, and work goes on by itself. Deleting jobs and compacting \
-                     their history go on meanwhile"
+                    "{dir}; free some space, and work resumes automatically. Deleting jobs and compacting \
+                     history still work"
                 )))
             }
             Err(error) => Err(of_storage(&error)),
         }
     }
 
-    /// Whether a caller here may ask for this. Output is for the leader to refuse: this disk takes that of all
-    /// other workers anyway, and a run here would hang for as long as it is full.
+    /// Checks a local proposal. Only the leader rejects output on a full disk: a follower stores all other
+    /// workers' output anyway, and rejecting its own would only stall its runs.
     pub(crate) fn room_to_propose(&self, command: &Command) -> Result<(), Error> {
         if matches!(command, Command::AppendLines { .. }) && !self.raft.is_leader() {
             return self.room_for(Need::Upkeep);
@@ -131,13 +130,13 @@ impl Inner {
         self.room_for(need)
     }
 
-    /// Refuses what is new while the disk is full.
+    /// Fails if the disk is too full for new work.
     pub(crate) fn room(&self) -> Result<(), Error> {
         self.room_for(Need::Work)
     }
 
-    /// Refuses the entries of a leader while only the reserve is left. What has none is a sign of life,
-    /// without which this replica could not even be read.
+    /// Rejects the leader's entries when only the reserve is left. Heartbeats are still accepted, because
+    /// this replica could not serve reads without them.
     pub(crate) fn has_reserve_for(&self, entries: &[Bytes]) -> Result<(), Status> {
         if entries.is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! All that a worker can read of its cluster.
+//! The read-only queries that a worker can make.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use stint_work::{Background, Catalog, Error, Listed};
 use super::failed;
 use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};
 
-/// Where clients reach the replicas, this one first: a process on the same machine reaches it if any.
+/// Returns the replicas' client addresses. This replica comes first, since a local process is most likely to
+/// reach it.
 pub(super) fn addresses(replica: &Replica) -> Vec<String> {
     let mut members = replica.status().members;
     members.sort_by_key(|member| member.id != replica.id());
@@ -44,7 +45,8 @@ pub(super) fn catalog(replica: &Replica, worker: WorkerId, known: u64, after: &s
     })
 }
 
-/// The only way by which a worker gets at output: that of the job which its own notification tells of.
+/// Returns the context for a notification job that the worker holds. This is the only way for a worker to
+/// read output, and it covers only the job that the notification is about.
 pub(super) async fn background(
     replica: &Replica,
     worker: WorkerId,
@@ -61,7 +63,7 @@ pub(super) async fn background(
     });
     let Some((job, about, is_failing)) = held else {
         return Err(Error::Refused(format!(
-            "job {id} is no notification that worker {worker} holds"
+            "job {id} is not a notification job held by worker {worker}"
         )));
     };
     let output = match about {

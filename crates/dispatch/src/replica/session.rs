@@ -1,6 +1,6 @@
-//! One machine's stream, as its replica serves it.
+//! Serves one remote worker's stream.
 //!
-//! Nothing is read while nothing can be written, so a worker that does not listen holds up only itself.
+//! Nothing is read while a write is blocked, so a worker that stops reading stalls only itself.
 
 use std::fmt::Display;
 use std::net::IpAddr;
@@ -25,7 +25,7 @@ use crate::limits::{
 };
 use crate::wire;
 
-/// Who a machine says that it is.
+/// The identity that a remote worker claims.
 #[derive(Clone, Copy)]
 pub(super) struct Caller {
     pub(super) worker: WorkerId,
@@ -42,13 +42,13 @@ impl Caller {
         self.address.map_or("an unknown address".to_owned(), |address| address.to_string())
     }
 
-    /// Has operators hear of it, and gives the words for the machine.
+    /// Records a rejection for the cluster status, and returns the message for the worker.
     pub(super) fn refuse(&self, hub: &Hub, why: &dyn Display) -> String {
         hub.refusals.lock().note(&hub.replica, self.worker, format!("at {}: {why}", self.whence()));
         why.to_string()
     }
 
-    /// How long its lease is; endless before it has one.
+    /// Returns the worker's lease duration, or the maximum duration before it has registered.
     fn lease(&self, hub: &Hub) -> Duration {
         hub.replica.with_state(|state| {
             let worker = state.worker(self.worker).filter(|worker| worker.profile.is_some());
@@ -65,7 +65,7 @@ pub(super) struct Session {
     calls: JoinSet<pb::ToWorker>,
     output: Arc<Semaphore>,
     addresses: watch::Receiver<Vec<String>>,
-    /// When the next pulse may go along with an answer, and when it goes by itself.
+    /// When the next keepalive may accompany an answer, and when it must be sent on its own.
     pulse: Range<Instant>,
     has_answered: bool,
 }
@@ -100,7 +100,7 @@ impl Session {
         }))
     }
 
-    /// The next message to the worker; `None` ends the stream.
+    /// Returns the next message for the worker, or `None` to end the stream.
     async fn next(&mut self) -> Option<pb::ToWorker> {
         let kind = loop {
             if std::mem::take(&mut self.has_answered) && self.pulse.start <= Instant::now() {
@@ -115,7 +115,7 @@ impl Session {
                 news = self.news.recv() => break wire::news(news?)?,
                 () = sleep_until(self.pulse.end) => break self.pulse(),
                 said = self.said.message() => {
-                    // Its record may have gone since the stream began.
+                    // The worker may have been removed since the stream opened.
                     let said = said.ok()?.filter(|_| self.caller.is_known(self.seat.hub()))?;
                     if let Err(error) = self.hear(said.call, said.kind) {
                         return Some(answer(said.call, Err(error)));
@@ -159,7 +159,7 @@ impl Session {
                 let step = compaction::step(&hub.replica, me, job_id(&id)?).await?;
                 Ok(Kind::Compacted(wire::compacted(step)))
             }),
-            None => Err(Error::Refused("this replica does not know that call".to_owned())),
+            None => Err(Error::Refused("this replica does not support that call".to_owned())),
         }
     }
 
@@ -197,7 +197,7 @@ impl Session {
     ) -> Result<(), Error> {
         if self.calls.len() >= calls_max {
             return Err(Error::Unavailable(format!(
-                "{calls_max} calls of this worker are under way"
+                "this worker already has {calls_max} pending calls"
             )));
         }
         self.calls.spawn(async move { answer(call, work.await) });
@@ -207,12 +207,12 @@ impl Session {
 
 fn job_id(bytes: &[u8]) -> Result<JobId, Error> {
     let id = bytes.try_into().map(JobId::from_bytes);
-    id.map_err(|_| Error::Refused("a job's id has 16 bytes".to_owned()))
+    id.map_err(|_| Error::Refused("a job id must have 16 bytes".to_owned()))
 }
 
 fn room(output: &Arc<Semaphore>, weight: u32) -> Result<OwnedSemaphorePermit, Error> {
     let taken = Arc::clone(output).try_acquire_many_owned(weight);
-    taken.map_err(|_| Error::Unavailable("too much output is on its way into the log".to_owned()))
+    taken.map_err(|_| Error::Unavailable("too much output is waiting to be committed".to_owned()))
 }
 
 fn answer(call: u64, outcome: Result<Kind, Error>) -> pb::ToWorker {

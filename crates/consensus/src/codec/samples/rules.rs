@@ -1,4 +1,4 @@
-//! What came with the fourth level: rules, and what follows from them.
+//! Samples for feature level 4: rules and the state that they produce.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
