@@ -1,5 +1,5 @@
-# The image of a replica, of a worker, and of the command line. deploy/release builds it, and makes root.tar: the
-# static programs, an init, BusyBox for jobs, certificate authorities, and the user.
+# The image for replicas, workers and the command line. deploy/release builds it from root.tar, which has the
+# static binaries, an init, BusyBox for jobs, CA certificates and the user account.
 FROM scratch
 ADD root.tar /
 ARG VERSION
@@ -8,11 +8,11 @@ LABEL org.opencontainers.image.title=stint org.opencontainers.image.version=$VER
       org.opencontainers.image.revision=$COMMIT
 USER 10001:10001
 WORKDIR /var/lib/stint
-# /tmp too, so that --read-only needs nothing else.
+# /tmp is a volume too, so that --read-only needs no other options.
 VOLUME /var/lib/stint /tmp
 ENV STINT_CONFIG=/etc/stint/stint.toml
 EXPOSE 7400 7500
-# A graceful stop: give it the time of `drain_limit`.
+# SIGTERM stops gracefully. Set the stop timeout to at least `drain_limit`.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=5s --start-period=5m CMD ["stint", "health"]
 ENTRYPOINT ["tini", "-s", "--", "stint"]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Lists what a release is made of, in CycloneDX, and gathers the licences: SBOM COPYRIGHT."""
+"""Writes a release's CycloneDX bill of materials and its collected licences. Arguments: SBOM COPYRIGHT."""
 
 import json
 import subprocess
@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-# A component, and the files that have its licence.
+# A component and its licence files.
 Part = tuple[dict[str, Any], list[Path]]
 NOTICES = ("LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE")
 
@@ -35,14 +35,14 @@ def main(sbom: str, notices: str) -> None:
         holder = f"{component['name']} {component.get('version', '')}".strip()
         for file in files:
             holders.setdefault(file.read_bytes(), []).append(holder)
-    # Debian's notices only point to these.
+    # Debian's copyright notices only refer to these texts.
     for name in ["GPL-2", "LGPL-2.1"]:
         holders.setdefault(Path("/usr/share/common-licenses", name).read_bytes(), []).append(name)
     Path(notices).write_bytes(b"\n".join(f"== {', '.join(who)}\n\n".encode() + text for text, who in holders.items()))
 
 
 def crates() -> Iterator[Part]:
-    """Those that are linked. The metadata alone also have what only tests and build scripts use."""
+    """Returns the linked crates. Cargo's metadata also lists those that only tests and build scripts use."""
     tree = said("cargo", "tree", "--locked", "-p", "stint", "--edges", "normal,no-proc-macro", "--prefix", "none")
     linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
     host = said("rustc", "--print", "host-tuple")
@@ -61,7 +61,7 @@ def crates() -> Iterator[Part]:
             "licenses": [{"expression": " OR ".join(map(str.strip, package["license"].split("/")))}],
             "hashes": [{"alg": "SHA-256", "content": locked["checksum"]}],
         }
-        # One level down are those of C libraries that a crate brings.
+        # The licences of C libraries that a crate bundles are one directory deeper.
         root = Path(package["manifest_path"]).parent
         files = sorted([*root.glob("*"), *root.glob("*/*")])
         yield component, [file for file in files if file.name.upper().startswith(NOTICES) and file.is_file()]

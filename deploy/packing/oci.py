@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Turns what `docker save` wrote into an OCI archive that is the same each time: SAVED OUTPUT VERSION GZIP_LEVEL.
+"""Converts `docker save` output to a reproducible OCI archive. Arguments: SAVED OUTPUT VERSION GZIP_LEVEL.
 
-An engine writes the time of day and ids of its containers into an image, and before version 25 no OCI layout.
-The result also has the manifest.json by which such an engine loads it.
+Docker writes timestamps and container ids into images, and has no OCI layout before version 25.
+The result also includes manifest.json, so that those versions can load it.
 """
 
 import gzip
@@ -69,7 +69,7 @@ def timeless(layer: IO[bytes]) -> bytes:
 
 
 def member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
-    return archive.extractfile(name) or sys.exit(f"{name} of the saved image is no file")
+    return archive.extractfile(name) or sys.exit(f"{name} in the saved image is not a file")
 
 
 def names(tag: str) -> dict[str, str]:
