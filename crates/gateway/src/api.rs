@@ -113,8 +113,8 @@ impl Api {
         let followers = Arc::new(Shares::new(config.followers_max, followers_each));
         let clients = Arc::new(Clients::new(config));
         let calls = Arc::new(Turns::new(config.calls_at_once));
-        let pages = Arc::new(Turns::leaving_one(config.pages_at_once));
-        let beginnings = Arc::new(Turns::leaving_one(config.pages_at_once));
+        let pages = Arc::new(Turns::with_one_reserved(config.pages_at_once));
+        let beginnings = Arc::new(Turns::with_one_reserved(config.pages_at_once));
         let backups = Arc::new(Semaphore::new(limits::BACKUPS_MAX));
         let metrics = Metrics::new(replica.clone(), Arc::new(Connections::new(config)));
         let is_open = config.is_open;
@@ -154,7 +154,7 @@ impl Api {
     /// Admits a log stream or watch.
     fn place(&self, caller: &Caller) -> Result<Seat, ApiError> {
         let client = caller.client();
-        self.clients.begin_to_follow(&client, tokio::time::Instant::now())?;
+        self.clients.charge_stream(&client, tokio::time::Instant::now())?;
         let on_connection = caller.place_on_connection()?;
         let share = self.followers.take(client.clone()).map_err(|taken| {
             let message = match taken {
@@ -270,8 +270,8 @@ impl Api {
             return Err("this replica is shutting down".to_owned());
         }
         let status = self.replica.status();
-        if let Some(why) = status.no_vote.clone().or_else(|| health::no_leader(&status)) {
-            return Err(why);
+        if let Some(reason) = status.no_vote.clone().or_else(|| health::no_leader(&status)) {
+            return Err(reason);
         }
         let barrier = tokio::time::timeout(limits::READY_TIMEOUT, self.barrier());
         if let Ok(outcome) = barrier.await {

@@ -51,7 +51,7 @@ use tonic_reflection::server::Builder;
 
 pub(crate) use deadline::Deadline;
 pub(crate) use health::Health;
-pub(crate) use message::pass_on;
+pub(crate) use message::forward;
 pub(crate) use status::status;
 
 use crate::api::{Api, ApiError, Caller};
@@ -102,8 +102,8 @@ pub(crate) fn router(api: &Arc<Api>) -> Result<(Router, Health), Error> {
 
 /// Returns the caller that the frontend has authenticated.
 fn caller<T>(request: &Request<T>) -> Result<Caller, ApiError> {
-    let stranger = ApiError::NotAuthenticated("a token is needed");
-    request.extensions().get::<Caller>().cloned().ok_or(stranger)
+    let anonymous = ApiError::NotAuthenticated("a token is needed");
+    request.extensions().get::<Caller>().cloned().ok_or(anonymous)
 }
 
 /// Returns whether the content type marks a request as gRPC.

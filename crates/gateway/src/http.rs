@@ -64,7 +64,7 @@ pub(crate) fn router(api: &Arc<Api>) -> Router {
     {
         router = router.merge(notches::router(api));
     }
-    router.fallback(nothing_here).method_not_allowed_fallback(not_allowed)
+    router.fallback(not_found).method_not_allowed_fallback(not_allowed)
 }
 
 /// The `{id}` path parameter.
@@ -86,8 +86,8 @@ async fn operate(
     request: Request,
 ) -> Result<Response, ApiError> {
     // The frontend always sets the caller. Fail closed if it did not.
-    let stranger = ApiError::NotAuthenticated("a token is needed");
-    let caller = request.extensions().get::<Caller>().cloned().ok_or(stranger)?;
+    let anonymous = ApiError::NotAuthenticated("a token is needed");
+    let caller = request.extensions().get::<Caller>().cloned().ok_or(anonymous)?;
     caller.may(operation)?;
     let kind = accept::kind(request.headers(), operation)?;
     let id = id_in_path(&id);
@@ -104,9 +104,7 @@ async fn operate(
         Operation::ListQueues => queues::list(api, &caller, query).await,
         Operation::PauseQueue => queues::pause(api, &caller, &id, request).await,
         Operation::ResumeQueue => queues::resume(api, &caller, &id).await,
-        Operation::GetJobLogs => {
-            logs::get(api, &caller, &id, kind, (query, request.headers())).await
-        }
+        Operation::GetJobLogs => logs::get(api, &caller, &id, kind, query, request.headers()).await,
         Operation::ListJobAttempts => jobs::attempts(api, &caller, &id).await,
         Operation::ListJobNotifications => attention::of_job(api, &caller, &id).await,
         Operation::ListWorkers => workers::list(api, &caller, query).await,
@@ -148,7 +146,7 @@ async fn operate(
         Operation::InviteReplica => cluster::invite(api, &caller, request).await,
         Operation::RemoveReplica => cluster::remove(api, &caller, &id).await,
         Operation::TransferLeader => cluster::lead(api, &caller, &id).await,
-        Operation::Watch => watch::get(api, &caller, kind, (query, request.headers())).await,
+        Operation::Watch => watch::get(api, &caller, kind, query, request.headers()).await,
         Operation::ListTokens => tokens::list(api, &caller).await,
         Operation::CreateToken => tokens::create(api, &caller, request).await,
         Operation::RevokeToken => tokens::revoke(api, &caller, &id).await,
@@ -163,7 +161,7 @@ fn id_in_path(id: &Id) -> String {
     params.map(|(_, text)| text.to_owned()).next().unwrap_or_else(|| "\u{fffd}".to_owned())
 }
 
-async fn nothing_here(request: Request) -> Response {
+async fn not_found(request: Request) -> Response {
     status::response(&ApiError::NotFound(
         shown(ping::without_secret(request.uri().path())).to_owned(),
     ))

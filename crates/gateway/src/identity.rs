@@ -5,7 +5,7 @@ mod invitation;
 pub(crate) mod session;
 mod token;
 
-pub(crate) use credentials::{Credentials, Sent};
+pub(crate) use credentials::{Credentials, PresentedToken};
 pub use invitation::Invitation;
 pub use token::Secret;
 pub(crate) use token::run_token_hash;

@@ -58,7 +58,7 @@ impl Metrics {
 
     /// Counts log events until the gateway stops. Call it once.
     pub(crate) async fn run(&self, mut stopping: watch::Receiver<bool>) {
-        let me = self.replica.id();
+        let own_id = self.replica.id();
         let mut events = self.replica.events(None).with_output();
         let mut steps = tokio::time::interval(limits::SAMPLE_INTERVAL);
         steps.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -74,12 +74,12 @@ impl Metrics {
             };
             match happenings {
                 Ok(happenings) => {
-                    let leads = self.replica.is_leader();
-                    let counts = |worker| worker == me || leads && self.is_machine(worker);
+                    let is_leader = self.replica.is_leader();
+                    let counts = |worker| worker == own_id || is_leader && self.is_machine(worker);
                     let (mut jobs, mut samples) = (self.jobs.lock(), self.samples.lock());
                     for event in happenings.iter().flat_map(|happening| happening.events.iter()) {
-                        jobs.note(event, counts, leads);
-                        samples.note(event);
+                        jobs.record(event, counts, is_leader);
+                        samples.record(event);
                     }
                 }
                 Err(Error::Compacted { .. }) => self.jobs.lock().missed += 1,

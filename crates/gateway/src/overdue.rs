@@ -36,8 +36,8 @@ impl Overdue {
         all.is_cut = jobs.next().is_some();
         if all.is_cut {
             // Many overdue jobs of one action must not hide a single one of another.
-            for job in foremost(state) {
-                if !all.like(&job).contains_key(&job.spec.action) {
+            for job in queue_heads(state) {
+                if !all.groups_for(&job).contains_key(&job.spec.action) {
                     all.add(&job);
                 }
             }
@@ -45,14 +45,14 @@ impl Overdue {
         all
     }
 
-    fn like(&mut self, job: &Job) -> &mut BTreeMap<String, Group> {
+    fn groups_for(&mut self, job: &Job) -> &mut BTreeMap<String, Group> {
         if job.status.is_running() { &mut self.slow } else { &mut self.late }
     }
 
     fn add(&mut self, job: &Arc<Job>) {
         let Some(since) = job.alarm.raised() else { return };
         let new = || Group { count: 0, first: Arc::clone(job), since };
-        let group = self.like(job).entry(job.spec.action.clone()).or_insert_with(new);
+        let group = self.groups_for(job).entry(job.spec.action.clone()).or_insert_with(new);
         group.count += 1;
         if since < group.since {
             *group = Group { count: group.count, ..new() };
@@ -61,7 +61,7 @@ impl Overdue {
 }
 
 /// Returns all running jobs, and the longest-waiting job of each action.
-fn foremost(state: &State) -> Vec<Arc<Job>> {
+fn queue_heads(state: &State) -> Vec<Arc<Job>> {
     let running = Filter { is_running: Some(true), ..Filter::default() };
     let mut jobs = state.list(&running, None, usize::MAX);
     for (action, _, since) in state.due_by_action().take(SHAPES_LOOKED_AT) {

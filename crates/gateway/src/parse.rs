@@ -133,14 +133,20 @@ pub(crate) fn label(field: &str, text: &str) -> Result<Option<String>, ApiError>
     Err(ApiError::field(field, expected, quoted(text)))
 }
 
+/// The unparsed policy fields of a cron request.
+pub(crate) struct CronPolicyFields<'a> {
+    pub(crate) missed: &'a str,
+    pub(crate) window: &'a str,
+    pub(crate) overlap: &'a str,
+    pub(crate) jitter: &'a str,
+    pub(crate) except: BTreeSet<String>,
+    pub(crate) only: BTreeSet<String>,
+    pub(crate) everywhere: bool,
+}
+
 /// Parses a cron's policy for missed ticks, overlap, jitter and calendars. Empty values select the defaults.
-pub(crate) fn cron_policy(
-    (missed, window): (&str, &str),
-    overlap: &str,
-    jitter: &str,
-    (except, only): (BTreeSet<String>, BTreeSet<String>),
-    everywhere: bool,
-) -> Result<CronPolicy, ApiError> {
+pub(crate) fn cron_policy(fields: CronPolicyFields<'_>) -> Result<CronPolicy, ApiError> {
+    let CronPolicyFields { missed, window, overlap, jitter, except, only, everywhere } = fields;
     Ok(CronPolicy {
         missed: one_of("missed", Missed::ALL.map(|one| (one.name(), one)), missed)?,
         window: timeout("missedWindow", window)?,
@@ -155,8 +161,8 @@ pub(crate) fn cron_policy(
 /// Returns the start index of a watch, which can be given as `from` or `from_index`.
 pub(crate) fn first_index(from: Option<u64>, index: Option<u64>) -> Result<Option<u64>, ApiError> {
     if from.zip(index).is_some_and(|(from, index)| from != index) {
-        let why = "from and from_index are aliases but have different values; give only one";
-        return Err(ApiError::InvalidParameters(why.to_owned()));
+        let reason = "from and from_index are aliases but have different values; give only one";
+        return Err(ApiError::InvalidParameters(reason.to_owned()));
     }
     Ok(from.or(index))
 }

@@ -26,7 +26,7 @@ impl ProcessInfo {
     pub fn logged(&self, text: &str) {
         let mut lines = self.lines.lock();
         for line in text.lines() {
-            let line = cut(line, LOG_LINE_BYTES_MAX);
+            let line = truncate(line, LOG_LINE_BYTES_MAX);
             lines.bytes += line.len();
             lines.latest.push_back(line.into());
         }
@@ -54,7 +54,7 @@ impl ProcessInfo {
 }
 
 /// Truncates a string to at most `bytes_max` bytes, at a character boundary.
-pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn truncate(text: &str, bytes_max: usize) -> &str {
     text.get(..text.floor_char_boundary(bytes_max)).unwrap_or(text)
 }
 

@@ -63,8 +63,8 @@ pub(crate) fn in_words(end: &AttemptEnd) -> Cow<'static, str> {
         AttemptEnd::DeadlineExceeded => "it ran longer than its deadline".into(),
         AttemptEnd::Canceled => "it was canceled".into(),
         // Already a full sentence, for example that the job ran but its result could not be stored.
-        AttemptEnd::CouldNotStart(why) if why.starts_with("it ") => why.clone().into(),
-        AttemptEnd::CouldNotStart(why) => format!("it could not be started: {why}").into(),
+        AttemptEnd::CouldNotStart(reason) if reason.starts_with("it ") => reason.clone().into(),
+        AttemptEnd::CouldNotStart(reason) => format!("it could not be started: {reason}").into(),
         AttemptEnd::WorkerDead => "its worker was declared dead".into(),
         AttemptEnd::WorkerShutdown => "its worker was stopped".into(),
     }

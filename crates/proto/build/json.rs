@@ -11,8 +11,8 @@ const PACKAGE: &str = "stint.v0";
 
 /// Configures the builder so that response messages implement `Serialize`.
 pub(super) fn derived(mut builder: Builder, files: &FileDescriptorSet) -> Builder {
-    let ours = files.file.iter().filter(|file| file.package() == PACKAGE);
-    for message in ours.flat_map(|file| &file.message_type) {
+    let own_files = files.file.iter().filter(|file| file.package() == PACKAGE);
+    for message in own_files.flat_map(|file| &file.message_type) {
         let name = message.name();
         // Requests are never serialized, and bytes fields have no JSON form.
         if name.ends_with("Request") || message.field.iter().any(|f| f.r#type() == Type::Bytes) {
@@ -34,17 +34,17 @@ pub(super) fn derived(mut builder: Builder, files: &FileDescriptorSet) -> Builde
 
 fn attributes(message: &DescriptorProto, field: &FieldDescriptorProto) -> Vec<String> {
     let mut all = vec![format!("rename = \"{}\"", field.json_name())];
-    let of_type = type_of(field);
+    let type_name = type_of(field);
     let is_list = field.label() == Label::Repeated;
-    if of_type == "Timestamp" {
+    if type_name == "Timestamp" {
         let times = if is_list { "times" } else { "time" };
         all.push(format!("serialize_with = \"crate::json::{times}\""));
     }
     let is_message = field.r#type() == Type::Message && !is_list;
     // An older server may omit a message field that is normally present. Skip it in that case too.
-    let may_lack = is_message && !MAPS.contains(&of_type);
-    if Presence::of(message, field) == Presence::IfAny || may_lack {
-        let is_map = message.nested_type.iter().any(|nested| nested.name() == of_type);
+    let is_optional = is_message && !MAPS.contains(&type_name);
+    if Presence::of(message, field) == Presence::IfAny || is_optional {
+        let is_map = message.nested_type.iter().any(|nested| nested.name() == type_name);
         let is_empty = match field.r#type() {
             _ if is_map => "std::collections::BTreeMap::is_empty",
             _ if is_list => "Vec::is_empty",

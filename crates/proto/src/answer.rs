@@ -11,11 +11,11 @@ use tonic::{Response, Status};
 /// so the proof is cached and shared by all methods.
 #[macro_export]
 macro_rules! service {
-    ($service:ident for $who:ident $(, $stream:ident = $of:ty)* {
+    ($service:ident for $server:ident $(, $stream:ident = $stream_type:ty)* {
         $($method:ident($request:ty) -> $reply:ty;)*
     }) => {
-        impl $service for $who {
-            $(type $stream = $of;)*
+        impl $service for $server {
+            $(type $stream = $stream_type;)*
             $(fn $method<'a, 'b>(
                 &'a self,
                 request: ::tonic::Request<$request>,
@@ -25,10 +25,10 @@ macro_rules! service {
                 Self: 'b,
             {
                 fn answer(
-                    who: $who,
+                    server: $server,
                     request: ::tonic::Request<$request>,
                 ) -> $crate::Answer<'static, $reply> {
-                    Box::pin(async move { who.$method(request).await })
+                    Box::pin(async move { server.$method(request).await })
                 }
                 answer(self.clone(), request)
             })*

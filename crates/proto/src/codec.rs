@@ -13,7 +13,7 @@ use tonic_prost::ProstDecoder;
 const BUFFER_BYTES: usize = 512;
 
 /// The amount of stream data that is batched into one write, the same as in tonic's codec.
-const GATHERED_BYTES: usize = 32 * 1024;
+const YIELD_THRESHOLD_BYTES: usize = 32 * 1024;
 
 pub(crate) struct Codec<Out, In>(PhantomData<(Out, In)>);
 
@@ -40,7 +40,7 @@ where
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES))
+        ProstDecoder::new(BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES))
     }
 }
 
@@ -56,6 +56,6 @@ impl<Out: Message> codec::Encoder for Encoder<Out> {
     }
 
     fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES)
+        BufferSettings::new(BUFFER_BYTES, YIELD_THRESHOLD_BYTES)
     }
 }

@@ -52,7 +52,7 @@ impl Bucket {
 mod tests {
     use super::*;
 
-    fn taken(bucket: &mut Bucket, rate: Rate, now: Instant) -> u32 {
+    fn count_granted(bucket: &mut Bucket, rate: Rate, now: Instant) -> u32 {
         let mut count = 0;
         while bucket.take(rate, 1, now) {
             count += 1;
@@ -67,11 +67,15 @@ mod tests {
             let start = Instant::now();
             let mut bucket = Bucket::full(start);
             let burst = per_second * limits::BURST_SECONDS;
-            assert_eq!(taken(&mut bucket, rate, start), burst);
+            assert_eq!(count_granted(&mut bucket, rate, start), burst);
             let later = start + limits::RETRY_AFTER;
-            assert_eq!(taken(&mut bucket, rate, later), per_second, "one second's refill");
+            assert_eq!(count_granted(&mut bucket, rate, later), per_second, "one second's refill");
             let much_later = later + Duration::from_hours(1);
-            assert_eq!(taken(&mut bucket, rate, much_later), burst, "capped at the burst size");
+            assert_eq!(
+                count_granted(&mut bucket, rate, much_later),
+                burst,
+                "capped at the burst size"
+            );
         }
     }
 
@@ -80,12 +84,16 @@ mod tests {
         let rate = Rate::per_second(NonZeroU32::new(100).unwrap());
         let start = Instant::now();
         let mut bucket = Bucket::full(start);
-        let taken = |bucket: &mut Bucket, now| {
+        let count_granted = |bucket: &mut Bucket, now| {
             std::iter::repeat_with(|| bucket.take(rate, 10, now)).take_while(|is| *is).count()
         };
-        assert_eq!(taken(&mut bucket, start), 20, "the burst of 200");
+        assert_eq!(count_granted(&mut bucket, start), 20, "the burst of 200");
         assert!(!bucket.take(rate, 1, start));
-        assert_eq!(taken(&mut bucket, start + limits::RETRY_AFTER), 10, "one second's refill");
+        assert_eq!(
+            count_granted(&mut bucket, start + limits::RETRY_AFTER),
+            10,
+            "one second's refill"
+        );
     }
 
     #[test]

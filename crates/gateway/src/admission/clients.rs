@@ -81,16 +81,16 @@ impl Clients {
         now: Instant,
     ) -> Result<Permit, ApiError> {
         let mut table = self.table.lock();
-        let Some(client) = table.know(client, now) else {
+        let Some(client) = table.get_or_insert(client, now) else {
             let message = "this replica is serving too many clients; retry, or use another replica";
             return Err(ApiError::TooManyRequests(message.to_owned()));
         };
-        let record = table.wake(&client);
-        let has_room = record.under_way < self.at_once;
+        let record = table.mark_active(&client);
+        let has_room = record.in_flight < self.at_once;
         if has_room {
-            record.under_way += 1;
+            record.in_flight += 1;
         }
-        table.rest(&client);
+        table.mark_idle(&client);
         // Dropping a permit locks the table, so release the lock before creating one.
         drop(table);
         if !has_room {
@@ -100,7 +100,7 @@ impl Clients {
     }
 
     /// Charges an admitted client for starting a log stream or watch.
-    pub(crate) fn begin_to_follow(&self, client: &Client, now: Instant) -> Result<(), ApiError> {
+    pub(crate) fn charge_stream(&self, client: &Client, now: Instant) -> Result<(), ApiError> {
         self.charge(client, limits::FOLLOW_COST, now)
     }
 
@@ -137,7 +137,7 @@ impl Clients {
 impl Permit {
     /// Charges the request against the rate limit. A rejected request keeps its permit until the response is
     /// sent.
-    pub(crate) fn pay(&self, now: Instant) -> Result<(), ApiError> {
+    pub(crate) fn consume_token(&self, now: Instant) -> Result<(), ApiError> {
         self.clients.charge(&self.client, 1, now)
     }
 
@@ -149,9 +149,9 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut table = self.clients.table.lock();
-        let record = table.wake(&self.client);
-        record.under_way = record.under_way.saturating_sub(1);
-        table.rest(&self.client);
+        let record = table.mark_active(&self.client);
+        record.in_flight = record.in_flight.saturating_sub(1);
+        table.mark_idle(&self.client);
     }
 }
 
@@ -163,50 +163,50 @@ struct Table {
     /// The clients without active requests, in the order in which they became idle.
     idle: BTreeMap<u64, Arc<Client>>,
     /// The last key issued for `idle`.
-    rests: u64,
+    idle_count: u64,
 }
 
 #[derive(Debug)]
 struct Record {
     bucket: Bucket,
-    under_way: u32,
+    in_flight: u32,
     /// The client's key in `Table::idle`, if it is idle.
-    rest: Option<u64>,
+    idle_key: Option<u64>,
 }
 
 impl Table {
     /// Finds or inserts a client. Returns `None` if the table is full of active clients.
-    fn know(&mut self, client: Client, now: Instant) -> Option<Arc<Client>> {
+    fn get_or_insert(&mut self, client: Client, now: Instant) -> Option<Arc<Client>> {
         if let Some((client, _)) = self.known.get_key_value(&client) {
             return Some(Arc::clone(client));
         }
         if self.known.len() >= limits::CLIENTS_REMEMBERED_MAX {
-            let (_, eldest) = self.idle.pop_first()?;
-            self.known.remove(&eldest);
+            let (_, oldest) = self.idle.pop_first()?;
+            self.known.remove(&oldest);
         }
         let client = Arc::new(client);
-        let record = Record { bucket: Bucket::full(now), under_way: 0, rest: None };
+        let record = Record { bucket: Bucket::full(now), in_flight: 0, idle_key: None };
         self.known.insert(Arc::clone(&client), record);
         Some(client)
     }
 
     /// Removes a client from the idle list, so that it cannot be evicted.
-    fn wake(&mut self, client: &Client) -> &mut Record {
+    fn mark_active(&mut self, client: &Client) -> &mut Record {
         let record = self.known.get_mut(client).expect("an active client is never evicted");
-        if let Some(rest) = record.rest.take() {
-            self.idle.remove(&rest);
+        if let Some(idle_key) = record.idle_key.take() {
+            self.idle.remove(&idle_key);
         }
         record
     }
 
     /// Appends a client to the idle list if it has no active requests.
-    fn rest(&mut self, client: &Arc<Client>) {
-        let Some(record) = self.known.get_mut(client).filter(|record| record.under_way == 0) else {
+    fn mark_idle(&mut self, client: &Arc<Client>) {
+        let Some(record) = self.known.get_mut(client).filter(|record| record.in_flight == 0) else {
             return;
         };
-        self.rests += 1;
-        record.rest = Some(self.rests);
-        self.idle.insert(self.rests, Arc::clone(client));
+        self.idle_count += 1;
+        record.idle_key = Some(self.idle_count);
+        self.idle.insert(self.idle_count, Arc::clone(client));
     }
 }
 

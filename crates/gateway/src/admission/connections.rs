@@ -20,11 +20,11 @@ pub(crate) struct Connections {
     total: usize,
     free: Arc<Semaphore>,
     by_address: Arc<Shares>,
-    of_workers: Arc<Semaphore>,
+    worker_permits: Arc<Semaphore>,
     refused: Count,
     /// Throttles the warning about refused connections.
-    told: Seldom,
-    told_malformed: Seldom,
+    refusal_log: LogThrottle,
+    malformed_log: LogThrottle,
 }
 
 /// Holds one connection slot until it is dropped.
@@ -38,24 +38,25 @@ pub(crate) struct Connected {
 
 /// Throttles a log message that any client can trigger at will.
 #[derive(Debug, Default)]
-struct Seldom(Mutex<Option<Instant>>);
+struct LogThrottle(Mutex<Option<Instant>>);
 
 impl Connections {
     pub(crate) fn new(config: &Config) -> Self {
-        let each = usize::try_from(config.connections_per_address.get()).unwrap_or(usize::MAX);
+        let per_client =
+            usize::try_from(config.connections_per_address.get()).unwrap_or(usize::MAX);
         Self {
             total: config.connections_max,
             free: Arc::new(Semaphore::new(config.connections_max)),
-            by_address: Arc::new(Shares::new(config.connections_max, each)),
-            of_workers: Arc::new(Semaphore::new(limits::WORKER_CONNECTIONS_MAX)),
+            by_address: Arc::new(Shares::new(config.connections_max, per_client)),
+            worker_permits: Arc::new(Semaphore::new(limits::WORKER_CONNECTIONS_MAX)),
             refused: Count::default(),
-            told: Seldom::default(),
-            told_malformed: Seldom::default(),
+            refusal_log: LogThrottle::default(),
+            malformed_log: LogThrottle::default(),
         }
     }
 
     /// Waits for a free slot. Meanwhile new connections wait in the kernel's accept queue.
-    pub(crate) async fn room(&self) -> OwnedSemaphorePermit {
+    pub(crate) async fn acquire_slot(&self) -> OwnedSemaphorePermit {
         Arc::clone(&self.free).acquire_owned().await.expect("the semaphore is never closed")
     }
 
@@ -71,7 +72,7 @@ impl Connections {
             Err(taken) => {
                 self.refused.add_one();
                 let why = too_many(&client, taken);
-                if self.told.is_due() {
+                if self.refusal_log.is_due() {
                     tracing::warn!(
                         why,
                         "connection refused; further refusals are logged at most once a minute"
@@ -83,8 +84,8 @@ impl Connections {
     }
 
     /// Takes a slot from the separate pool for worker connections, if one is free.
-    pub(crate) fn of_worker(&self) -> Option<Connected> {
-        let permit = Arc::clone(&self.of_workers).try_acquire_owned().ok()?;
+    pub(crate) fn worker_permit(&self) -> Option<Connected> {
+        let permit = Arc::clone(&self.worker_permits).try_acquire_owned().ok()?;
         Some(Connected { _share: None, _permit: permit })
     }
 
@@ -99,8 +100,8 @@ impl Connections {
     }
 
     /// Logs the likely reason why a connection's first request was reset. The client sees only an error code.
-    pub(crate) fn tell_malformed(&self, address: IpAddr) {
-        if self.told_malformed.is_due() {
+    pub(crate) fn log_malformed(&self, address: IpAddr) {
+        if self.malformed_log.is_due() {
             tracing::warn!(
                 %address,
                 "a request was not valid HTTP/2. gRPC for Python, Ruby, C++ and PHP sends a list of \
@@ -111,7 +112,7 @@ impl Connections {
     }
 }
 
-impl Seldom {
+impl LogThrottle {
     fn is_due(&self) -> bool {
         let mut last = self.0.lock();
         let is_due = last.is_none_or(|last| last.elapsed() >= limits::REFUSAL_LOG_INTERVAL);
@@ -142,8 +143,8 @@ pub fn raise_open_files() {
 fn too_many(client: &Client, taken: Taken) -> String {
     match taken {
         Taken::All => "this replica has reached its connection limit".to_owned(),
-        Taken::Own(each) => format!(
-            "{client}: {each} connections to this replica are open, which is the limit per \
+        Taken::Own(per_client) => format!(
+            "{client}: {per_client} connections to this replica are open, which is the limit per \
              address; close some, or raise limits.connections_per_address"
         ),
     }
@@ -162,16 +163,17 @@ mod tests {
             Config { connections_max: 3, connections_per_address: two, ..Config::default() };
         let connections = Connections::new(&config);
         let [here, there] = ["10.0.0.1", "10.0.0.2"].map(|text| text.parse::<IpAddr>().unwrap());
-        let first = connections.admit(connections.room().await, here).unwrap();
-        let second = connections.admit(connections.room().await, here).unwrap();
+        let first = connections.admit(connections.acquire_slot().await, here).unwrap();
+        let second = connections.admit(connections.acquire_slot().await, here).unwrap();
         assert_eq!((connections.open(), connections.refused()), (2, 0));
-        let why = connections.admit(connections.room().await, here).unwrap_err().to_string();
-        assert!(why.contains("10.0.0.1: 2 connections"), "{why}");
-        assert!(why.contains("limits.connections_per_address"), "{why}");
+        let reason =
+            connections.admit(connections.acquire_slot().await, here).unwrap_err().to_string();
+        assert!(reason.contains("10.0.0.1: 2 connections"), "{reason}");
+        assert!(reason.contains("limits.connections_per_address"), "{reason}");
         assert_eq!((connections.open(), connections.refused()), (2, 1), "the slot is released");
-        let other = connections.admit(connections.room().await, there).unwrap();
+        let other = connections.admit(connections.acquire_slot().await, there).unwrap();
         drop(first);
-        let again = connections.admit(connections.room().await, here).unwrap();
+        let again = connections.admit(connections.acquire_slot().await, here).unwrap();
         assert_eq!(connections.open(), 3);
         drop((second, other, again));
         assert_eq!(connections.open(), 0);

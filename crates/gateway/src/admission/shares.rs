@@ -11,7 +11,7 @@ use super::Client;
 /// A fixed number of permits, with a limit for each client.
 #[derive(Debug)]
 pub(crate) struct Shares {
-    each: usize,
+    per_client: usize,
     table: Mutex<Table>,
 }
 
@@ -40,16 +40,16 @@ struct Table {
 
 impl Shares {
     /// Creates a pool of `total` permits, of which one client may hold `each`.
-    pub(crate) fn new(total: usize, each: usize) -> Self {
+    pub(crate) fn new(total: usize, per_client: usize) -> Self {
         let table = Table { free: total, taken: HashMap::new() };
-        Self { each: each.max(1), table: Mutex::new(table) }
+        Self { per_client: per_client.max(1), table: Mutex::new(table) }
     }
 
     pub(crate) fn take(self: &Arc<Self>, client: Client) -> Result<Share, Taken> {
         let mut table = self.table.lock();
         let own = table.taken.get(&client).copied().unwrap_or(0);
-        if own >= self.each {
-            return Err(Taken::Own(self.each));
+        if own >= self.per_client {
+            return Err(Taken::Own(self.per_client));
         }
         if table.free == 0 {
             return Err(Taken::All);

@@ -12,34 +12,34 @@ use super::Client;
 #[derive(Debug)]
 pub(crate) struct Turns {
     /// The maximum number of slots that one client may hold.
-    each: usize,
-    line: Mutex<Backlog>,
+    per_client: usize,
+    queue: Mutex<WaitQueue>,
 }
 
 /// A held slot. Dropping it passes it to the client that has waited the longest.
 #[derive(Debug)]
 pub(crate) struct Turn {
     /// `None` only once the slot has been released.
-    place: Option<(Arc<Turns>, Arc<Client>)>,
+    owner: Option<(Arc<Turns>, Arc<Client>)>,
 }
 
 #[derive(Debug)]
-struct Backlog {
+struct WaitQueue {
     free: usize,
     /// The number of slots held, for each client that holds any.
     held: HashMap<Arc<Client>, usize>,
     /// The last sequence number issued.
     last: u64,
-    waiting: HashMap<Arc<Client>, Waiting>,
+    waiting: HashMap<Arc<Client>, ClientQueue>,
     /// The waiting clients, by position.
     order: BTreeMap<u64, Arc<Client>>,
 }
 
 /// One client's waiting requests, oldest first. Never empty.
 #[derive(Debug)]
-struct Waiting {
+struct ClientQueue {
     /// The client's key in `order`.
-    place: u64,
+    position: u64,
     requests: BTreeMap<u64, oneshot::Sender<Turn>>,
 }
 
@@ -52,42 +52,45 @@ struct Ticket {
 
 impl Turns {
     /// Creates slots that a single client may use up.
-    pub(crate) fn new(places: usize) -> Self {
-        Self::with(places.max(1), places.max(1))
+    pub(crate) fn new(slots: usize) -> Self {
+        Self::with(slots.max(1), slots.max(1))
     }
 
     /// Creates slots of which no single client may hold the last one. With slow work, even the next request
     /// in line would otherwise wait a long time.
-    pub(crate) fn leaving_one(places: usize) -> Self {
-        Self::with(places.max(1), places.saturating_sub(1).max(1))
+    pub(crate) fn with_one_reserved(slots: usize) -> Self {
+        Self::with(slots.max(1), slots.saturating_sub(1).max(1))
     }
 
-    fn with(places: usize, each: usize) -> Self {
+    fn with(slots: usize, per_client: usize) -> Self {
         let (held, waiting, order) = (HashMap::new(), HashMap::new(), BTreeMap::new());
-        Self { each, line: Mutex::new(Backlog { free: places, held, last: 0, waiting, order }) }
+        Self {
+            per_client,
+            queue: Mutex::new(WaitQueue { free: slots, held, last: 0, waiting, order }),
+        }
     }
 
     /// Waits for a slot. Cancel safe.
     pub(crate) async fn take(self: &Arc<Self>, client: &Client) -> Turn {
-        let (ticket, given) = {
-            let mut line = self.line.lock();
-            if line.free > 0 && line.held_by(client) < self.each {
+        let (ticket, granted) = {
+            let mut queue = self.queue.lock();
+            if queue.free > 0 && queue.held_by(client) < self.per_client {
                 let client = Arc::new(client.clone());
-                line.free -= 1;
-                line.hold(&client);
-                return Turn { place: Some((Arc::clone(self), client)) };
+                queue.free -= 1;
+                queue.hold(&client);
+                return Turn { owner: Some((Arc::clone(self), client)) };
             }
-            let (given, receiver) = oneshot::channel();
-            let (client, number) = line.join(client, given);
+            let (granted, receiver) = oneshot::channel();
+            let (client, number) = queue.join(client, granted);
             (Ticket { turns: Arc::clone(self), client, number }, receiver)
         };
-        let turn = given.await;
+        let turn = granted.await;
         drop(ticket);
         turn.expect("a sender is dropped only after its request is canceled")
     }
 }
 
-impl Backlog {
+impl WaitQueue {
     fn held_by(&self, client: &Client) -> usize {
         self.held.get(client).copied().unwrap_or(0)
     }
@@ -115,7 +118,7 @@ impl Backlog {
         let order = &mut self.order;
         let waiting = self.waiting.entry(Arc::clone(&client)).or_insert_with(|| {
             order.insert(number, Arc::clone(&client));
-            Waiting { place: number, requests: BTreeMap::new() }
+            ClientQueue { position: number, requests: BTreeMap::new() }
         });
         waiting.requests.insert(number, request);
         (client, number)
@@ -123,18 +126,18 @@ impl Backlog {
 
     /// Pops the oldest request of the first waiting client and moves that client to the back. Clients at
     /// their limit are skipped; there are few, because the limit is nearly all slots.
-    fn next(&mut self, each: usize) -> Option<(oneshot::Sender<Turn>, Arc<Client>)> {
-        let may_have = |client: &Arc<Client>| self.held_by(client) < each;
-        let (place, _) = self.order.iter().find(|(_, client)| may_have(client))?;
-        let place = *place;
-        let client = self.order.remove(&place).expect("the key was just found");
+    fn next(&mut self, per_client: usize) -> Option<(oneshot::Sender<Turn>, Arc<Client>)> {
+        let is_eligible = |client: &Arc<Client>| self.held_by(client) < per_client;
+        let (position, _) = self.order.iter().find(|(_, client)| is_eligible(client))?;
+        let position = *position;
+        let client = self.order.remove(&position).expect("the key was just found");
         let waiting = self.waiting.get_mut(&client).expect("every client in `order` is waiting");
         let (_, request) = waiting.requests.pop_first().expect("a waiting client has a request");
         if waiting.requests.is_empty() {
             self.waiting.remove(&client);
         } else {
             self.last += 1;
-            waiting.place = self.last;
+            waiting.position = self.last;
             self.order.insert(self.last, Arc::clone(&client));
         }
         self.hold(&client);
@@ -146,7 +149,7 @@ impl Backlog {
         let Some(waiting) = self.waiting.get_mut(client) else { return };
         waiting.requests.remove(&number);
         if waiting.requests.is_empty() {
-            self.order.remove(&waiting.place);
+            self.order.remove(&waiting.position);
             self.waiting.remove(client);
         }
     }
@@ -154,23 +157,23 @@ impl Backlog {
 
 impl Drop for Turn {
     fn drop(&mut self) {
-        let Some((turns, mut client)) = self.place.take() else { return };
+        let Some((turns, mut client)) = self.owner.take() else { return };
         loop {
             let next = {
-                let mut line = turns.line.lock();
-                line.release(&client);
-                let next = line.next(turns.each);
+                let mut queue = turns.queue.lock();
+                queue.release(&client);
+                let next = queue.next(turns.per_client);
                 if next.is_none() {
-                    line.free += 1;
+                    queue.free += 1;
                 }
                 next
             };
-            let Some((request, whose)) = next else { return };
-            client = whose;
-            match request.send(Turn { place: Some((Arc::clone(&turns), Arc::clone(&client))) }) {
+            let Some((request, owner)) = next else { return };
+            client = owner;
+            match request.send(Turn { owner: Some((Arc::clone(&turns), Arc::clone(&client))) }) {
                 Ok(()) => return,
                 // The request was just canceled, so offer the slot to the next one.
-                Err(mut turn) => turn.place = None,
+                Err(mut turn) => turn.owner = None,
             }
         }
     }
@@ -178,7 +181,7 @@ impl Drop for Turn {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.turns.line.lock().leave(&self.client, self.number);
+        self.turns.queue.lock().leave(&self.client, self.number);
     }
 }
 
@@ -196,11 +199,11 @@ mod tests {
     }
 
     fn is_empty(turns: &Turns, free: usize) -> bool {
-        let line = turns.line.lock();
-        let is_held = !line.held.is_empty();
-        line.free == free
-            && line.waiting.is_empty()
-            && line.order.is_empty()
+        let queue = turns.queue.lock();
+        let is_held = !queue.held.is_empty();
+        queue.free == free
+            && queue.waiting.is_empty()
+            && queue.order.is_empty()
             && is_held == (free == 0)
     }
 
@@ -241,24 +244,24 @@ mod tests {
 
     #[tokio::test]
     async fn reserved_slot_stays_free_for_other_clients() {
-        let turns = Arc::new(Turns::leaving_one(3));
-        let (loud, quiet) = (client(1), client(2));
-        let first = turns.take(&loud).await;
-        let second = turns.take(&loud).await;
-        let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(turns.take(&loud))).collect();
+        let turns = Arc::new(Turns::with_one_reserved(3));
+        let (heavy, light) = (client(1), client(2));
+        let first = turns.take(&heavy).await;
+        let second = turns.take(&heavy).await;
+        let mut waiting: Vec<_> = (0..100).map(|_| Box::pin(turns.take(&heavy))).collect();
         assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
         for _ in 0..3 {
-            drop(turns.take(&quiet).now_or_never().expect("the reserved slot"));
+            drop(turns.take(&light).now_or_never().expect("the reserved slot"));
         }
         assert!(waiting.iter_mut().all(|turn| turn.as_mut().now_or_never().is_none()));
         // The busy client gets a slot as soon as it releases one of its own.
         drop(first);
-        let mut given = waiting.iter_mut().filter_map(|turn| turn.as_mut().now_or_never());
-        let third = given.next().expect("the released slot");
-        assert!(given.next().is_none());
+        let mut granted = waiting.iter_mut().filter_map(|turn| turn.as_mut().now_or_never());
+        let third = granted.next().expect("the released slot");
+        assert!(granted.next().is_none());
         drop((waiting, second, third));
         assert!(is_empty(&turns, 3));
-        assert_eq!(Turns::leaving_one(1).each, 1, "a single slot cannot be reserved");
+        assert_eq!(Turns::with_one_reserved(1).per_client, 1, "a single slot cannot be reserved");
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::foreign::HIDDEN_ID;
 use super::{Api, ApiError};
 use crate::admission::Client;
-use crate::identity::{Credentials, Sent};
+use crate::identity::{Credentials, PresentedToken};
 use crate::limits::{self, TOKEN_LOOK_INTERVAL};
 use crate::operation::Operation;
 
@@ -165,7 +165,7 @@ impl Caller {
     /// Checks that the caller's role or run token allows the operation.
     pub(crate) fn may(&self, operation: Operation) -> Result<(), ApiError> {
         let needed = operation.role();
-        let why = match &self.proof {
+        let reason = match &self.proof {
             Proof::Open => return Ok(()),
             Proof::User(token) if token.role >= needed => return Ok(()),
             Proof::Run(_) if operation.is_for_runs() => return Ok(()),
@@ -181,7 +181,7 @@ impl Caller {
                 run.name
             ),
         };
-        Err(ApiError::NotAuthorized(why))
+        Err(ApiError::NotAuthorized(reason))
     }
 }
 
@@ -199,13 +199,13 @@ impl Api {
     ) -> Option<Caller> {
         let by = |proof| Caller { whence: whence.clone(), proof };
         // Run tokens count in an open cluster too, so that submitted jobs become children.
-        if let Some(Credentials { token: Sent::Run(hash), .. }) = credentials {
+        if let Some(Credentials { token: PresentedToken::Run(hash), .. }) = credentials {
             return self.run_of(*hash).map(Proof::Run).map(by);
         }
         if self.is_open() {
             return Some(by(Proof::Open));
         }
-        let Credentials { user, token: Sent::User(hash, of_file) } = credentials? else {
+        let Credentials { user, token: PresentedToken::User(hash, of_file) } = credentials? else {
             return None;
         };
         let token = self.token_of(*hash).or_else(|| self.token_of(*of_file)).filter(|token| {
@@ -237,27 +237,27 @@ impl Api {
         credentials: Option<Credentials>,
     ) -> Result<Caller, ApiError> {
         let is_unknown = credentials.as_ref().is_some_and(|sent| match sent.token {
-            Sent::User(hash, of_file) => {
+            PresentedToken::User(hash, of_file) => {
                 self.token_of(hash).or_else(|| self.token_of(of_file)).is_none()
             }
-            Sent::Run(hash) => self.run_of(hash).is_none(),
+            PresentedToken::Run(hash) => self.run_of(hash).is_none(),
         });
         if is_unknown {
             // The token may have just been created through another replica.
             self.catch_up().await?;
         }
-        let why = match &credentials {
+        let reason = match &credentials {
             None => {
                 "a token is needed: send \"Authorization: Bearer stint_...\", or use HTTP Basic \
                  with the user name and the token"
             }
-            Some(Credentials { token: Sent::User(..), .. }) => {
+            Some(Credentials { token: PresentedToken::User(..), .. }) => {
                 "the token is not valid: it is unknown, revoked or expired, or belongs to another \
                  user"
             }
-            Some(Credentials { token: Sent::Run(_), .. }) => RUN_IS_OVER,
+            Some(Credentials { token: PresentedToken::Run(_), .. }) => RUN_IS_OVER,
         };
-        self.recognize(&whence, credentials.as_ref()).ok_or(ApiError::NotAuthenticated(why))
+        self.recognize(&whence, credentials.as_ref()).ok_or(ApiError::NotAuthenticated(reason))
     }
 
     /// Restricts a run token to its job's descendants and, if the scope allows, the job itself.

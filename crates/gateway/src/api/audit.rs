@@ -9,7 +9,7 @@ use crate::limits;
 use crate::parse::quoted;
 
 /// The `result` of a change that succeeded.
-const CARRIED_OUT: &str = "OK";
+const APPLIED: &str = "OK";
 
 /// The filter and page of an audit query.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,10 +40,10 @@ impl Api {
         let start = usize::try_from(query.start).unwrap_or(usize::MAX);
         let limit = page_limit(query.limit);
         let before = Some(query.after.as_str()).filter(|after| !after.is_empty());
-        let wrong = |after| {
+        let invalid = |after| {
             ApiError::field("after", "the `next` value of an earlier response", quoted(after))
         };
-        let before = before.map(|after| after.parse().map_err(|_| wrong(after))).transpose()?;
+        let before = before.map(|after| after.parse().map_err(|_| invalid(after))).transpose()?;
         let filter = AuditFilter { user: query.user, since: query.since, before };
         let _turn = self.turn_to_page(caller).await?;
         let found = self.replica.audit(&filter, start, limit).await;
@@ -53,5 +53,5 @@ impl Api {
 
 /// Returns `OK`, or the error code that the client received.
 pub(crate) fn result(record: &AuditRecord) -> &'static str {
-    record.refusal.clone().map_or(CARRIED_OUT, |refusal| ApiError::from(refusal).code())
+    record.refusal.clone().map_or(APPLIED, |refusal| ApiError::from(refusal).code())
 }

@@ -45,7 +45,7 @@ impl BackupReader {
                 () = stopped(&mut self.stopping) => {
                     Err(stint_consensus::Error::ShuttingDown.into())
                 }
-                piece = self.backup.next() => piece.transpose().map_err(ApiError::of_read),
+                chunk = self.backup.next() => chunk.transpose().map_err(ApiError::of_read),
             }
         };
         api.while_authorized(&caller, next).await

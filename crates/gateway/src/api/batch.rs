@@ -91,16 +91,16 @@ impl Api {
         let reply = self.propose(caller, Command::SubmitAll(jobs)).await;
         let reply = reply.map_err(|error| ApiError::of_submission(error, witness))?;
         let reply = reply.map_err(|refusal| refused(refusal, &places))?;
-        let Reply::SubmittedAll(answers) = reply else { return Err(impossible(&reply)) };
-        for (proposed, answer) in all.iter_mut().filter(|job| job.is_new).zip(answers) {
-            *proposed = self.accepted_without_foreign(caller, proposed.id, answer).await;
+        let Reply::SubmittedAll(responses) = reply else { return Err(impossible(&reply)) };
+        for (proposed, response) in all.iter_mut().filter(|job| job.is_new).zip(responses) {
+            *proposed = self.accepted_without_foreign(caller, proposed.id, response).await;
         }
         Ok(all)
     }
 
     /// Validates the jobs and assigns their ids. This must precede the history lookup; see `submit_once`.
     fn checked(&self, caller: &Caller, batch: Batch) -> Result<Vec<NewJob>, ApiError> {
-        let drawn = self.replica.with_state(State::sequence);
+        let generated = self.replica.with_state(State::sequence);
         let user = caller.user().unwrap_or_default();
         let mut fresh = self.fresh_ids(batch.jobs.len() - batch.keyed().count())?;
         let of_batch = batch.key.map(|key| key.jobs_of(user));
@@ -113,12 +113,13 @@ impl Api {
                 .map_err(|error| error.in_batch(index))?;
             let own = job.key.as_ref().map(|key| key.job_of(user));
             let id = own.or_else(|| Some(of_batch.as_ref()?(place))).or_else(|| fresh.next());
-            let job = job.into_job(caller, id.expect("each job without a key has an id"), drawn);
+            let job =
+                job.into_job(caller, id.expect("each job without a key has an id"), generated);
             let first = own.and_then(|id| all.get(*first_with.entry(id).or_insert(index)));
             if first.is_some_and(|first| *first != job) {
-                let why =
+                let reason =
                     "an earlier job in the batch has the same idempotency key but different fields";
-                return Err(ApiError::Conflict(why.to_owned()).in_batch(index));
+                return Err(ApiError::Conflict(reason.to_owned()).in_batch(index));
             }
             all.push(job);
         }

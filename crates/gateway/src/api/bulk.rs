@@ -37,7 +37,7 @@ impl BulkOperation {
         }
     }
 
-    fn of_name(name: &str) -> Result<Self, ApiError> {
+    fn from_name(name: &str) -> Result<Self, ApiError> {
         [Self::Cancel, Self::Delete, Self::Retry]
             .into_iter()
             .find(|operation| operation.name() == name)
@@ -45,7 +45,7 @@ impl BulkOperation {
     }
 
     /// Returns whether the operation would change the job.
-    fn concerns(self, job: &Job) -> bool {
+    fn applies_to(self, job: &Job) -> bool {
         match self {
             Self::Cancel => !job.is_over() && !job.cancel_requested,
             Self::Delete => !job.delete_requested,
@@ -94,17 +94,17 @@ struct Cursor {
 }
 
 impl Cursor {
-    fn read(text: &str) -> Result<Option<Self>, ApiError> {
+    fn parse(text: &str) -> Result<Option<Self>, ApiError> {
         if text.is_empty() {
             return Ok(None);
         }
         let parts = text.splitn(3, '.').collect::<Vec<_>>();
-        let wrong =
+        let invalid =
             || ApiError::field("next", "the `next` value of an earlier response", quoted(text));
-        let [id, up_to, after] = parts.as_slice() else { return Err(wrong()) };
+        let [id, up_to, after] = parts.as_slice() else { return Err(invalid()) };
         Ok(Some(Self {
-            id: id.parse().map_err(|_| wrong())?,
-            up_to: up_to.parse().map_err(|_| wrong())?,
+            id: id.parse().map_err(|_| invalid())?,
+            up_to: up_to.parse().map_err(|_| invalid())?,
             from: place_of("next", after)?,
         }))
     }
@@ -121,13 +121,13 @@ impl Api {
         caller: &Caller,
         form: BulkForm,
     ) -> Result<BulkView, ApiError> {
-        let began = Instant::now();
-        let operation = BulkOperation::of_name(&form.operation)?;
+        let started = Instant::now();
+        let operation = BulkOperation::from_name(&form.operation)?;
         if form.selection == Selection::default() && !form.is_all {
             let message = "an empty filter selects all jobs; add a filter, or set \"all\" to true";
             return Err(ApiError::InvalidParameters(message.to_owned()));
         }
-        let mut cursor = match Cursor::read(&form.next)? {
+        let mut cursor = match Cursor::parse(&form.next)? {
             Some(cursor) => cursor,
             None => self.begin_bulk(caller, form.key).await?,
         };
@@ -150,10 +150,10 @@ impl Api {
                 let _turn = self.turn_to_page(caller).await?;
                 self.replica.list_jobs(&list).await.map_err(ApiError::of_read)?
             };
-            let jobs = jobs.into_iter().filter(|job| operation.concerns(job));
+            let jobs = jobs.into_iter().filter(|job| operation.applies_to(job));
             let jobs: Vec<_> = jobs.collect();
             let mut step = view.clone();
-            step.note(&jobs);
+            step.record(&jobs);
             if !is_dry_run
                 && let Err(error) = self.bulk_step(caller, &cursor, &jobs, &mut step).await
             {
@@ -167,7 +167,7 @@ impl Api {
             view = step;
             let Some(rest) = rest else { return Ok(view) };
             cursor.from = rest;
-            if began.elapsed() >= limits::BULK_TIME {
+            if started.elapsed() >= limits::BULK_TIME {
                 view.next = Some(cursor.text());
                 return Ok(view);
             }
@@ -181,10 +181,10 @@ impl Api {
     ) -> Result<Cursor, ApiError> {
         self.barrier().await?;
         let up_to = self.replica.with_state(stint_core::State::last_job);
-        let of_key = |key: IdempotencyKey| {
+        let key_hash = |key: IdempotencyKey| {
             Uuid::from_bytes(key.job_of(caller.user().unwrap_or_default()).to_bytes())
         };
-        let id = key.map_or_else(Uuid::now_v7, of_key);
+        let id = key.map_or_else(Uuid::now_v7, key_hash);
         Ok(Cursor { id, up_to, from: PageStart::default() })
     }
 
@@ -196,10 +196,10 @@ impl Api {
         jobs: &[Arc<Job>],
         view: &mut BulkView,
     ) -> Result<(), ApiError> {
-        let drawn = self.replica.with_state(stint_core::State::sequence);
+        let generated = self.replica.with_state(stint_core::State::sequence);
         let mut rest = jobs;
         while !rest.is_empty() {
-            let (now, later) = rest.split_at(within_one_entry(rest));
+            let (now, later) = rest.split_at(fit_in_one_entry(rest));
             rest = later;
             let ids = || now.iter().map(|job| job.id).collect();
             let bulk = match view.operation {
@@ -210,14 +210,14 @@ impl Api {
                         // For a finished job, `last_updated` is its end time and does not change.
                         job.id.derive(job.last_updated, &format!("bulk {}", cursor.id.simple()))
                     };
-                    let now = now.iter().map(|job| self.again(job, id(job), drawn));
+                    let now = now.iter().map(|job| self.new_retry(job, id(job), generated));
                     Bulk::Retry(now.collect())
                 }
             };
             let reply = self.propose(caller, Command::Bulk(Box::new(bulk))).await??;
-            let Reply::Bulk(answers) = reply else { return Err(impossible(&reply)) };
-            for answer in answers {
-                match answer {
+            let Reply::Bulk(responses) = reply else { return Err(impossible(&reply)) };
+            for response in responses {
+                match response {
                     Ok(_) => view.changed += 1,
                     Err(refusal) => {
                         tracing::debug!(%refusal, "bulk operation skipped a job");
@@ -236,7 +236,7 @@ impl Api {
         of: JobId,
         key: Option<IdempotencyKey>,
     ) -> Result<JobView, ApiError> {
-        let drawn = self.replica.with_state(stint_core::State::sequence);
+        let generated = self.replica.with_state(stint_core::State::sequence);
         let job = self.existing(of).await?;
         if job.status == Status::Deleted {
             return Err(ApiError::NoSuchJob(of.to_string()));
@@ -252,12 +252,12 @@ impl Api {
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(caller.user().unwrap_or_default()),
         );
-        let new = self.again(&job, id, drawn);
+        let new = self.new_retry(&job, id, generated);
         self.submit_new(caller, new, has_key).await
     }
 
     /// Builds the submission that reruns a job with its full number of retries.
-    fn again(&self, job: &Job, id: JobId, drawn: u64) -> NewJob {
+    fn new_retry(&self, job: &Job, id: JobId, generated: u64) -> NewJob {
         let now = self.replica.now();
         let spec: JobSpec = job.spec.clone();
         // Rerunning a successful job starts a new chain of attempts.
@@ -266,7 +266,7 @@ impl Api {
         let expires_at = job.policy.expires_at.filter(|at| *at > now);
         NewJob {
             id,
-            drawn,
+            drawn: generated,
             spec,
             scheduled_at: None,
             retries: Some(job.retries_total),
@@ -279,15 +279,15 @@ impl Api {
 }
 
 impl BulkView {
-    fn note(&mut self, jobs: &[Arc<Job>]) {
+    fn record(&mut self, jobs: &[Arc<Job>]) {
         self.matched += u64::try_from(jobs.len()).unwrap_or(u64::MAX);
-        let room = limits::BULK_IDS_SHOWN.saturating_sub(self.ids.len());
-        self.ids.extend(jobs.iter().take(room).map(|job| job.id));
+        let space = limits::BULK_IDS_SHOWN.saturating_sub(self.ids.len());
+        self.ids.extend(jobs.iter().take(space).map(|job| job.id));
     }
 }
 
 /// Returns how many of the jobs fit into one log entry, at least one.
-fn within_one_entry(jobs: &[Arc<Job>]) -> usize {
+fn fit_in_one_entry(jobs: &[Arc<Job>]) -> usize {
     let mut bytes = 0;
     let fitting = jobs.iter().take_while(|job| {
         bytes += bytes_of_parameters(job.spec.parameters.as_ref()) + limits::BULK_JOB_BYTES;

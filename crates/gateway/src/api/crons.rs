@@ -54,7 +54,7 @@ pub(crate) struct CronsQuery {
 }
 
 impl CronsQuery {
-    fn takes(&self, cron: &Cron) -> bool {
+    fn matches(&self, cron: &Cron) -> bool {
         let Self { is_all, action, text, after, limit: _ } = self;
         let (of, name) = (&cron.spec.action, &cron.name);
         (*is_all || name.is_none())
@@ -97,7 +97,7 @@ impl Api {
     ) -> Result<Vec<CronRuns>, ApiError> {
         let limit = limits::listed(query.limit);
         let find = |state: &State| {
-            state.crons().filter(|cron| query.takes(cron)).take(limit).cloned().collect()
+            state.crons().filter(|cron| query.matches(cron)).take(limit).cloned().collect()
         };
         self.with_last_runs(self.list(caller, find).await?).await
     }
@@ -109,7 +109,7 @@ impl Api {
     ) -> Result<CronRuns, ApiError> {
         let _turn = self.turn_to_call(caller).await?;
         self.barrier().await?;
-        self.here(key).await
+        self.cron_with_runs(key).await
     }
 
     /// Creates or updates a cron. Writes nothing to the log if the cron is already as requested.
@@ -120,7 +120,7 @@ impl Api {
     ) -> Result<CronPut, ApiError> {
         within_reason("cron", &form.spec)?;
         let CronForm { name, paused, spec, mut retries, schedule, time_zone, policy } = form;
-        if self.replica.with_state(|state| means_nothing(state, &spec.action, retries)) {
+        if self.replica.with_state(|state| can_use_default_retries(state, &spec.action, retries)) {
             retries = None;
         }
         let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
@@ -145,37 +145,37 @@ impl Api {
             })
         };
         self.barrier().await?;
-        let wanted = new(None)?;
-        let (has, there) =
+        let desired = new(None)?;
+        let (level, existing) =
             self.replica.with_state(|state| (state.level(), state.cron(&key).cloned()));
-        if let Some(cron) = there.filter(|cron| cron.is_as_wanted(&wanted)) {
-            return Ok(CronPut::Here(self.with_runs(cron).await?));
+        if let Some(cron) = existing.filter(|cron| cron.is_as_wanted(&desired)) {
+            return Ok(CronPut::Active(self.with_runs(cron).await?));
         }
-        let needs = schedule.needs_level();
-        if needs > has {
-            return Err(Error::LevelTooLow { needs, has }.into());
+        let required_level = schedule.needs_level();
+        if required_level > level {
+            return Err(Error::LevelTooLow { needs: required_level, has: level }.into());
         }
         let put = |undecided| Ok(Command::PutCron(Box::new(new(undecided)?)));
-        self.take_away(caller, &key, put).await?;
-        match self.here(&key).await {
-            Err(ApiError::NoSuchCron(_)) => Ok(CronPut::Gone(Box::new(wanted))),
-            here => Ok(CronPut::Here(here?)),
+        self.remove_cron(caller, &key, put).await?;
+        match self.cron_with_runs(&key).await {
+            Err(ApiError::NoSuchCron(_)) => Ok(CronPut::Finished(Box::new(desired))),
+            here => Ok(CronPut::Active(here?)),
         }
     }
 
     /// Deletes a cron. The jobs that it has created are kept.
     pub(crate) async fn delete_cron(&self, caller: &Caller, key: CronKey) -> Result<(), ApiError> {
-        let key = of_a_cron(key)?;
+        let key = checked_key(key)?;
         let delete = |undecided: Option<Firing>| {
             let undecided = undecided.map(Box::new);
             Ok(Command::DeleteCron { cron: key.clone(), undecided })
         };
-        self.take_away(caller, &key, delete).await
+        self.remove_cron(caller, &key, delete).await
     }
 
     /// Proposes a command that deletes or replaces a cron, together with the cron's undecided ticks. If those
     /// have changed in the meantime, it recomputes them and retries.
-    async fn take_away(
+    async fn remove_cron(
         &self,
         caller: &Caller,
         key: &CronKey,
@@ -186,10 +186,10 @@ impl Api {
             let undecided = self.undecided(caller, key).await?;
             match self.propose(caller, command(undecided)?).await? {
                 Err(Refusal::OtherTicks(_)) => {}
-                answer => return done(&answer?),
+                response => return done(&response?),
             }
         }
-        Err(Refusal::OtherTicks(shown(key)).into())
+        Err(Refusal::OtherTicks(truncated_key(key)).into())
     }
 
     /// Returns the ticks of a cron that were neither fired nor skipped yet. Returns `None` if the cron does
@@ -210,9 +210,9 @@ impl Api {
         caller: &Caller,
         key: CronKey,
     ) -> Result<CronRuns, ApiError> {
-        let cron = of_a_cron(key)?;
+        let cron = checked_key(key)?;
         self.order(caller, Command::PauseCron { cron: cron.clone() }).await?;
-        self.here(&cron).await
+        self.cron_with_runs(&cron).await
     }
 
     pub(crate) async fn resume_cron(
@@ -220,9 +220,9 @@ impl Api {
         caller: &Caller,
         key: CronKey,
     ) -> Result<CronRuns, ApiError> {
-        let cron = of_a_cron(key)?;
+        let cron = checked_key(key)?;
         self.order(caller, Command::ResumeCron { cron: cron.clone() }).await?;
-        self.here(&cron).await
+        self.cron_with_runs(&cron).await
     }
 
     /// Creates a job from a cron immediately.
@@ -231,10 +231,10 @@ impl Api {
         caller: &Caller,
         key: CronKey,
     ) -> Result<JobView, ApiError> {
-        let cron = of_a_cron(key)?;
-        let drawn = self.replica.with_state(State::sequence);
+        let cron = checked_key(key)?;
+        let generated = self.replica.with_state(State::sequence);
         let job = JobId::from_bytes(Uuid::now_v7().into_bytes());
-        let command = Command::RunCron { cron, job, drawn };
+        let command = Command::RunCron { cron, job, drawn: generated };
         self.created(caller, command, job).await
     }
 
@@ -258,14 +258,14 @@ impl Api {
             schedule.is_empty(),
         ) {
             (false, true) if policy.has_calendars() => {
-                let why = "`except` and `only` require `schedule`: an existing cron uses its own calendars";
-                return Err(ApiError::InvalidParameters(why.to_owned()));
+                let reason = "`except` and `only` require `schedule`: an existing cron uses its own calendars";
+                return Err(ApiError::InvalidParameters(reason.to_owned()));
             }
             (false, true) => {
                 let cron = self.get_cron(caller, &key).await?.cron;
                 let schedule = Schedule::kept(&cron.schedule, cron.time_zone.as_deref())?;
-                let passed = |tick: &Timestamp| *tick <= now;
-                let first = match cron.next_run.filter(passed) {
+                let is_past = |tick: &Timestamp| *tick <= now;
+                let first = match cron.next_run.filter(is_past) {
                     Some(_) => schedule.next_after(now, cron.anchor),
                     None => cron.next_run,
                 };
@@ -275,7 +275,7 @@ impl Api {
             (true, false) => {
                 let schedule = Schedule::parse(&schedule, Some(&time_zone))?;
                 let first = schedule.first_run(now)?;
-                (schedule, now, Some(first), None, self.days_of(caller, &policy).await?)
+                (schedule, now, Some(first), None, self.calendar_days(caller, &policy).await?)
             }
             (true, true) | (false, false) => {
                 let expected = "either a schedule or the `action` of an existing cron";
@@ -284,7 +284,7 @@ impl Api {
         };
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         let _turn = self.turn_to_page(caller).await?;
-        let foretell = move || {
+        let predict = move || {
             let next = |tick: &Timestamp| match &days {
                 Some(days) => schedule.next_on(days, *tick, anchor),
                 None => schedule.next_after(*tick, anchor),
@@ -297,12 +297,12 @@ impl Api {
             let ticks = std::iter::successors(first, next).take(count).map(due).collect();
             Preview { ticks, time_zone: schedule.time_zone().map(str::to_owned) }
         };
-        blocking(foretell).await.map_err(|error| ApiError::internal(&error.to_string()))
+        blocking(predict).await.map_err(|error| ApiError::internal(&error.to_string()))
     }
 
     /// Returns the days that a policy's calendars allow, or `None` if it names none. Fails if a calendar is
     /// not declared.
-    async fn days_of(
+    async fn calendar_days(
         &self,
         caller: &Caller,
         policy: &CronPolicy,
@@ -327,27 +327,31 @@ impl Api {
     }
 
     /// Reads a cron from the local state. The caller must have run a barrier or a proposal first.
-    async fn here(&self, key: &CronKey) -> Result<CronRuns, ApiError> {
+    async fn cron_with_runs(&self, key: &CronKey) -> Result<CronRuns, ApiError> {
         let found = self.replica.with_state(|state| state.cron(key).map(Arc::clone));
-        let cron = found.ok_or_else(|| ApiError::NoSuchCron(shown(key)))?;
+        let cron = found.ok_or_else(|| ApiError::NoSuchCron(truncated_key(key)))?;
         self.with_runs(cron).await
     }
 }
 
 /// Returns whether `retries = 0` can be replaced by the action's default without changing behaviour. That is
 /// needed at the first feature level, which cannot store an explicit 0.
-fn means_nothing(state: &State, action: &str, retries: Option<u32>) -> bool {
+fn can_use_default_retries(state: &State, action: &str, retries: Option<u32>) -> bool {
     state.level() < Level::SECOND
         && retries == Some(0)
         && state.offer(action).is_none_or(|offer| offer.defaults.retries == 0)
 }
 
 /// Rejects action names that are too long to exist, to keep them out of the log.
-fn of_a_cron(key: CronKey) -> Result<CronKey, ApiError> {
-    if key.action.len() > NAME_BYTES_MAX { Err(ApiError::NoSuchCron(shown(&key))) } else { Ok(key) }
+fn checked_key(key: CronKey) -> Result<CronKey, ApiError> {
+    if key.action.len() > NAME_BYTES_MAX {
+        Err(ApiError::NoSuchCron(truncated_key(&key)))
+    } else {
+        Ok(key)
+    }
 }
 
 /// Truncates the action name for an error message. The cron name is already validated.
-fn shown(key: &CronKey) -> CronKey {
+fn truncated_key(key: &CronKey) -> CronKey {
     CronKey { action: shown_action(&key.action).to_owned(), name: key.name.clone() }
 }

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use super::{Api, ApiError, Caller};
 use crate::VERSION;
 use crate::limits::{MACHINE_BYTES_MAX, PAGE_TEXT_BYTES_MAX, THREADS_SHOWN};
-use crate::process_info::cut;
+use crate::process_info::truncate;
 
 /// A replica's diagnostics. They contain no secrets and no job parameters.
 pub(crate) struct Diagnostics {
@@ -53,7 +53,7 @@ impl Api {
         let _turn = self.turn_to_page(caller).await?;
         let readiness = match self.readiness().await {
             Ok(()) => "ready".to_owned(),
-            Err(why) => why,
+            Err(reason) => reason,
         };
         // Reading /proc needs no disk, but there is one file for each of many threads.
         let reading = tokio::task::spawn_blocking(machine).await;
@@ -74,24 +74,26 @@ impl Api {
             version: VERSION,
             at: self.replica.now(),
             readiness,
-            configuration: cut(&self.process_info.configuration(), PAGE_TEXT_BYTES_MAX).to_owned(),
+            configuration: truncate(&self.process_info.configuration(), PAGE_TEXT_BYTES_MAX)
+                .to_owned(),
             log,
             log_lines_before,
-            metrics: cut(&self.metrics.text(), PAGE_TEXT_BYTES_MAX).to_owned(),
+            metrics: truncate(&self.metrics.text(), PAGE_TEXT_BYTES_MAX).to_owned(),
             machine,
         })
     }
 }
 
-fn machine() -> BTreeMap<String, String> {
-    let read = |(name, path): &(&str, &str)| Some(((*name).to_owned(), head_of(Path::new(path))?));
+fn host_info() -> BTreeMap<String, String> {
+    let read =
+        |(name, path): &(&str, &str)| Some(((*name).to_owned(), read_start(Path::new(path))?));
     let mut all: BTreeMap<_, _> = FILES.iter().filter_map(read).collect();
     all.insert("threads".to_owned(), threads());
     all
 }
 
 /// Reads the start of a file. Returns `None` if it is missing or unreadable.
-fn head_of(path: &Path) -> Option<String> {
+fn read_start(path: &Path) -> Option<String> {
     let mut text = String::new();
     let file = fs::File::open(path).ok()?;
     file.take(MACHINE_BYTES_MAX).read_to_string(&mut text).ok()?;
@@ -104,7 +106,7 @@ fn threads() -> String {
     let mut all: Vec<_> = tasks
         .take(THREADS_SHOWN)
         .filter_map(|task| {
-            let stat = head_of(&task.path().join("stat"))?;
+            let stat = read_start(&task.path().join("stat"))?;
             // The name is in parentheses and may contain spaces.
             let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
             let fields: Vec<_> = rest.split_whitespace().collect();
@@ -122,7 +124,7 @@ mod tests {
 
     #[test]
     fn host_info_omits_arguments_and_environment() {
-        let machine = machine();
+        let machine = host_info();
         assert!(machine["process"].contains("VmRSS"), "{machine:?}");
         assert!(machine["threads"].lines().count() >= 2, "{machine:?}");
         let path = std::env::var("PATH").unwrap_or_else(|_| "no such variable".to_owned());

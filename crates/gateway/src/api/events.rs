@@ -190,11 +190,11 @@ impl WatchReader {
     fn add(&mut self, batch: &[Happening]) {
         let mut messages: Vec<Message> = Vec::new();
         for happening in batch {
-            let told = happening.events.iter().filter(|event| Topics::ALL.have(event));
-            for (event, number) in told.zip(0..) {
-                let place = Position { index: happening.index, number };
-                if self.topics.have(event) && self.seen < Some(place) {
-                    messages.extend(message(&self.api, place, happening.at, event));
+            let matching = happening.events.iter().filter(|event| Topics::ALL.includes(event));
+            for (event, number) in matching.zip(0..) {
+                let position = Position { index: happening.index, number };
+                if self.topics.includes(event) && self.seen < Some(position) {
+                    messages.extend(message(&self.api, position, happening.at, event));
                 }
             }
             let last = messages.last_mut().filter(|last| last.place.index == happening.index);
@@ -223,7 +223,7 @@ impl WatchReader {
 }
 
 impl Topics {
-    fn have(self, event: &Event) -> bool {
+    fn includes(self, event: &Event) -> bool {
         match event.describe().1 {
             Topic::Job(_) | Topic::Deleted(_) => self.jobs,
             Topic::Queue(_) => self.queues,
@@ -236,7 +236,7 @@ impl Topics {
 }
 
 /// Converts an event to a message. `next` assumes that more events of the entry follow.
-fn message(api: &Api, place: Position, at: Timestamp, event: &Event) -> Option<Message> {
+fn message(api: &Api, position: Position, at: Timestamp, event: &Event) -> Option<Message> {
     let (kind, topic) = event.describe();
     let cron_name = if let Topic::Cron(cron) = topic {
         cron.name.clone()
@@ -258,5 +258,5 @@ fn message(api: &Api, place: Position, at: Timestamp, event: &Event) -> Option<M
         Topic::Tick(ticked) => (ticked.cron.action.clone(), Subject::Tick(ticked.record)),
         Topic::Output(_) | Topic::Internal => return None,
     };
-    Some(Message { place, next: place.index, at, kind, name, cron_name, subject })
+    Some(Message { place: position, next: position.index, at, kind, name, cron_name, subject })
 }

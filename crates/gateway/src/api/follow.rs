@@ -97,9 +97,9 @@ impl Hub {
             match events.next().await {
                 Ok(happenings) => {
                     let events = happenings.iter().flat_map(|happening| happening.events.iter());
-                    events.for_each(|event| self.tell(event));
+                    events.for_each(|event| self.publish(event));
                 }
-                Err(Error::Compacted { .. }) => self.tell_all_to_read(),
+                Err(Error::Compacted { .. }) => self.wake_all(),
                 Err(_) => return false,
             }
             // Hold the lock so that no follower subscribes between the check and the phase change.
@@ -111,23 +111,25 @@ impl Hub {
         }
     }
 
-    fn tell(&self, event: &Event) {
+    fn publish(&self, event: &Event) {
         let followed = self.followed.lock();
-        let tell = |id: &JobId, news| {
+        let publish = |id: &JobId, news| {
             if let Some(follower) = followed.get(id) {
                 follower.send_replace(news);
             }
         };
         match (event, event.describe().1) {
-            (Event::Compacted(ids), _) => ids.iter().for_each(|id| tell(id, News::Gone)),
-            (Event::Ended(job), _) => tell(&job.id, News::Over(Arc::clone(job))),
-            (_, Topic::Job(job) | Topic::Output(job)) => tell(&job.id, News::Live(Arc::clone(job))),
-            (_, Topic::Deleted(id)) => tell(&id, News::Gone),
+            (Event::Compacted(ids), _) => ids.iter().for_each(|id| publish(id, News::Gone)),
+            (Event::Ended(job), _) => publish(&job.id, News::Over(Arc::clone(job))),
+            (_, Topic::Job(job) | Topic::Output(job)) => {
+                publish(&job.id, News::Live(Arc::clone(job)));
+            }
+            (_, Topic::Deleted(id)) => publish(&id, News::Gone),
             _ => {}
         }
     }
 
-    fn tell_all_to_read(&self) {
+    fn wake_all(&self) {
         for follower in self.followed.lock().values() {
             follower.send_replace(News::Unknown);
         }

@@ -33,10 +33,10 @@ impl Api {
         &self,
         caller: &Caller,
         proposed: JobId,
-        answer: Accepted,
+        response: Accepted,
     ) -> Accepted {
-        let is_foreign = answer.id != proposed && self.is_foreign(caller, answer.id).await;
-        if is_foreign { Accepted { id: HIDDEN_ID, ..answer } } else { answer }
+        let is_foreign = response.id != proposed && self.is_foreign(caller, response.id).await;
+        if is_foreign { Accepted { id: HIDDEN_ID, ..response } } else { response }
     }
 
     /// Resolves an id prefix for a run, given the jobs that match it. All failures get the same error, so that trying

@@ -6,7 +6,7 @@ use stint_consensus::{ClusterStatus, MemberStatus};
 use stint_core::WORKER_REFUSED;
 
 /// The v0 value for a healthy replica.
-const WELL: &str = "OK";
+const HEALTHY: &str = "OK";
 
 /// Returns `OK` or the problems of each replica by id, as this replica sees them.
 pub(crate) fn of_all(status: &ClusterStatus) -> BTreeMap<String, String> {
@@ -17,15 +17,15 @@ pub(crate) fn of_all(status: &ClusterStatus) -> BTreeMap<String, String> {
 }
 
 fn of_this(status: &ClusterStatus) -> String {
-    words(no_leader(status).iter().chain(&status.warnings))
+    summarize(no_leader(status).iter().chain(&status.warnings))
 }
 
 /// Joins the warnings. Rejected remote workers are left out: they are not the replica's fault, and any
 /// unauthenticated client can cause them.
-fn words<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
-    let wrong = warnings.filter(|warning| !warning.starts_with(WORKER_REFUSED));
-    let wrong: Vec<_> = wrong.map(String::as_str).collect();
-    if wrong.is_empty() { WELL.to_owned() } else { wrong.join("; ") }
+fn summarize<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
+    let problems = warnings.filter(|warning| !warning.starts_with(WORKER_REFUSED));
+    let problems: Vec<_> = problems.map(String::as_str).collect();
+    if problems.is_empty() { HEALTHY.to_owned() } else { problems.join("; ") }
 }
 
 /// Describes the missing leader, if this replica has none.
@@ -40,7 +40,7 @@ pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
 fn of_member(member: &MemberStatus) -> String {
     match member.is_reachable {
         Some(false) => "not responding".to_owned(),
-        Some(true) => words(member.condition.iter().flat_map(|own| &own.warnings)),
+        Some(true) => summarize(member.condition.iter().flat_map(|own| &own.warnings)),
         None => "unknown: ask the leader".to_owned(),
     }
 }

@@ -17,27 +17,28 @@ pub(crate) struct Issue {
 pub(crate) fn of(view: &ClusterView) -> Vec<Issue> {
     let ClusterView { status, warnings } = view;
     let has_no_leader = health::no_leader(status).is_some();
-    let of_cluster = warnings.iter().enumerate().map(|(place, warning)| Issue {
+    let cluster_issues = warnings.iter().enumerate().map(|(position, warning)| Issue {
         // A missing leader is always the first warning.
-        is_critical: has_no_leader && place == 0,
+        is_critical: has_no_leader && position == 0,
         description: warning.clone(),
     });
-    let each = of_replicas(status).map(|(id, warning)| Issue {
+    let replica_issues = of_replicas(status).map(|(id, warning)| Issue {
         is_critical: false,
         description: format!("replica {id}: {warning}"),
     });
-    of_cluster.chain(each).collect()
+    cluster_issues.chain(replica_issues).collect()
 }
 
 /// Returns each replica's own warnings, starting with this replica.
 pub(super) fn of_replicas(status: &ClusterStatus) -> impl Iterator<Item = (WorkerId, &String)> {
     let others = status.members.iter().filter(|member| member.id != status.id);
-    let others = others.flat_map(|member| own(member).iter().map(|warning| (member.id, warning)));
+    let others = others
+        .flat_map(|member| member_warnings(member).iter().map(|warning| (member.id, warning)));
     status.warnings.iter().map(|warning| (status.id, warning)).chain(others)
 }
 
 /// Returns a member's own warnings, if it is reachable.
-fn own(member: &MemberStatus) -> &[String] {
+fn member_warnings(member: &MemberStatus) -> &[String] {
     let condition = member.condition.as_ref().filter(|_| member.is_reachable == Some(true));
     condition.map_or(&[], |condition| &condition.warnings)
 }

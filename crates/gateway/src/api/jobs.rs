@@ -59,10 +59,20 @@ pub(crate) struct Submission {
 
 impl Submission {
     /// Builds the job to propose, given its id and the state sequence number at which the id was generated.
-    pub(super) fn into_job(self, caller: &Caller, id: JobId, drawn: u64) -> NewJob {
+    pub(super) fn into_job(self, caller: &Caller, id: JobId, generated: u64) -> NewJob {
         let Self { spec, retries, scheduled_at, policy, key: _ } = self;
         let (retry_from, former, parent) = (None, None, caller.parent());
-        NewJob { id, drawn, spec, scheduled_at, retries, parent, policy, retry_from, former }
+        NewJob {
+            id,
+            drawn: generated,
+            spec,
+            scheduled_at,
+            retries,
+            parent,
+            policy,
+            retry_from,
+            former,
+        }
     }
 }
 
@@ -138,14 +148,14 @@ impl Api {
     ) -> Result<JobView, ApiError> {
         within_reason("submission", &new.spec)?;
         Patterns::default().check(&self.replica, &new.spec)?;
-        let drawn = self.replica.with_state(stint_core::State::sequence);
+        let generated = self.replica.with_state(stint_core::State::sequence);
         let has_key = new.key.is_some();
         // Consecutive version 7 UUIDs (RFC 9562) are adjacent on disk.
         let id = new.key.as_ref().map_or_else(
             || JobId::from_bytes(Uuid::now_v7().into_bytes()),
             |key| key.job_of(caller.user().unwrap_or_default()),
         );
-        let new = new.into_job(caller, id, drawn);
+        let new = new.into_job(caller, id, generated);
         let view = self.submit_new(caller, new, has_key).await?;
         Ok(self.without_foreign(caller, view).await)
     }

@@ -55,8 +55,8 @@ impl Api {
         let (job, is_final, follower) = if query.is_followed {
             // Subscribe before reading the job, so that no update is missed in between.
             let follower = self.follow(caller, id).await?;
-            let (job, is_over) = self.read_for_follower(id).await?;
-            (job, is_over, Some(follower))
+            let (job, is_finished) = self.read_for_follower(id).await?;
+            (job, is_finished, Some(follower))
         } else {
             (self.existing(id).await?, true, None)
         };
@@ -106,31 +106,31 @@ impl LogReader {
 
     /// Returns whether no more lines will follow.
     pub(crate) fn is_at_end(&self) -> bool {
-        self.at >= self.end || self.is_final && self.at >= self.known()
+        self.at >= self.end || self.is_final && self.at >= self.known_line_count()
     }
 
     /// Reads the next available lines. The page is empty if all have been read.
     async fn read(&mut self) -> Result<Page, ApiError> {
-        let end = self.end.min(self.known());
+        let end = self.end.min(self.known_line_count());
         let left = usize::try_from(end.saturating_sub(self.at)).unwrap_or(usize::MAX);
         if left == 0 {
             return Ok(Page::new());
         }
         let max = left.min(limits::LOG_PAGE_LINES_MAX);
         let mut page = self.fetch(max).await?;
-        if self.is_behind_a_gap(&page) {
+        if self.is_after_gap(&page) {
             // The job's record can be ahead of its stored lines. A barrier closes that gap.
             self.api.barrier().await?;
             page = self.fetch(max).await?;
         }
-        if self.is_behind_a_gap(&page) {
+        if self.is_after_gap(&page) {
             // If the job was deleted during the read, the lines are not missing.
             if self.api.existing(self.job.id).await?.status == Status::Deleted {
                 self.end = self.at;
                 return Ok(Page::new());
             }
             let found = page.first().map_or(end, |(number, _)| *number);
-            page.insert(0, self.lost(found));
+            page.insert(0, self.gap_notice(found));
         }
         if let Some((last, _)) = page.last() {
             self.at = last.saturating_add(1);
@@ -139,7 +139,7 @@ impl LogReader {
     }
 
     /// Returns whether the page lacks the next expected line.
-    fn is_behind_a_gap(&self, page: &Page) -> bool {
+    fn is_after_gap(&self, page: &Page) -> bool {
         page.first().is_none_or(|(first, _)| *first > self.at)
     }
 
@@ -147,14 +147,14 @@ impl LogReader {
         let _turn = self.api.turn_to_call(&self.caller).await?;
         let lines = self.api.replica.lines(&self.job, self.at, max).await;
         let mut page = lines.map_err(ApiError::of_read)?;
-        let end = self.end.min(self.known());
+        let end = self.end.min(self.known_line_count());
         page.retain(|(number, _)| (self.at..end).contains(number));
         Ok(page)
     }
 
     /// Builds a placeholder for the missing lines before `found`. It takes the number of the last missing
     /// line, so that a client that resumes after it skips the gap.
-    fn lost(&self, found: u64) -> (u64, Line) {
+    fn gap_notice(&self, found: u64) -> (u64, Line) {
         let (first, last) = (self.at, found.saturating_sub(1));
         tracing::warn!(job = %self.job.id, first, last, "output is missing");
         let lines = if first == last {
@@ -167,7 +167,7 @@ impl LogReader {
     }
 
     /// Returns the job's line count, or 0 if it was deleted.
-    fn known(&self) -> u64 {
+    fn known_line_count(&self) -> u64 {
         if self.job.status == Status::Deleted { 0 } else { self.job.line_count }
     }
 

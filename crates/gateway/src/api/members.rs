@@ -20,7 +20,7 @@ impl Api {
         caller: &Caller,
         expires_in: Option<Timeout>,
     ) -> Result<Invited, ApiError> {
-        let invited = self.draw_invitation(expires_in, |one| one.member.peer_address).await?;
+        let invited = self.generate_invitation(expires_in, |one| one.member.peer_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let change = MembersChange::Invite { hash, expires_at };
         self.order(caller, Command::Members(Box::new(change))).await?;
@@ -28,7 +28,7 @@ impl Api {
     }
 
     /// Generates an invitation without proposing it. `address` selects which address of each member it lists.
-    pub(super) async fn draw_invitation(
+    pub(super) async fn generate_invitation(
         &self,
         expires_in: Option<Timeout>,
         address: fn(MemberStatus) -> String,
@@ -37,8 +37,8 @@ impl Api {
         let secret = Secret::draw().map_err(|error| {
             ApiError::internal(&format!("failed to generate random bytes: {error}"))
         })?;
-        let good_for = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());
-        let expires_at = self.replica.now().plus(good_for.max(Span::from_ms(1)));
+        let lifetime = expires_in.map_or(limits::INVITATION_DEFAULT, |timeout| timeout.span());
+        let expires_at = self.replica.now().plus(lifetime.max(Span::from_ms(1)));
         let members = self.replica.status().members.into_iter();
         let peers = members.map(|one| (one.id, address(one))).collect();
         let cluster = self.replica.cluster();

@@ -28,8 +28,9 @@ impl Patterns {
         if !self.0.contains_key(action) {
             self.0.insert(action.clone(), compiled(replica, action));
         }
-        for Pattern { parameter, text, whole } in self.0.get(action).into_iter().flatten() {
-            if parameters.get(parameter).is_some_and(|value| !whole.is_match(value)) {
+        for Pattern { parameter, text, whole: anchored } in self.0.get(action).into_iter().flatten()
+        {
+            if parameters.get(parameter).is_some_and(|value| !anchored.is_match(value)) {
                 let problem = format!(
                     "it does not match {text}, the pattern that action \"{action}\" declares"
                 );
@@ -47,9 +48,9 @@ fn compiled(replica: &Replica, action: &str) -> Vec<Pattern> {
         all.filter_map(|(name, one)| Some((one.pattern.clone()?, name.clone()))).collect()
     });
     let compile = |(text, parameter)| {
-        let mut whole = RegexBuilder::new(&format!(r"\A(?:{text})\z"));
-        let whole = whole.size_limit(PATTERN_PROGRAM_BYTES_MAX).build().ok()?;
-        Some(Pattern { parameter, text, whole })
+        let mut anchored = RegexBuilder::new(&format!(r"\A(?:{text})\z"));
+        let anchored = anchored.size_limit(PATTERN_PROGRAM_BYTES_MAX).build().ok()?;
+        Some(Pattern { parameter, text, whole: anchored })
     };
     texts.into_iter().filter_map(compile).collect()
 }

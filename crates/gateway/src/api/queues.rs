@@ -29,8 +29,8 @@ impl Api {
         action: &str,
         reason: String,
     ) -> Result<QueueStatus, ApiError> {
-        let by = caller.user().unwrap_or_default().to_owned();
-        let command = Command::PauseQueue { action: action.to_owned(), by, reason };
+        let user = caller.user().unwrap_or_default().to_owned();
+        let command = Command::PauseQueue { action: action.to_owned(), by: user, reason };
         self.order(caller, command).await?;
         Ok(self.replica.with_state(|state| state.queue_of(action)))
     }
@@ -43,8 +43,8 @@ impl Api {
     ) -> Result<QueueStatus, ApiError> {
         let queues = self.list_queues(caller, "").await?;
         if !queues.iter().any(|queue| queue.action == action) {
-            let shown = shown_action(action);
-            let message = format!("action \"{shown}\": no such action or queue");
+            let short_name = shown_action(action);
+            let message = format!("action \"{short_name}\": no such action or queue");
             return Err(ApiError::NoSuchAction(message));
         }
         self.order(caller, Command::ResumeQueue { action: action.to_owned() }).await?;

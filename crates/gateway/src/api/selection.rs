@@ -75,14 +75,14 @@ fn statuses(text: &str) -> Result<BTreeSet<Status>, ApiError> {
 
 fn cron(text: &str) -> Result<Option<CronId>, ApiError> {
     let Some(text) = parse::unless_any(text) else { return Ok(None) };
-    let wrong = || ApiError::field("cron", "the id of a cron", quoted(text));
-    parse::uuid(text).map(CronId::from_bytes).map(Some).ok_or_else(wrong)
+    let invalid = || ApiError::field("cron", "the id of a cron", quoted(text));
+    parse::uuid(text).map(CronId::from_bytes).map(Some).ok_or_else(invalid)
 }
 
 fn parent(text: &str) -> Result<Option<JobId>, ApiError> {
     let Some(text) = parse::unless_any(text) else { return Ok(None) };
-    let wrong = || ApiError::field("parent", "the id of a job", quoted(text));
-    parse::uuid(text).map(JobId::from_bytes).map(Some).ok_or_else(wrong)
+    let invalid = || ApiError::field("parent", "the id of a job", quoted(text));
+    parse::uuid(text).map(JobId::from_bytes).map(Some).ok_or_else(invalid)
 }
 
 fn text(text: String) -> Result<Option<String>, ApiError> {
@@ -118,8 +118,9 @@ pub(crate) fn place_of(field: &str, text: &str) -> Result<PageStart, ApiError> {
         let key = ListKey { scheduled_at: Timestamp::from_ms(ms), id };
         Some(PageStart { after: Some(key), skip })
     };
-    let wrong = || ApiError::field(field, "the `next` value of an earlier response", quoted(text));
-    read().ok_or_else(wrong)
+    let invalid =
+        || ApiError::field(field, "the `next` value of an earlier response", quoted(text));
+    read().ok_or_else(invalid)
 }
 
 #[cfg(test)]
@@ -133,14 +134,14 @@ mod tests {
             id: JobId::from_bytes([7; 16]),
         };
         for skip in [0, 7] {
-            let there = PageStart { after: Some(key), skip };
-            assert_eq!(place_of("after", &place(there)), Ok(there));
+            let start = PageStart { after: Some(key), skip };
+            assert_eq!(place_of("after", &place(start)), Ok(start));
         }
         assert_eq!(place_of("after", ""), Ok(PageStart::default()));
         let id = "07070707-0707-0707-0707-070707070707";
-        let wrong =
+        let invalid =
             [format!("-1.{id}"), format!("1.{id}."), format!("1.{id}.x"), format!("{id}.1")];
-        for text in ["1", "1.", ".", "1.2"].into_iter().chain(wrong.iter().map(String::as_str)) {
+        for text in ["1", "1.", ".", "1.2"].into_iter().chain(invalid.iter().map(String::as_str)) {
             let error = place_of("after", text).unwrap_err();
             assert_eq!(error.code(), "INVALID_PARAMETERS", "{text}");
         }

@@ -90,19 +90,21 @@ const COMPACTION_SCHEDULE: &str = "0 30 3 * * *";
 
 fn change(form: &SettingsForm) -> Result<SettingsChange, ApiError> {
     Ok(SettingsChange {
-        job_history_compaction_enabled: to(form.compaction_enabled),
-        job_history_to_keep: to(form.to_keep.map(bound).transpose()?),
-        job_history_max_age: to(form.max_age.as_deref().map(age).transpose()?),
-        forget_workers_after: to(form.forget_workers_after.as_deref().map(absence).transpose()?),
+        job_history_compaction_enabled: to_change(form.compaction_enabled),
+        job_history_to_keep: to_change(form.to_keep.map(history_limit).transpose()?),
+        job_history_max_age: to_change(form.max_age.as_deref().map(parse_max_age).transpose()?),
+        forget_workers_after: to_change(
+            form.forget_workers_after.as_deref().map(parse_forget_after).transpose()?,
+        ),
         compaction_cron: None,
     })
 }
 
-fn to<T>(named: Option<T>) -> Change<T> {
-    named.map_or(Change::Keep, Change::To)
+fn to_change<T>(given: Option<T>) -> Change<T> {
+    given.map_or(Change::Keep, Change::To)
 }
 
-fn bound(count: u64) -> Result<Option<u64>, ApiError> {
+fn history_limit(count: u64) -> Result<Option<u64>, ApiError> {
     let max = limits::HISTORY_TO_KEEP_MAX;
     if count > max {
         let expected = format!("an integer from 0 to {max}");
@@ -112,13 +114,13 @@ fn bound(count: u64) -> Result<Option<u64>, ApiError> {
 }
 
 /// Parses the maximum age. Go clients send an unset duration as `0s`, which must not delete all history.
-fn age(text: &str) -> Result<Option<Timeout>, ApiError> {
+fn parse_max_age(text: &str) -> Result<Option<Timeout>, ApiError> {
     let age = parse::timeout("jobHistoryMaxAge", text)?;
     Ok(age.filter(|age| age.span() > Span::ZERO))
 }
 
 /// Parses `forgetWorkersAfter`. Returns `None` for the default.
-fn absence(text: &str) -> Result<Option<Timeout>, ApiError> {
+fn parse_forget_after(text: &str) -> Result<Option<Timeout>, ApiError> {
     let absence = parse::timeout("forgetWorkersAfter", text)?;
     if absence.as_ref().is_some_and(|absence| absence.span() < FORGET_WORKERS_MIN) {
         let expected = format!("a duration of at least {}", parse::duration(FORGET_WORKERS_MIN));

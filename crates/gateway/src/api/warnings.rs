@@ -181,8 +181,9 @@ fn queues(state: &State) -> impl Iterator<Item = String> {
 
 pub(super) fn paused(action: &str, pause: &QueuePause) -> String {
     let by = if pause.by.is_empty() { String::new() } else { format!(" by {}", pause.by) };
-    let why = if pause.reason.is_empty() { String::new() } else { format!(" ({})", pause.reason) };
-    format!("the queue of the action \"{action}\" is paused{by}{why}: no new jobs start")
+    let reason =
+        if pause.reason.is_empty() { String::new() } else { format!(" ({})", pause.reason) };
+    format!("the queue of the action \"{action}\" is paused{by}{reason}: no new jobs start")
 }
 
 fn stuck(state: &State) -> impl Iterator<Item = String> {

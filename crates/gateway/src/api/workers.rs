@@ -94,7 +94,7 @@ impl Api {
     ) -> Result<(Invited, u32), ApiError> {
         let InvitationForm { labels, uses, expires_in } = form;
         check_labels(&labels).map_err(|problem| ApiError::meaningless("labels", problem))?;
-        let invited = self.draw_invitation(expires_in, |one| one.member.client_address).await?;
+        let invited = self.generate_invitation(expires_in, |one| one.member.client_address).await?;
         let (hash, expires_at) = (invited.invitation.secret.hash(), invited.expires_at);
         let uses = uses.unwrap_or(1);
         let change = MachinesChange::Invite { hash, labels, uses, expires_at };

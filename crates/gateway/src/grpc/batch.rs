@@ -11,21 +11,21 @@ use crate::limits::BATCH_BYTES_MAX;
 
 /// A `SubmitJobsRequest` whose jobs are decoded as zero-sized values.
 #[derive(Message)]
-struct Counted {
+struct JobCounter {
     #[prost(message, repeated, tag = "1")]
     jobs: Vec<()>,
 }
 
 /// Rejects a body with too many jobs. Any other problem is left for the decoder to report.
 pub(super) fn check_count(body: &[u8]) -> Result<(), ApiError> {
-    let [is_packed, _, _, _, _, message @ ..] = body else { return Ok(()) };
-    let mut unpacked = Vec::new();
-    if *is_packed != 0 {
+    let [is_compressed, _, _, _, _, message @ ..] = body else { return Ok(()) };
+    let mut decompressed = Vec::new();
+    if *is_compressed != 0 {
         let max = u64::try_from(BATCH_BYTES_MAX).unwrap_or(u64::MAX);
-        drop(MultiGzDecoder::new(message).take(max).read_to_end(&mut unpacked));
+        drop(MultiGzDecoder::new(message).take(max).read_to_end(&mut decompressed));
     }
-    let mut counted = Counted::default();
-    drop(counted.merge(if *is_packed == 0 { message } else { unpacked.as_slice() }));
+    let mut counted = JobCounter::default();
+    drop(counted.merge(if *is_compressed == 0 { message } else { decompressed.as_slice() }));
     Batch::check_count(counted.jobs.len().max(1))
 }
 
@@ -44,9 +44,9 @@ mod tests {
             let jobs =
                 vec![v0::SubmitJobRequest { action: "noop".into(), ..Default::default() }; count];
             let message = v0::SubmitJobsRequest { jobs, ..Default::default() }.encode_to_vec();
-            let mut packed = vec![1, 0, 0, 0, 0];
-            GzEncoder::new(&*message, Compression::fast()).read_to_end(&mut packed).unwrap();
-            for body in [[vec![0; 5], message].concat(), packed] {
+            let mut compressed = vec![1, 0, 0, 0, 0];
+            GzEncoder::new(&*message, Compression::fast()).read_to_end(&mut compressed).unwrap();
+            for body in [[vec![0; 5], message].concat(), compressed] {
                 assert_eq!(check_count(&body).is_ok(), count == BATCH_MAX);
             }
         }

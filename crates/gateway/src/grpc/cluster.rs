@@ -90,8 +90,8 @@ impl Service {
     ) -> Result<Response<Pieces>, Status> {
         let deadline = request.extensions().get::<Deadline>().copied();
         let reader = self.0.backup(&caller(&request)?).await?;
-        let pieces = stream::try_unfold(reader, move |reader| next(reader, deadline));
-        Ok(Response::new(Box::pin(pieces)))
+        let chunks = stream::try_unfold(reader, move |reader| next(reader, deadline));
+        Ok(Response::new(Box::pin(chunks)))
     }
 }
 
@@ -100,12 +100,12 @@ async fn next(
     mut reader: BackupReader,
     deadline: Option<Deadline>,
 ) -> Result<Option<(v0::BackupResponse, BackupReader)>, Status> {
-    let piece = match deadline {
+    let chunk = match deadline {
         None => reader.next().await,
         Some(Deadline(at)) => match tokio::time::timeout_at(at, reader.next()).await {
-            Ok(piece) => piece,
+            Ok(chunk) => chunk,
             Err(_) => return Err(Deadline::exceeded()),
         },
     };
-    Ok(piece?.map(|data| (v0::BackupResponse { data }, reader)))
+    Ok(chunk?.map(|data| (v0::BackupResponse { data }, reader)))
 }

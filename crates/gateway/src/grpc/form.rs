@@ -63,13 +63,15 @@ pub(super) fn cron_form(request: v0::PutCronRequest) -> Result<CronForm, ApiErro
         retries: Some(request.retries).filter(|retries| *retries > 0 || request.no_retries),
         schedule: request.schedule,
         time_zone: request.time_zone,
-        policy: parse::cron_policy(
-            (&request.missed, &request.missed_window),
-            &request.overlap,
-            &request.jitter,
-            (request.except.into_iter().collect(), request.only.into_iter().collect()),
-            request.everywhere,
-        )?,
+        policy: parse::cron_policy(parse::CronPolicyFields {
+            missed: &request.missed,
+            window: &request.missed_window,
+            overlap: &request.overlap,
+            jitter: &request.jitter,
+            except: request.except.into_iter().collect(),
+            only: request.only.into_iter().collect(),
+            everywhere: request.everywhere,
+        })?,
     })
 }
 
@@ -148,14 +150,14 @@ pub(super) fn instant(
     at: Option<ProtoTimestamp>,
 ) -> Result<Option<Timestamp>, ApiError> {
     let Some(at) = at.filter(|at| *at != GO_ZERO) else { return Ok(None) };
-    let wrong = || {
+    let invalid = || {
         let got = format!("{} s and {} ns", at.seconds, at.nanos);
         ApiError::field(field, "a time from 1970 to 9999", got)
     };
-    let seconds = u64::try_from(at.seconds).map_err(|_| wrong())?;
-    let nanos = u64::try_from(at.nanos).map_err(|_| wrong())?;
+    let seconds = u64::try_from(at.seconds).map_err(|_| invalid())?;
+    let nanos = u64::try_from(at.nanos).map_err(|_| invalid())?;
     if at.seconds > LAST_SECOND || nanos >= 1_000_000_000 {
-        return Err(wrong());
+        return Err(invalid());
     }
     Ok(Some(Timestamp::from_ms(seconds * 1_000 + nanos / 1_000_000)))
 }

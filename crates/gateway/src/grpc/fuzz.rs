@@ -29,10 +29,10 @@ fn a_message_is_read_or_refused_by_the_clients_own_fault() {
             }),
         };
         if let Some(refused) = refused {
-            let told = refused.to_string();
-            assert!(!told.is_empty() && told.len() < 2_048, "{told}");
+            let text = refused.to_string();
+            assert!(!text.is_empty() && text.len() < 2_048, "{text}");
             let code = refused.code();
-            assert!(!matches!(code, "INTERNAL_ERROR" | "NO_LEADER"), "{code}: {told}");
+            assert!(!matches!(code, "INTERNAL_ERROR" | "NO_LEADER"), "{code}: {text}");
         }
     });
 }

@@ -22,14 +22,14 @@ pub(crate) struct Health(Arc<watch::Sender<bool>>);
 
 /// The implementation of the health service.
 #[derive(Clone)]
-pub(super) struct Answers {
+pub(super) struct HealthService {
     api: Arc<Api>,
     /// The result of the latest poll. Receivers are woken after every poll.
     seen: Arc<watch::Sender<bool>>,
     names: Arc<BTreeSet<&'static str>>,
 }
 
-type News = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
+type StatusStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
 
 /// The state of one health watch.
 struct Watch {
@@ -38,18 +38,18 @@ struct Watch {
     /// Whether the service exists. An unknown service's status never changes.
     is_known: bool,
     now: ServingStatus,
-    told: Option<ServingStatus>,
+    last_sent: Option<ServingStatus>,
 }
 
 impl Health {
     /// Creates the poller and the service.
-    pub(super) fn new(api: &Arc<Api>) -> (Self, HealthServer<Answers>) {
+    pub(super) fn new(api: &Arc<Api>) -> (Self, HealthServer<HealthService>) {
         let seen = Arc::new(watch::Sender::new(false));
         // The empty name stands for the whole server.
         let names = Operation::ALL.into_iter().map(|operation| operation.grpc().0);
         let names = Arc::new(names.chain([""]).collect());
-        let answers = Answers { api: Arc::clone(api), seen: Arc::clone(&seen), names };
-        (Self(seen), HealthServer::new(answers))
+        let service = HealthService { api: Arc::clone(api), seen: Arc::clone(&seen), names };
+        (Self(seen), HealthServer::new(service))
     }
 
     /// Polls until the gateway stops. It polls only while there are watchers, because each check costs a
@@ -68,12 +68,12 @@ impl Health {
     }
 }
 
-service!(Service for Answers, WatchStream = News {
+service!(Service for HealthService, WatchStream = StatusStream {
     check(HealthCheckRequest) -> HealthCheckResponse;
-    watch(HealthCheckRequest) -> News;
+    watch(HealthCheckRequest) -> StatusStream;
 });
 
-impl Answers {
+impl HealthService {
     async fn check(
         &self,
         request: Request<HealthCheckRequest>,
@@ -81,10 +81,13 @@ impl Answers {
         if !self.names.contains(request.get_ref().service.as_str()) {
             return Err(Status::not_found("unknown service"));
         }
-        Ok(Response::new(answer(status(self.api.readiness().await.is_ok()))))
+        Ok(Response::new(response(status(self.api.readiness().await.is_ok()))))
     }
 
-    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<News>, Status> {
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<StatusStream>, Status> {
         let seen = self.seen.subscribe();
         // For `Watch`, the protocol reports an unknown service as a status, because it may appear later.
         let is_known = self.names.contains(request.get_ref().service.as_str());
@@ -93,12 +96,12 @@ impl Answers {
         } else {
             ServingStatus::ServiceUnknown
         };
-        let watch = Watch { seen, stopping: self.api.stopping(), is_known, now, told: None };
-        let news = stream::unfold(watch, async |mut watch| {
+        let watch = Watch { seen, stopping: self.api.stopping(), is_known, now, last_sent: None };
+        let updates = stream::unfold(watch, async |mut watch| {
             let next = watch.next().await?;
-            Some((Ok(answer(next)), watch))
+            Some((Ok(response(next)), watch))
         });
-        Ok(Response::new(Box::pin(news)))
+        Ok(Response::new(Box::pin(updates)))
     }
 }
 
@@ -110,7 +113,7 @@ impl Watch {
             if is_stopping && self.is_known {
                 self.now = ServingStatus::NotServing;
             }
-            if self.told.replace(self.now) != Some(self.now) {
+            if self.last_sent.replace(self.now) != Some(self.now) {
                 return Some(self.now);
             }
             if is_stopping {
@@ -131,6 +134,6 @@ fn status(is_ready: bool) -> ServingStatus {
     if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
-fn answer(status: ServingStatus) -> HealthCheckResponse {
+fn response(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }

@@ -49,12 +49,12 @@ impl Service {
         let mut page = page::JobsPage::default();
         while !reader.is_at_end() {
             let added = move |views: &[_]| {
-                let has_room = page.add(views);
-                (page, has_room)
+                let has_space = page.add(views);
+                (page, has_space)
             };
-            let has_room;
-            (page, has_room) = reader.next(added).await?;
-            if !has_room {
+            let has_space;
+            (page, has_space) = reader.next(added).await?;
+            if !has_space {
                 return Ok(Response::new(page.cut()));
             }
         }

@@ -22,19 +22,20 @@ use crate::operation::Operation;
 const PREFIX_BYTES: usize = 5;
 
 /// A fully buffered body that holds the caller's page slot. Decoding drops it, which releases the slot.
-struct Whole {
+struct BufferedBody {
     bytes: Option<Bytes>,
     _turn: Turn,
 }
 
 /// Buffers the single request message of an operation and passes it to the router.
-pub(crate) async fn pass_on(
+pub(crate) async fn forward(
     api: &Api,
-    (caller, operation): (&Caller, Operation),
+    caller: &Caller,
+    operation: Operation,
     request: Request<Body>,
     mut router: Router,
 ) -> Result<Response<Body>, ApiError> {
-    let may_be_packed = may_be_packed(request.headers());
+    let may_be_compressed = may_be_compressed(request.headers());
     let (head, body) = request.into_parts();
     let max = if operation == Operation::Declare {
         limits::DECLARATIONS_BYTES_MAX
@@ -42,22 +43,22 @@ pub(crate) async fn pass_on(
         limits::GRPC_MESSAGE_BYTES_MAX
     };
     let bytes = read(body, max).await?;
-    if bytes.len() <= limits::SMALL_BODY_BYTES_MAX && !may_be_packed {
-        let answer = router.call(Request::from_parts(head, Body::from(bytes))).await;
-        return Ok(answer.unwrap_or_else(|never| match never {}));
+    if bytes.len() <= limits::SMALL_BODY_BYTES_MAX && !may_be_compressed {
+        let response = router.call(Request::from_parts(head, Body::from(bytes))).await;
+        return Ok(response.unwrap_or_else(|never| match never {}));
     }
     let turn = Box::pin(api.turn_to_page(caller)).await?;
     if operation == Operation::SubmitJobs {
         in_place(|| super::batch::check_count(&bytes))?;
     }
-    let whole = Body::new(Whole { bytes: Some(bytes), _turn: turn });
-    let mut answer = pin!(router.call(Request::from_parts(head, whole)));
-    let answer = poll_fn(|cx| in_place(|| answer.as_mut().poll(cx))).await;
-    Ok(answer.unwrap_or_else(|never| match never {}))
+    let buffered = Body::new(BufferedBody { bytes: Some(bytes), _turn: turn });
+    let mut response = pin!(router.call(Request::from_parts(head, buffered)));
+    let response = poll_fn(|cx| in_place(|| response.as_mut().poll(cx))).await;
+    Ok(response.unwrap_or_else(|never| match never {}))
 }
 
 /// Returns whether the message may be compressed.
-fn may_be_packed(headers: &HeaderMap) -> bool {
+fn may_be_compressed(headers: &HeaderMap) -> bool {
     headers.get("grpc-encoding").is_some_and(|encoding| encoding != "identity")
 }
 
@@ -89,7 +90,7 @@ fn is_too_long(bytes: &[u8], max: usize) -> bool {
     bytes.len() > max + PREFIX_BYTES || usize::try_from(announced).is_ok_and(|length| length > max)
 }
 
-impl HttpBody for Whole {
+impl HttpBody for BufferedBody {
     type Data = Bytes;
     type Error = std::convert::Infallible;
 
@@ -105,7 +106,7 @@ impl HttpBody for Whole {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let left = self.bytes.as_ref().map_or(0, Bytes::len);
-        SizeHint::with_exact(u64::try_from(left).unwrap_or(u64::MAX))
+        let remaining = self.bytes.as_ref().map_or(0, Bytes::len);
+        SizeHint::with_exact(u64::try_from(remaining).unwrap_or(u64::MAX))
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct JobsPage {
     jobs: Vec<v0::Job>,
     bytes: usize,
     /// The cursor after the last job added.
-    behind: Option<String>,
+    cursor: Option<String>,
 }
 
 impl JobsPage {
@@ -28,7 +28,7 @@ impl JobsPage {
                 return false;
             }
             self.jobs.push(job);
-            self.behind = Some(place_behind(&view.job));
+            self.cursor = Some(place_behind(&view.job));
         }
         true
     }
@@ -40,8 +40,8 @@ impl JobsPage {
 
     /// Returns the response for a truncated page, with a cursor after its last job.
     pub(super) fn cut(mut self) -> v0::ListJobsResponse {
-        let behind = self.behind.take();
-        self.end(behind)
+        let cursor = self.cursor.take();
+        self.end(cursor)
     }
 }
 

@@ -88,21 +88,26 @@ mod tests {
 
     #[test]
     fn only_safe_calls_get_a_retryable_status() {
-        let why = || "the reason".to_owned();
+        let cause = || "the reason".to_owned();
         let job = JobId::from_bytes([0xab; 16]);
-        for (error, code, reason, is_invited) in [
-            (Error::NoLeader(why()).into(), Code::Unavailable, "NO_LEADER", true),
+        for (error, code, reason, may_retry) in [
+            (Error::NoLeader(cause()).into(), Code::Unavailable, "NO_LEADER", true),
             (Error::ShuttingDown.into(), Code::Unavailable, "NO_LEADER", true),
-            (Error::Unknown(why()).into(), Code::DeadlineExceeded, "NO_LEADER", false),
+            (Error::Unknown(cause()).into(), Code::DeadlineExceeded, "NO_LEADER", false),
             (
-                ApiError::of_submission(Error::Unknown(why()), job),
+                ApiError::of_submission(Error::Unknown(cause()), job),
                 Code::DeadlineExceeded,
                 "NO_LEADER",
                 false,
             ),
-            (Error::DiskFull(why()).into(), Code::ResourceExhausted, "INSUFFICIENT_STORAGE", false),
-            (Error::MemoryFull(why()).into(), Code::ResourceExhausted, "TOO_MANY_REQUESTS", true),
-            (Error::Failed(why()).into(), Code::Internal, "INTERNAL_ERROR", false),
+            (
+                Error::DiskFull(cause()).into(),
+                Code::ResourceExhausted,
+                "INSUFFICIENT_STORAGE",
+                false,
+            ),
+            (Error::MemoryFull(cause()).into(), Code::ResourceExhausted, "TOO_MANY_REQUESTS", true),
+            (Error::Failed(cause()).into(), Code::Internal, "INTERNAL_ERROR", false),
             (
                 Refusal::QueueFull { limit: 5 }.into(),
                 Code::ResourceExhausted,
@@ -114,7 +119,7 @@ mod tests {
             let details = status.get_error_details();
             let info = details.error_info().unwrap();
             assert_eq!((status.code(), info.reason.as_str()), (code, reason), "{error}");
-            assert_eq!(details.retry_info().is_some(), is_invited, "{error}");
+            assert_eq!(details.retry_info().is_some(), may_retry, "{error}");
             let is_unknown = info.metadata.get("outcome").is_some_and(|text| text == "unknown");
             assert_eq!(is_unknown, code == Code::DeadlineExceeded, "{error}");
             let keyed = of_keyed(true, &error);

@@ -36,7 +36,7 @@ fn names(headers: &HeaderMap, wanted: &str) -> bool {
         value.to_str().unwrap_or_default().split(',').any(|range| {
             let mut parts = range.split(';').map(str::trim);
             parts.next().is_some_and(|kind| kind.eq_ignore_ascii_case(wanted))
-                && !weighs_nothing(parts)
+                && !has_zero_quality(parts)
         })
     })
 }
@@ -46,7 +46,7 @@ fn check(headers: &HeaderMap, wanted: &str) -> Result<(), ApiError> {
     let mut best = None;
     for value in headers.get_all(header::ACCEPT) {
         for range in value.to_str().unwrap_or_default().split(',') {
-            best = best.max(judge(range, wanted));
+            best = best.max(match_range(range, wanted));
         }
     }
     match best {
@@ -57,20 +57,20 @@ fn check(headers: &HeaderMap, wanted: &str) -> Result<(), ApiError> {
 
 /// Returns how specifically a media range matches `wanted` (0 for no match) and whether it accepts it. The
 /// most specific range decides (RFC 9110, 12.5.1).
-fn judge(range: &str, wanted: &str) -> Option<(u8, bool)> {
+fn match_range(range: &str, wanted: &str) -> Option<(u8, bool)> {
     let mut parts = range.split(';').map(str::trim);
     let kind = parts.next().filter(|kind| kind.contains('/'))?.to_ascii_lowercase();
-    let weighs_nothing = weighs_nothing(parts);
-    let exactness = match kind.as_str() {
+    let has_zero_quality = has_zero_quality(parts);
+    let specificity = match kind.as_str() {
         kind if kind == wanted => 3,
         "application/*" => 2,
         "*/*" => 1,
         _ => 0,
     };
-    Some((exactness, exactness > 0 && !weighs_nothing))
+    Some((specificity, specificity > 0 && !has_zero_quality))
 }
 
-fn weighs_nothing<'a>(parameters: impl Iterator<Item = &'a str>) -> bool {
+fn has_zero_quality<'a>(parameters: impl Iterator<Item = &'a str>) -> bool {
     parameters
         .filter_map(|part| part.split_once('='))
         .any(|(name, value)| name.trim().eq_ignore_ascii_case("q") && is_zero(value.trim()))
@@ -84,7 +84,7 @@ fn is_zero(weight: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn takes_json(accept: &[&str]) -> bool {
+    fn accepts_json(accept: &[&str]) -> bool {
         let mut headers = HeaderMap::new();
         for value in accept {
             headers.append(header::ACCEPT, value.parse().unwrap());
@@ -125,7 +125,7 @@ mod tests {
             &["nonsense"],
             &["*/*;q=0, application/json"],
         ] {
-            assert!(takes_json(accept), "{accept:?}");
+            assert!(accepts_json(accept), "{accept:?}");
         }
         for accept in [
             &["text/html"][..],
@@ -134,7 +134,7 @@ mod tests {
             &["application/json; q=0.000, */*"],
             &["*/*;q=0"],
         ] {
-            assert!(!takes_json(accept), "{accept:?}");
+            assert!(!accepts_json(accept), "{accept:?}");
         }
     }
 }

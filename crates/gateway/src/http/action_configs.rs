@@ -12,8 +12,8 @@ use crate::shape;
 
 pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Response, ApiError> {
     let configs = api.list_action_configs(caller, Query::parse(query)?.text("after")).await?;
-    let configs = list::body("actionConfigs", configs, |piece, config| {
-        serde_json::to_writer(piece, &shape::action_config(config))
+    let configs = list::body("actionConfigs", configs, |chunk, config| {
+        serde_json::to_writer(chunk, &shape::action_config(config))
     });
     Ok(answer::json_bytes(StatusCode::OK, configs))
 }

@@ -13,8 +13,8 @@ pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Resp
     let (after, text) = (query.text("after"), query.text("text"));
     let query = ActionsQuery { after, text, limit: query.number("limit")?.unwrap_or(0) };
     let actions = api.list_actions(caller, query).await?;
-    let actions = list::body("actions", actions, |piece, action| {
-        serde_json::to_writer(piece, &shape::action(action.clone()))
+    let actions = list::body("actions", actions, |chunk, action| {
+        serde_json::to_writer(chunk, &shape::action(action.clone()))
     });
     Ok(answer::json_bytes(StatusCode::OK, actions))
 }

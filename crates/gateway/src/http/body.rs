@@ -8,7 +8,7 @@ use stint_consensus::blocking;
 
 use super::form::Json;
 use crate::api::{Api, ApiError, Caller};
-use crate::identity::session::is_of_program;
+use crate::identity::session::is_from_program;
 use crate::limits;
 use crate::parse::quoted;
 
@@ -70,9 +70,9 @@ async fn read(request: Request, limit: usize) -> Result<Bytes, ApiError> {
     }
     let declared = body.size_hint().lower();
     let readable = limit.saturating_add(limits::BODY_DRAINED_BYTES_MAX);
-    let is_over = |max: usize| u64::try_from(max).is_ok_and(|max| declared > max);
+    let is_finished = |max: usize| u64::try_from(max).is_ok_and(|max| declared > max);
     // Reject before reading if the client waits for `100 Continue`, or if the body is too large to drain.
-    if is_over(readable) || is_over(limit) && head.headers.contains_key(header::EXPECT) {
+    if is_finished(readable) || is_finished(limit) && head.headers.contains_key(header::EXPECT) {
         return Err(ApiError::TooLarge { what: "the body", limit });
     }
     collect(body, limit, readable).await
@@ -163,7 +163,7 @@ fn check_kind(headers: &HeaderMap) -> Result<(), ApiError> {
     }
     // `curl -d` sends this type by default. Browsers may not use it, because a page on another site can send
     // it without a preflight.
-    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") && is_of_program(headers) {
+    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") && is_from_program(headers) {
         return Ok(());
     }
     Err(ApiError::UnsupportedMediaType(quoted(&text)))

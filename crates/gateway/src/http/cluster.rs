@@ -35,10 +35,10 @@ pub(super) async fn diagnostics(api: &Api, caller: &Caller) -> Result<Response, 
 /// complete one.
 pub(super) async fn backup(api: &Arc<Api>, caller: &Caller) -> Result<Response, ApiError> {
     let reader = api.backup(caller).await?;
-    let pieces = stream::try_unfold(reader, async |mut reader: BackupReader| {
-        Ok::<_, ApiError>(reader.next().await?.map(|piece| (piece, reader)))
+    let chunks = stream::try_unfold(reader, async |mut reader: BackupReader| {
+        Ok::<_, ApiError>(reader.next().await?.map(|chunk| (chunk, reader)))
     });
-    Ok(answer::file(Body::from_stream(pieces), "stint.backup"))
+    Ok(answer::file(Body::from_stream(chunks), "stint.backup"))
 }
 
 pub(super) async fn invite(
@@ -48,11 +48,11 @@ pub(super) async fn invite(
 ) -> Result<Response, ApiError> {
     let expires_in = body::form_or_none(api, caller, request, form::invitation_time).await?;
     let invited = api.invite_replica(caller, expires_in).await?;
-    let mut answer = answer::json(StatusCode::CREATED, &shape::invited(&invited));
+    let mut response = answer::json(StatusCode::CREATED, &shape::invited(&invited));
     // The response contains a secret and must not be cached (RFC 9111, 5.2.2.5).
     let no_store = http::HeaderValue::from_static("no-store");
-    answer.headers_mut().insert(http::header::CACHE_CONTROL, no_store);
-    Ok(answer)
+    response.headers_mut().insert(http::header::CACHE_CONTROL, no_store);
+    Ok(response)
 }
 
 pub(super) async fn remove(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {

@@ -26,8 +26,8 @@ pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Resp
         after,
         limit: query.number("limit")?.unwrap_or(0),
     };
-    let crons = list::body("crons", api.list_crons(caller, query).await?, |piece, cron| {
-        serde_json::to_writer(piece, &shape::cron(cron.into()))
+    let crons = list::body("crons", api.list_crons(caller, query).await?, |chunk, cron| {
+        serde_json::to_writer(chunk, &shape::cron(cron.into()))
     });
     Ok(answer::json_bytes(StatusCode::OK, crons))
 }

@@ -7,32 +7,32 @@ use crate::api::ApiError;
 use crate::parse;
 
 /// Asserts that the error blames the client, and that its size does not grow with the input.
-fn is_told(refused: &ApiError) {
-    let told = refused.to_string();
-    assert!(!told.is_empty() && told.len() < 2_048, "{told}");
+fn assert_client_error(refused: &ApiError) {
+    let text = refused.to_string();
+    assert!(!text.is_empty() && text.len() < 2_048, "{text}");
     let code = refused.code();
-    assert!(!matches!(code, "INTERNAL_ERROR" | "NO_LEADER"), "{code}: {told}");
+    assert!(!matches!(code, "INTERNAL_ERROR" | "NO_LEADER"), "{code}: {text}");
 }
 
 #[test]
 fn a_json_body_is_read_or_refused_by_the_clients_own_fault() {
     bolero::check!().for_each(|bytes| {
         let Some((choice, body)) = bytes.split_first() else { return };
-        let (whole, or_none) = (Json(body), Json::or_none(body));
+        let (required, or_none) = (Json(body), Json::or_none(body));
         let read = match choice % 10 {
-            0 => form::submission(whole).map(drop),
-            1 => form::bulk(whole).map(drop),
-            2 => form::cron(whole).map(drop),
-            3 => form::action_config(whole).map(drop),
-            4 => form::settings(whole).map(drop),
-            5 => form::capacity(whole).map(drop),
+            0 => form::submission(required).map(drop),
+            1 => form::bulk(required).map(drop),
+            2 => form::cron(required).map(drop),
+            3 => form::action_config(required).map(drop),
+            4 => form::settings(required).map(drop),
+            5 => form::capacity(required).map(drop),
             6 => form::drain_limit(or_none).map(drop),
             7 => form::invitation_time(or_none).map(drop),
             8 => form::pause_reason(or_none).map(drop),
-            _ => form::token_request(whole).map(drop),
+            _ => form::token_request(required).map(drop),
         };
         if let Err(refused) = read {
-            is_told(&refused);
+            assert_client_error(&refused);
         }
     });
 }
@@ -51,7 +51,7 @@ fn a_query_is_read_or_refused_by_the_clients_own_fault() {
             parse::worker_id(query.text("worker")).map(drop)
         });
         if let Err(refused) = read {
-            is_told(&refused);
+            assert_client_error(&refused);
         }
     });
 }

@@ -48,13 +48,13 @@ async fn page(mut reader: JobsReader) -> Result<Response, ApiError> {
     }
     let rest = stream::try_unfold(Some((reader, is_first)), async |left| {
         let Some((mut reader, is_first)) = left else { return Ok(None) };
-        let (mut piece, is_first) =
+        let (mut chunk, is_first) =
             reader.next(move |jobs| put(Vec::new(), jobs, is_first)).await?;
         if reader.is_at_end() {
-            piece.extend_from_slice(&end(&reader));
-            return Ok::<_, ApiError>(Some((piece, None)));
+            chunk.extend_from_slice(&end(&reader));
+            return Ok::<_, ApiError>(Some((chunk, None)));
         }
-        Ok(Some((piece, Some((reader, is_first)))))
+        Ok(Some((chunk, Some((reader, is_first)))))
     });
     let body = Body::from_stream(stream::once(async { Ok(head) }).chain(rest));
     Ok(answer::json_bytes(StatusCode::OK, body))
@@ -74,15 +74,15 @@ pub(crate) fn list_of(jobs: &[JobView]) -> Vec<u8> {
 }
 
 /// Appends comma-separated jobs to a chunk. Also returns whether no job has been written yet.
-fn put(mut piece: Vec<u8>, jobs: &[JobView], mut is_first: bool) -> (Vec<u8>, bool) {
+fn put(mut chunk: Vec<u8>, jobs: &[JobView], mut is_first: bool) -> (Vec<u8>, bool) {
     for job in jobs {
         if !std::mem::take(&mut is_first) {
-            piece.push(b',');
+            chunk.push(b',');
         }
-        serde_json::to_writer(&mut piece, &shape::job(job))
+        serde_json::to_writer(&mut chunk, &shape::job(job))
             .expect("API types have string keys, and writing to memory cannot fail");
     }
-    (piece, is_first)
+    (chunk, is_first)
 }
 
 pub(super) fn selection(query: &Query<'_>) -> Result<Selection, ApiError> {

@@ -11,7 +11,7 @@ use crate::limits;
 
 /// The items that remain to be written, and the function that writes one.
 struct Rest<T, W> {
-    things: Peekable<IntoIter<T>>,
+    items: Peekable<IntoIter<T>>,
     write: W,
     /// The bytes that follow the last item.
     end: Vec<u8>,
@@ -19,50 +19,50 @@ struct Rest<T, W> {
 
 /// Builds the body `{"name":[...]}`. The JSON is never held in memory as a whole, because a thousand jobs or
 /// crons can have 250 MB of parameters.
-pub(super) fn body<T, W>(name: &str, things: Vec<T>, write: W) -> Body
+pub(super) fn body<T, W>(name: &str, items: Vec<T>, write: W) -> Body
 where
     T: Send + 'static,
     W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
 {
-    within(format!("{{\"{name}\":[]}}\n").into_bytes(), things, write)
+    within(format!("{{\"{name}\":[]}}\n").into_bytes(), items, write)
 }
 
 /// Inserts the items into a serialized response whose first field is an empty list.
-pub(super) fn within<T, W>(mut first: Vec<u8>, things: Vec<T>, write: W) -> Body
+pub(super) fn within<T, W>(mut first: Vec<u8>, items: Vec<T>, write: W) -> Body
 where
     T: Send + 'static,
     W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()> + Send + 'static,
 {
     let end = first.iter().position(|byte| *byte == b']').expect("the response has a list");
-    let mut rest = Rest { things: things.into_iter().peekable(), write, end: first.split_off(end) };
+    let mut rest = Rest { items: items.into_iter().peekable(), write, end: first.split_off(end) };
     rest.fill(&mut first);
-    if rest.things.len() == 0 {
+    if rest.items.len() == 0 {
         return first.into();
     }
     let rest = stream::unfold(rest, async |mut rest| {
-        rest.things.peek()?;
-        let mut piece = Vec::new();
-        rest.fill(&mut piece);
-        Some((piece, rest))
+        rest.items.peek()?;
+        let mut chunk = Vec::new();
+        rest.fill(&mut chunk);
+        Some((chunk, rest))
     });
     Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
 }
 
 impl<T, W: Fn(&mut Vec<u8>, &T) -> serde_json::Result<()>> Rest<T, W> {
     /// Appends items until the chunk is large enough, and the closing bytes after the last item.
-    fn fill(&mut self, piece: &mut Vec<u8>) {
-        while let Some(thing) = self.things.next() {
-            (self.write)(piece, &thing)
+    fn fill(&mut self, chunk: &mut Vec<u8>) {
+        while let Some(item) = self.items.next() {
+            (self.write)(chunk, &item)
                 .expect("API types have string keys, and writing to memory cannot fail");
-            if self.things.peek().is_none() {
+            if self.items.peek().is_none() {
                 break;
             }
-            piece.push(b',');
-            if piece.len() >= limits::PIECE_BYTES_MIN {
+            chunk.push(b',');
+            if chunk.len() >= limits::PIECE_BYTES_MIN {
                 return;
             }
         }
-        piece.append(&mut self.end);
+        chunk.append(&mut self.end);
     }
 }
 
@@ -71,10 +71,10 @@ mod tests {
     use super::*;
 
     async fn pieces(count: usize, bytes: usize) -> Vec<Vec<u8>> {
-        let body = body("things", vec!["x".repeat(bytes); count], |piece, thing| {
-            serde_json::to_writer(piece, thing)
+        let body = body("things", vec!["x".repeat(bytes); count], |chunk, item| {
+            serde_json::to_writer(chunk, item)
         });
-        body.into_data_stream().map(|piece| piece.unwrap().to_vec()).collect().await
+        body.into_data_stream().map(|chunk| chunk.unwrap().to_vec()).collect().await
     }
 
     #[tokio::test]

@@ -47,7 +47,8 @@ pub(super) async fn get(
     caller: &Caller,
     id: &str,
     kind: Kind,
-    (query, headers): (&str, &HeaderMap),
+    query: &str,
+    headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
     let id = api.job_called(caller, id).await?;
     let query = Query::parse(query)?;
@@ -95,22 +96,22 @@ async fn events(
     query: LogQuery,
     last_id: &str,
 ) -> Result<Response, ApiError> {
-    let is_back = !last_id.is_empty();
+    let is_resuming = !last_id.is_empty();
     let Some(query) = after(query, last_id)? else {
         return Ok(answer::empty(StatusCode::NO_CONTENT));
     };
     let reader = api.job_logs(caller, id, query).await?;
-    if is_back && reader.is_at_end() {
+    if is_resuming && reader.is_at_end() {
         return Ok(answer::empty(StatusCode::NO_CONTENT));
     }
     let end = stream::once(async { Ok(Bytes::from_static(END)) });
     // Do not send the `end` event after an error.
-    let pieces = pages(reader, line_events).chain(end).scan(false, |has_failed, piece| {
-        let is_said = !*has_failed;
-        *has_failed |= piece.is_err();
-        std::future::ready(is_said.then_some(piece))
+    let chunks = pages(reader, line_events).chain(end).scan(false, |has_failed, chunk| {
+        let should_report = !*has_failed;
+        *has_failed |= chunk.is_err();
+        std::future::ready(should_report.then_some(chunk))
     });
-    Ok(answer::events(Body::from_stream(sse::with_heartbeat(pieces, HEARTBEAT_INTERVAL))))
+    Ok(answer::events(Body::from_stream(sse::with_heartbeat(chunks, HEARTBEAT_INTERVAL))))
 }
 
 /// The event that marks the end of the output.
@@ -132,8 +133,8 @@ fn after(query: LogQuery, last_id: &str) -> Result<Option<LogQuery>, ApiError> {
     let last: u64 = last_id.parse().map_err(|_| sse::wrong_id(&quoted(last_id)))?;
     let offset = last.saturating_add(1).max(query.offset);
     let limit = query.limit.saturating_sub(offset - query.offset);
-    let is_left = query.limit == 0 || limit > 0;
-    Ok(is_left.then_some(LogQuery { offset, limit, ..query }))
+    let has_remaining = query.limit == 0 || limit > 0;
+    Ok(has_remaining.then_some(LogQuery { offset, limit, ..query }))
 }
 
 const END_OF_ARRAY: &[u8] = b"]\n";
@@ -196,7 +197,7 @@ mod tests {
     #[test]
     fn resuming_returns_the_remaining_lines() {
         let query = |offset, limit| LogQuery { offset, limit, is_followed: true };
-        for (asked, last_id, left) in [
+        for (requested, last_id, remaining) in [
             (query(0, 0), "", Some(query(0, 0))),
             (query(0, 0), "6", Some(query(7, 0))),
             (query(10, 0), "6", Some(query(10, 0))),
@@ -205,7 +206,7 @@ mod tests {
             (query(5, 10), "14", None),
             (query(5, 10), "99", None),
         ] {
-            assert_eq!(after(asked, last_id), Ok(left), "{asked:?} after {last_id}");
+            assert_eq!(after(requested, last_id), Ok(remaining), "{requested:?} after {last_id}");
         }
         assert_eq!(after(query(0, 0), "x").unwrap_err().code(), "INVALID_PARAMETERS");
     }

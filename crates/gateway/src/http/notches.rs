@@ -12,13 +12,13 @@ use super::{answer, status};
 use crate::api::{Api, ApiError};
 
 pub(super) fn router(api: &Arc<Api>) -> Router {
-    let (asked, told) = (Arc::clone(api), Arc::clone(api));
-    let count = get(|| async move { answer_of(asked.notches().await) });
-    let count = count.post(|| async move { answer_of(told.notch().await) });
+    let (write_api, read_api) = (Arc::clone(api), Arc::clone(api));
+    let count = get(|| async move { to_response(write_api.notches().await) });
+    let count = count.post(|| async move { to_response(read_api.notch().await) });
     Router::new().route("/api/v0/meta/notches", count)
 }
 
-fn answer_of(notches: Result<u64, ApiError>) -> Response {
+fn to_response(notches: Result<u64, ApiError>) -> Response {
     match notches {
         Ok(notches) => answer::json(StatusCode::OK, &json!({"notches": notches})),
         Err(error) => status::response(&error),

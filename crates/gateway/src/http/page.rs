@@ -14,8 +14,8 @@ use super::query::Query;
 use super::{answer, body};
 use crate::VERSION;
 use crate::api::{Api, ApiError, Caller, Whence};
-use crate::identity::session::{From, Session};
-use crate::identity::{Credentials, Secret, Sent};
+use crate::identity::session::{RequestSite, Session};
+use crate::identity::{Credentials, PresentedToken, Secret};
 use crate::operation::Operation;
 
 const ASSETS_PATH: &str = "/assets/";
@@ -79,7 +79,7 @@ fn wants_html(headers: &HeaderMap) -> bool {
 
 /// Returns whether the client accepts gzip. Browsers send it without a weight. A client that adds one gets
 /// uncompressed text, which is always acceptable.
-fn takes_gzip(headers: &HeaderMap) -> bool {
+fn accepts_gzip(headers: &HeaderMap) -> bool {
     let codings = headers.get(header::ACCEPT_ENCODING).and_then(|all| all.to_str().ok());
     codings.is_some_and(|all| all.split(',').any(|coding| coding.trim() == "gzip"))
 }
@@ -95,21 +95,21 @@ pub(crate) async fn receive(
     let mut response = match visit {
         Visit::Asset(asset, is_current) => return serve(asset, is_current, request.headers()),
         Visit::Page(page) => {
-            let credentials = session.of_document(request.headers());
+            let credentials = session.for_navigation(request.headers());
             let caller = api.authenticate(whence, credentials).await;
             show(api, page, caller, &request)
         }
-        Visit::Moved(address) => see(&address),
-        Visit::Login if api.is_open() => see("/"),
+        Visit::Moved(address) => redirect(&address),
+        Visit::Login if api.is_open() => redirect("/"),
         Visit::Login => {
             let query = Query::parse(request.uri().query().unwrap_or_default());
             let next = query.map(|query| query.text("next").to_owned()).unwrap_or_default();
             login(api, StatusCode::OK, "", &next)
         }
         Visit::SignIn => sign_in(api, session, whence, request).await,
-        Visit::SignOut if From::of(&request) == From::Foreign => see("/"),
+        Visit::SignOut if RequestSite::of(&request) == RequestSite::CrossOrigin => redirect("/"),
         Visit::SignOut => {
-            let mut response = see(LOGIN_PATH);
+            let mut response = redirect(LOGIN_PATH);
             response.headers_mut().insert(header::SET_COOKIE, session.end());
             response
         }
@@ -128,12 +128,13 @@ fn show(
     let caller = match caller {
         Ok(caller) => caller,
         Err(ApiError::NotAuthenticated(_)) => {
-            let here = request.uri().path_and_query().map_or("/", |here| here.as_str());
-            return see(&format!("{LOGIN_PATH}?next={}", encode(here)));
+            let current_url =
+                request.uri().path_and_query().map_or("/", |current_url| current_url.as_str());
+            return redirect(&format!("{LOGIN_PATH}?next={}", encode(current_url)));
         }
-        Err(error) => return notice(&error),
+        Err(error) => return error_page(&error),
     };
-    let may: Vec<_> = Operation::ALL
+    let allowed: Vec<_> = Operation::ALL
         .into_iter()
         .filter(|operation| caller.may(*operation).is_ok())
         .map(|operation| operation.grpc().1)
@@ -142,7 +143,7 @@ fn show(
         page,
         user: caller.user().unwrap_or_default(),
         role: caller.role().map_or("", stint_core::Role::name),
-        may: &may.join(" "),
+        may: &allowed.join(" "),
         is_open: caller.user().is_none(),
         replica: &api.cluster_status().status.id.to_string(),
         version: VERSION,
@@ -152,7 +153,7 @@ fn show(
 
 /// Handles the sign-in form, and starts a session if the token is valid.
 async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<Body>) -> Response {
-    if matches!(From::of(&request), From::Foreign) {
+    if matches!(RequestSite::of(&request), RequestSite::CrossOrigin) {
         return login(api, StatusCode::FORBIDDEN, "The form was sent from another site.", "/");
     }
     let form = match body::read_form(request).await {
@@ -167,10 +168,10 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
         let problem = "Invalid token format. A token is stint_ followed by 43 characters.";
         return login(api, StatusCode::UNAUTHORIZED, problem, &next);
     };
-    let credentials = Credentials { user: None, token: Sent::of(&secret) };
+    let credentials = Credentials { user: None, token: PresentedToken::of(&secret) };
     match api.authenticate(whence, Some(credentials)).await {
         Ok(_) => {
-            let mut response = see(local(&next));
+            let mut response = redirect(local_path(&next));
             response.headers_mut().insert(header::SET_COOKIE, session.begin(&secret));
             response
         }
@@ -183,7 +184,7 @@ async fn sign_in(api: &Api, session: Session, whence: Whence, request: Request<B
 }
 
 /// Returns `next` if it is a local path and `/` otherwise, to prevent open redirects.
-fn local(next: &str) -> &str {
+fn local_path(next: &str) -> &str {
     let is_local = next.starts_with('/')
         && !next.starts_with("//")
         && next.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\');
@@ -192,10 +193,10 @@ fn local(next: &str) -> &str {
 
 fn login(api: &Api, status: StatusCode, problem: &str, next: &str) -> Response {
     let replica = api.cluster_status().status.id.to_string();
-    html(status, Login { problem, next: local(next), replica: &replica }.html())
+    html(status, Login { problem, next: local_path(next), replica: &replica }.html())
 }
 
-fn notice(error: &ApiError) -> Response {
+fn error_page(error: &ApiError) -> Response {
     let title = "This replica cannot verify your sign-in right now";
     let text = error.to_string();
     html(StatusCode::SERVICE_UNAVAILABLE, Notice { title, text: &text }.html())
@@ -209,17 +210,17 @@ fn html(status: StatusCode, text: String) -> Response {
     response
 }
 
-fn see(path: &str) -> Response {
+fn redirect(path: &str) -> Response {
     let mut response = answer::empty(StatusCode::SEE_OTHER);
-    let place = HeaderValue::try_from(path).unwrap_or_else(|_| HeaderValue::from_static("/"));
-    response.headers_mut().insert(header::LOCATION, place);
+    let location = HeaderValue::try_from(path).unwrap_or_else(|_| HeaderValue::from_static("/"));
+    response.headers_mut().insert(header::LOCATION, location);
     response
 }
 
 /// Serves a static asset. Its URL changes with its content, so it can be cached forever. A URL from another
 /// build gets this build's file, marked as not cacheable.
-fn serve(asset: Asset, is_current: bool, asked: &HeaderMap) -> Response {
-    let is_gzipped = takes_gzip(asked);
+fn serve(asset: Asset, is_current: bool, request_headers: &HeaderMap) -> Response {
+    let is_gzipped = accepts_gzip(request_headers);
     let bytes = if is_gzipped { asset.gzipped() } else { asset.text.as_bytes() };
     let mut response = Response::new(Body::from(bytes));
     let headers = response.headers_mut();
@@ -299,16 +300,16 @@ mod tests {
     fn assets_are_gzipped_only_if_accepted() {
         let asset = Asset::named("style.css").unwrap();
         for (codings, is_gzipped) in [("br, gzip", true), ("gzip;q=0", false), ("", false)] {
-            let asked = [(header::ACCEPT_ENCODING, HeaderValue::from_static(codings))];
-            let answer = serve(asset, true, &HeaderMap::from_iter(asked));
-            let has_coding = answer.headers().contains_key(header::CONTENT_ENCODING);
+            let request_headers = [(header::ACCEPT_ENCODING, HeaderValue::from_static(codings))];
+            let response = serve(asset, true, &HeaderMap::from_iter(request_headers));
+            let has_coding = response.headers().contains_key(header::CONTENT_ENCODING);
             assert_eq!(has_coding, is_gzipped, "{codings}");
         }
     }
 
     #[test]
     fn sign_in_redirects_only_to_local_paths() {
-        for (next, place) in [
+        for (next, location) in [
             ("/crons?x=1", "/crons?x=1"),
             ("", "/"),
             ("//evil.example", "/"),
@@ -316,7 +317,7 @@ mod tests {
             ("https://evil.example", "/"),
             ("/a\r\nSet-Cookie: x", "/"),
         ] {
-            assert_eq!(local(next), place, "{next}");
+            assert_eq!(local_path(next), location, "{next}");
         }
         assert_eq!(encode("/jobs/a?b=c d"), "/jobs/a%3Fb%3Dc%20d");
     }

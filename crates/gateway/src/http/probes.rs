@@ -63,14 +63,14 @@ pub(super) fn router(api: &Arc<Api>) -> Router {
 async fn ready(api: Arc<Api>) -> Response {
     match api.readiness().await {
         Ok(()) => "ready\n".into_response(),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response(),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
     }
 }
 
 async fn health(api: Arc<Api>) -> Response {
     let (status, error) = match api.readiness().await {
         Ok(()) => (StatusCode::OK, String::new()),
-        Err(why) => (StatusCode::SERVICE_UNAVAILABLE, why),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason),
     };
     answer::json(status, &json!({"Healthy": status == StatusCode::OK, "Error": error}))
 }

@@ -12,8 +12,8 @@ use crate::shape;
 
 pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Response, ApiError> {
     let queues = api.list_queues(caller, Query::parse(query)?.text("after")).await?;
-    let queues = list::body("queues", queues, |piece, queue| {
-        serde_json::to_writer(piece, &shape::queue(queue))
+    let queues = list::body("queues", queues, |chunk, queue| {
+        serde_json::to_writer(chunk, &shape::queue(queue))
     });
     Ok(answer::json_bytes(StatusCode::OK, queues))
 }

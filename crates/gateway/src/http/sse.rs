@@ -24,12 +24,12 @@ pub(super) fn put(
     kind: &str,
     data: &impl Serialize,
 ) {
-    let sure = "writing to memory does not fail";
+    let infallible = "writing to memory does not fail";
     if let Some(id) = id {
-        writeln!(bytes, "id: {id}").expect(sure);
+        writeln!(bytes, "id: {id}").expect(infallible);
     }
-    write!(bytes, "event: {kind}\ndata: ").expect(sure);
-    serde_json::to_writer(bytes.by_ref(), data).expect(sure);
+    write!(bytes, "event: {kind}\ndata: ").expect(infallible);
+    serde_json::to_writer(bytes.by_ref(), data).expect(infallible);
     bytes.extend_from_slice(b"\n\n");
 }
 
@@ -46,16 +46,16 @@ pub(super) fn wrong_id(got: &str) -> ApiError {
 
 /// Inserts a heartbeat comment whenever the stream has been silent for `interval`.
 pub(super) fn with_heartbeat<S>(
-    pieces: S,
+    chunks: S,
     interval: Duration,
 ) -> impl Stream<Item = Result<Bytes, ApiError>> + Send
 where
     S: Stream<Item = Result<Bytes, ApiError>> + Send + 'static,
 {
-    stream::unfold(Box::pin(pieces), move |mut pieces| async move {
-        match tokio::time::timeout(interval, pieces.next()).await {
-            Ok(piece) => piece.map(|piece| (piece, pieces)),
-            Err(_) => Some((Ok(Bytes::from_static(HEARTBEAT)), pieces)),
+    stream::unfold(Box::pin(chunks), move |mut chunks| async move {
+        match tokio::time::timeout(interval, chunks.next()).await {
+            Ok(chunk) => chunk.map(|chunk| (chunk, chunks)),
+            Err(_) => Some((Ok(Bytes::from_static(HEARTBEAT)), chunks)),
         }
     })
 }
@@ -76,8 +76,8 @@ mod tests {
     #[tokio::test]
     async fn idle_streams_send_heartbeat_comments() {
         let one = stream::once(async { Ok(Bytes::from_static(b"one")) });
-        let pieces = with_heartbeat(one.chain(stream::pending()), Duration::from_millis(1));
-        let seen: Vec<_> = pieces.take(3).map(Result::unwrap).collect().await;
+        let chunks = with_heartbeat(one.chain(stream::pending()), Duration::from_millis(1));
+        let seen: Vec<_> = chunks.take(3).map(Result::unwrap).collect().await;
         assert_eq!(seen, [b"one", HEARTBEAT, HEARTBEAT]);
     }
 }

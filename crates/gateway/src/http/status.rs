@@ -95,9 +95,9 @@ pub(super) fn response(error: &ApiError) -> Response {
     }
     if let ApiError::NotAuthenticated(_) = error {
         // Old clients use Basic, and send it only after a challenge.
-        let ways = [r#"Basic realm="stint", charset="UTF-8""#, r#"Bearer realm="stint""#];
-        for way in ways.map(HeaderValue::from_static) {
-            response.headers_mut().append(header::WWW_AUTHENTICATE, way);
+        let challenges = [r#"Basic realm="stint", charset="UTF-8""#, r#"Bearer realm="stint""#];
+        for challenge in challenges.map(HeaderValue::from_static) {
+            response.headers_mut().append(header::WWW_AUTHENTICATE, challenge);
         }
     }
     response
@@ -113,22 +113,22 @@ mod tests {
     use super::*;
 
     async fn text(body: Body) -> String {
-        let pieces = body.into_data_stream().map(|piece| piece.unwrap().to_vec());
-        String::from_utf8(pieces.collect::<Vec<_>>().await.concat()).unwrap()
+        let chunks = body.into_data_stream().map(|chunk| chunk.unwrap().to_vec());
+        String::from_utf8(chunks.collect::<Vec<_>>().await.concat()).unwrap()
     }
 
     #[tokio::test]
     async fn retryable_errors_set_retry_after() {
-        let why = || "the reason".to_owned();
+        let reason = || "the reason".to_owned();
         let full = || ApiError::from(Refusal::QueueFull { limit: 5 });
         for (error, status, code, is_passing) in [
-            (Error::NoLeader(why()).into(), 503, "NO_LEADER", true),
-            (Error::Unavailable(why()).into(), 503, "NO_LEADER", true),
+            (Error::NoLeader(reason()).into(), 503, "NO_LEADER", true),
+            (Error::Unavailable(reason()).into(), 503, "NO_LEADER", true),
             (Error::ShuttingDown.into(), 503, "NO_LEADER", true),
-            (Error::Unknown(why()).into(), 503, "NO_LEADER", true),
-            (Error::DiskFull(why()).into(), 507, "INSUFFICIENT_STORAGE", false),
-            (Error::MemoryFull(why()).into(), 429, "TOO_MANY_REQUESTS", true),
-            (Error::Failed(why()).into(), 500, "INTERNAL_ERROR", false),
+            (Error::Unknown(reason()).into(), 503, "NO_LEADER", true),
+            (Error::DiskFull(reason()).into(), 507, "INSUFFICIENT_STORAGE", false),
+            (Error::MemoryFull(reason()).into(), 429, "TOO_MANY_REQUESTS", true),
+            (Error::Failed(reason()).into(), 500, "INTERNAL_ERROR", false),
             (full(), 429, "TOO_MANY_REQUESTS", true),
         ] {
             let error: ApiError = error;

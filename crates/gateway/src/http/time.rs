@@ -14,12 +14,12 @@ pub(super) fn parse(field: &str, text: &str) -> Result<Option<Timestamp>, ApiErr
     if text.is_empty() || text == GO_ZERO {
         return Ok(None);
     }
-    let wrong = || {
+    let invalid = || {
         let expected = "a time since 1970 like 2017-02-17T01:09:47Z";
         ApiError::field(field, expected, quoted(text))
     };
-    let at = DateTime::parse_from_rfc3339(text).map_err(|_| wrong())?;
-    let ms = u64::try_from(at.timestamp_millis()).map_err(|_| wrong())?;
+    let at = DateTime::parse_from_rfc3339(text).map_err(|_| invalid())?;
+    let ms = u64::try_from(at.timestamp_millis()).map_err(|_| invalid())?;
     Ok(Some(Timestamp::from_ms(ms)))
 }
 

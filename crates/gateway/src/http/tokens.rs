@@ -26,13 +26,13 @@ pub(super) const EXCHANGE_PATH: &str = "/auth/token";
 
 pub(super) async fn exchange(headers: HeaderMap) -> Response {
     let token = Credentials::texts(&headers).map(|(_, token)| token).unwrap_or_default();
-    not_kept(answer::json(StatusCode::OK, &json!({"token": token})))
+    no_store(answer::json(StatusCode::OK, &json!({"token": token})))
 }
 
 /// Marks a response as not cacheable (RFC 9111, 5.2.2.5).
-fn not_kept(mut answer: Response) -> Response {
-    answer.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    answer
+fn no_store(mut response: Response) -> Response {
+    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
 pub(super) async fn create(
@@ -42,7 +42,7 @@ pub(super) async fn create(
 ) -> Result<Response, ApiError> {
     let request = body::form(api, caller, request, form::token_request).await?;
     let (token, secret) = api.create_token(caller, request).await?;
-    Ok(not_kept(answer::json(StatusCode::CREATED, &shape::new_token(&token, &secret))))
+    Ok(no_store(answer::json(StatusCode::CREATED, &shape::new_token(&token, &secret))))
 }
 
 pub(super) async fn revoke(api: &Api, caller: &Caller, id: &str) -> Result<Response, ApiError> {

@@ -21,7 +21,8 @@ pub(super) async fn get(
     api: &Arc<Api>,
     caller: &Caller,
     kind: Kind,
-    (query, headers): (&str, &HeaderMap),
+    query: &str,
+    headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
     let query = Query::parse(query)?;
     let names = query.text("kinds").split(',').map(str::trim).filter(|name| !name.is_empty());
@@ -32,18 +33,18 @@ pub(super) async fn get(
         id => after(id, topics)?,
     };
     let reader = api.watch(caller, query).await?;
-    let pieces = pieces(reader, kind);
+    let chunks = chunks(reader, kind);
     Ok(match kind {
-        Kind::Json => answer::lines(Body::from_stream(pieces)),
+        Kind::Json => answer::lines(Body::from_stream(chunks)),
         Kind::Events => {
-            answer::events(Body::from_stream(sse::with_heartbeat(pieces, HEARTBEAT_INTERVAL)))
+            answer::events(Body::from_stream(sse::with_heartbeat(chunks, HEARTBEAT_INTERVAL)))
         }
     })
 }
 
 /// Builds the query that resumes after the event with this id.
 fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
-    let wrong = || sse::wrong_id(&quoted(id));
+    let invalid = || sse::wrong_id(&quoted(id));
     let parsed = match id.split_once('.') {
         None => id.parse().ok().and_then(|index: u64| Some((index.checked_add(1)?, None))),
         Some((index, number)) => index
@@ -52,18 +53,18 @@ fn after(id: &str, topics: Topics) -> Result<WatchQuery, ApiError> {
             .zip(number.parse().ok())
             .map(|(index, number)| (index, Some(Position { index, number }))),
     };
-    let (from, seen) = parsed.ok_or_else(wrong)?;
+    let (from, seen) = parsed.ok_or_else(invalid)?;
     Ok(WatchQuery { from: Some(from), seen, topics })
 }
 
-fn pieces(
+fn chunks(
     reader: WatchReader,
     kind: Kind,
 ) -> impl Stream<Item = Result<Bytes, ApiError>> + Send + 'static {
     stream::unfold(Some(reader), move |reader| async move {
         let mut reader = reader?;
         let mut bytes = Vec::new();
-        let goes_on = match reader.next().await {
+        let has_more = match reader.next().await {
             Ok(messages) => {
                 for message in &messages? {
                     put(&mut bytes, message, kind);
@@ -75,7 +76,7 @@ fn pieces(
                 false
             }
         };
-        Some((Ok(bytes.into()), Some(reader).filter(|_| goes_on)))
+        Some((Ok(bytes.into()), Some(reader).filter(|_| has_more)))
     })
 }
 

@@ -23,8 +23,8 @@ pub(super) async fn list(api: &Api, caller: &Caller, query: &str) -> Result<Resp
     let page = api.list_workers(caller, query).await?;
     let empty = answer::text(&shape::beside_workers(&page));
     let declared = page.declared;
-    let workers = list::within(empty, page.workers, move |piece, worker| {
-        serde_json::to_writer(piece, &shape::listed_worker(worker, &declared))
+    let workers = list::within(empty, page.workers, move |chunk, worker| {
+        serde_json::to_writer(chunk, &shape::listed_worker(worker, &declared))
     });
     Ok(answer::json_bytes(StatusCode::OK, workers))
 }

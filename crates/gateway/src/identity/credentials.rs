@@ -13,19 +13,19 @@ use crate::identity::{Secret, run_token_hash};
 pub(crate) struct Credentials {
     /// The user name. Only Basic authentication has one.
     pub(crate) user: Option<String>,
-    pub(crate) token: Sent,
+    pub(crate) token: PresentedToken,
 }
 
 /// A token that a client presented. Only its hash is kept.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Sent {
+pub(crate) enum PresentedToken {
     /// A user token: its hash, and the hash of a file that contains it (see [`Secret::hash_of_file`]).
     User(TokenHash, TokenHash),
     /// A run token.
     Run(TokenHash),
 }
 
-impl Sent {
+impl PresentedToken {
     /// Hashes a user token.
     pub(crate) fn of(secret: &Secret) -> Self {
         Self::User(secret.hash(), secret.hash_of_file())
@@ -33,36 +33,36 @@ impl Sent {
 
     /// Parses a run token or a user token.
     fn parse(text: &str) -> Option<Self> {
-        let of_user = || Secret::parse(text).map(|secret| Self::of(&secret));
-        run_token_hash(text).map(Self::Run).or_else(of_user)
+        let user_token = || Secret::parse(text).map(|secret| Self::of(&secret));
+        run_token_hash(text).map(Self::Run).or_else(user_token)
     }
 }
 
 impl Credentials {
     /// Returns whether the request has a bearer token, which browsers never send automatically. They do
     /// resend Basic credentials, even for other sites' pages, and a page can embed those in a URL.
-    pub(crate) fn are_of_program(headers: &HeaderMap) -> bool {
+    pub(crate) fn are_from_program(headers: &HeaderMap) -> bool {
         let value = headers.get(header::AUTHORIZATION).map_or(&b""[..], HeaderValue::as_bytes);
-        value.get(..7).is_some_and(|way| way.eq_ignore_ascii_case(b"bearer "))
+        value.get(..7).is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer "))
     }
 
     /// Parses `Bearer TOKEN` (RFC 6750) or `Basic` with a user and token (RFC 7617). Returns `None` for
     /// anything else, including a repeated header.
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         let (user, token) = Self::texts(headers)?;
-        Some(Self { user, token: Sent::parse(&token)? })
+        Some(Self { user, token: PresentedToken::parse(&token)? })
     }
 
     /// Returns the optional user name and the token as they were sent.
     pub(crate) fn texts(headers: &HeaderMap) -> Option<(Option<String>, String)> {
         let mut values = headers.get_all(header::AUTHORIZATION).iter();
         let (value, more) = (values.next()?, values.next());
-        let (way, rest) = value.to_str().ok().filter(|_| more.is_none())?.split_once(' ')?;
+        let (scheme, rest) = value.to_str().ok().filter(|_| more.is_none())?.split_once(' ')?;
         let rest = rest.trim();
-        if way.eq_ignore_ascii_case("bearer") {
+        if scheme.eq_ignore_ascii_case("bearer") {
             return Some((None, rest.to_owned()));
         }
-        if !way.eq_ignore_ascii_case("basic") {
+        if !scheme.eq_ignore_ascii_case("basic") {
             return None;
         }
         let pair = String::from_utf8(BASE64_STANDARD.decode(rest).ok()?).ok()?;
@@ -98,8 +98,8 @@ mod tests {
         ] {
             assert_eq!(user(&[value]).as_deref(), Some(expected), "{value}");
         }
-        let wrong = ["", &token, "Bearer", "Bearer secret", &other, "Basic !", "Basic"];
-        for value in wrong
+        let invalid = ["", &token, "Bearer", "Bearer secret", &other, "Basic !", "Basic"];
+        for value in invalid
             .into_iter()
             .chain([&basic(token.clone()), &basic("ann:a".to_owned())].map(String::as_str))
         {

@@ -59,7 +59,7 @@ mod tests {
         let read = Invitation::parse(&format!(" {text}\n")).unwrap();
         assert_eq!((read.reveal(), read.cluster, read.peers), (text.clone(), [0xab; 16], peers));
         let (secret, rest) = text.split_once('/').unwrap();
-        for wrong in [
+        for invalid in [
             String::new(),
             secret.to_owned(),
             rest.to_owned(),
@@ -68,7 +68,7 @@ mod tests {
             format!("{secret}/{}/00000000000a", "ab".repeat(16)),
             format!("{secret}/{}/", "ab".repeat(16)),
         ] {
-            assert!(Invitation::parse(&wrong).is_err(), "{wrong}");
+            assert!(Invitation::parse(&invalid).is_err(), "{invalid}");
         }
     }
 }

@@ -7,7 +7,7 @@
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, header};
 
 use crate::api_error::ApiError;
-use crate::identity::{Credentials, Secret, Sent};
+use crate::identity::{Credentials, PresentedToken, Secret};
 use crate::limits;
 
 /// The cookie name over TLS. Browsers accept this prefix only on a secure connection, and only for a cookie
@@ -25,36 +25,38 @@ const SITE_HEADER: &str = "sec-fetch-site";
 
 /// The origin of a request, as the browser reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum From {
+pub(crate) enum RequestSite {
     /// Not reported, so the client is probably not a browser.
-    Unsaid,
+    Unknown,
     /// A page with the same origin.
-    Own,
+    SameOrigin,
     /// Direct navigation: the user typed the address or opened a bookmark.
-    Typed,
+    UserInitiated,
     /// A page with another origin.
-    Foreign,
+    CrossOrigin,
 }
 
-impl From {
+impl RequestSite {
     /// Reads `Sec-Fetch-Site` or `Origin`. Page scripts cannot set either header.
     pub(crate) fn of<B>(request: &Request<B>) -> Self {
         let headers = request.headers();
         if let Some(site) = headers.get(SITE_HEADER) {
             return match site.as_bytes() {
-                b"same-origin" => Self::Own,
-                b"none" => Self::Typed,
-                _ => Self::Foreign,
+                b"same-origin" => Self::SameOrigin,
+                b"none" => Self::UserInitiated,
+                _ => Self::CrossOrigin,
             };
         }
         // Older browsers send only `Origin`, as do all browsers over plain HTTP to a remote host.
-        let Some(origin) = headers.get(header::ORIGIN) else { return Self::Unsaid };
+        let Some(origin) = headers.get(header::ORIGIN) else { return Self::Unknown };
         let host = headers.get(header::HOST).and_then(|host| host.to_str().ok());
         let host = request.uri().authority().map(http::uri::Authority::as_str).or(host);
         let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://"));
         match (origin, host) {
-            (Some((_, origin)), Some(host)) if origin.eq_ignore_ascii_case(host) => Self::Own,
-            _ => Self::Foreign,
+            (Some((_, origin)), Some(host)) if origin.eq_ignore_ascii_case(host) => {
+                Self::SameOrigin
+            }
+            _ => Self::CrossOrigin,
         }
     }
 }
@@ -62,17 +64,17 @@ impl From {
 /// Returns whether the request cannot have been forged through a browser: it has none of the typical browser
 /// headers, or it has a bearer token. Old browsers do not always report the origin, but all send `User-Agent`
 /// and `Accept-Language`.
-pub(crate) fn is_of_program(headers: &HeaderMap) -> bool {
-    let of_browsers = [
+pub(crate) fn is_from_program(headers: &HeaderMap) -> bool {
+    let browser_headers = [
         HeaderName::from_static(SITE_HEADER),
         header::ORIGIN,
         header::REFERER,
         header::ACCEPT_LANGUAGE,
     ];
     let agent = headers.get(header::USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
-    let is_browser =
-        agent.starts_with(b"Mozilla/") || of_browsers.iter().any(|name| headers.contains_key(name));
-    !is_browser || Credentials::are_of_program(headers)
+    let is_browser = agent.starts_with(b"Mozilla/")
+        || browser_headers.iter().any(|name| headers.contains_key(name));
+    !is_browser || Credentials::are_from_program(headers)
 }
 
 /// Returns whether a method is read-only.
@@ -102,27 +104,27 @@ impl Session {
         }
         let Some(secret) = self.secret(request.headers()) else { return Ok(None) };
         let is_safe = is_safe(request.method());
-        let is_ours = match From::of(request) {
-            From::Own => true,
+        let is_same_origin = match RequestSite::of(request) {
+            RequestSite::SameOrigin => true,
             // Browsers always report the origin of a write.
-            From::Typed | From::Unsaid => is_safe,
-            From::Foreign => false,
+            RequestSite::UserInitiated | RequestSite::Unknown => is_safe,
+            RequestSite::CrossOrigin => false,
         };
-        if !is_ours || !is_safe && !request.headers().contains_key(PAGE_HEADER) {
+        if !is_same_origin || !is_safe && !request.headers().contains_key(PAGE_HEADER) {
             return Err(ApiError::NotAuthorized(
                 "the session cookie is valid only for requests from this server's own pages; programs \
                  must send a token in the Authorization header"
                     .to_owned(),
             ));
         }
-        Ok(Some(Credentials { user: None, token: Sent::of(&secret) }))
+        Ok(Some(Credentials { user: None, token: PresentedToken::of(&secret) }))
     }
 
     /// Returns the cookie's credentials for an HTML page, without the origin check, so that links from other
     /// sites work. The page reveals only who is signed in, and other sites cannot read it.
-    pub(crate) fn of_document(self, headers: &HeaderMap) -> Option<Credentials> {
+    pub(crate) fn for_navigation(self, headers: &HeaderMap) -> Option<Credentials> {
         let secret = self.secret(headers)?;
-        Some(Credentials { user: None, token: Sent::of(&secret) })
+        Some(Credentials { user: None, token: PresentedToken::of(&secret) })
     }
 
     fn secret(self, headers: &HeaderMap) -> Option<Secret> {
@@ -177,7 +179,7 @@ mod tests {
         let page = ("x-stint-page", "1");
         let origin = ("origin", "https://a.example:8443");
         let foreign = ("origin", "https://b.example");
-        for (method, headers, is_taken) in [
+        for (method, headers, is_accepted) in [
             ("GET", &[own][..], true),
             ("GET", &[typed], true),
             ("GET", &[], true),
@@ -201,8 +203,8 @@ mod tests {
             headers.push(("cookie", &cookie));
             let outcome = PLAIN.credentials(&request(method, &headers));
             let seen = outcome.as_ref().is_ok_and(Option::is_some);
-            assert_eq!(seen, is_taken, "{method} {headers:?}: {outcome:?}");
-            assert_eq!(outcome.is_err(), !is_taken, "{method} {headers:?}");
+            assert_eq!(seen, is_accepted, "{method} {headers:?}: {outcome:?}");
+            assert_eq!(outcome.is_err(), !is_accepted, "{method} {headers:?}");
         }
     }
 
@@ -220,7 +222,11 @@ mod tests {
             (&[("user-agent", "Mozilla/5.0"), ("authorization", "Basic YTpi")], false),
             (&[("user-agent", "Mozilla/5.0"), ("authorization", "Bearer x")], true),
         ] {
-            assert_eq!(is_of_program(request("POST", headers).headers()), expected, "{headers:?}");
+            assert_eq!(
+                is_from_program(request("POST", headers).headers()),
+                expected,
+                "{headers:?}"
+            );
         }
     }
 
@@ -247,6 +253,6 @@ mod tests {
         assert!(PLAIN.end().to_str().unwrap().contains("stint=; Path=/; Max-Age=0"));
         let mut headers = HeaderMap::new();
         headers.insert("cookie", format!("stint={}", secret.reveal()).parse().unwrap());
-        assert!(encrypted.of_document(&headers).is_none());
+        assert!(encrypted.for_navigation(&headers).is_none());
     }
 }

@@ -51,9 +51,9 @@ impl Secret {
 /// token in canonical form.
 pub(crate) fn run_token_hash(text: &str) -> Option<TokenHash> {
     let digits = text.strip_prefix(RUN_TOKEN_PREFIX)?.as_bytes();
-    let is_one = digits.len() == RUN_TOKEN_DIGITS
+    let is_valid = digits.len() == RUN_TOKEN_DIGITS
         && digits.iter().all(|digit| digit.is_ascii_digit() || (b'a'..=b'f').contains(digit));
-    is_one.then(|| TokenHash(Sha256::digest(text).into()))
+    is_valid.then(|| TokenHash(Sha256::digest(text).into()))
 }
 
 /// 256 random bits in hexadecimal.
@@ -98,17 +98,17 @@ mod tests {
 
     #[test]
     fn rejects_non_canonical_secrets() {
-        let good = Secret([7; 32]).reveal();
-        let bare = good.strip_prefix("stint_").unwrap();
+        let valid = Secret([7; 32]).reveal();
+        let bare = valid.strip_prefix("stint_").unwrap();
         for text in [
             String::new(),
             "stint_".to_owned(),
             bare.to_owned(),
             format!("STINT_{bare}"),
-            format!(" {good}"),
-            format!("{good}="),
-            format!("{good}A"),
-            good.get(..good.len() - 1).unwrap().to_owned(),
+            format!(" {valid}"),
+            format!("{valid}="),
+            format!("{valid}A"),
+            valid.get(..valid.len() - 1).unwrap().to_owned(),
             // The last character has two unused bits, which must be zero.
             format!("stint_{}9", "_".repeat(42)),
         ] {

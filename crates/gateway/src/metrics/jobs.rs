@@ -17,7 +17,7 @@ pub(super) const OTHER: &str = "other";
 /// The counters of all actions seen so far, up to a limit.
 #[derive(Debug, Default)]
 pub(super) struct Jobs {
-    pub(super) by_action: BTreeMap<String, OfAction>,
+    pub(super) by_action: BTreeMap<String, ActionMetrics>,
     /// The number of jobs that retention has removed from history.
     pub(super) compacted: u64,
     /// How often the event stream fell behind the log, so that some events were not counted.
@@ -26,7 +26,7 @@ pub(super) struct Jobs {
 
 /// The counters of one action.
 #[derive(Debug)]
-pub(super) struct OfAction {
+pub(super) struct ActionMetrics {
     pub(super) submitted: u64,
     pub(super) retried: u64,
     /// Finished jobs by status.
@@ -44,7 +44,7 @@ pub(super) struct OfAction {
     pub(super) ticks: Ticks,
 }
 
-impl Default for OfAction {
+impl Default for ActionMetrics {
     /// Starts the common statuses at zero. Prometheus sees no increase in a series that first appears with
     /// the value 1.
     fn default() -> Self {
@@ -77,25 +77,25 @@ pub(super) struct Ticks {
 impl Jobs {
     /// Returns the label for an action: its name, or `other` beyond the limit.
     pub(super) fn name<'a>(&self, action: &'a str) -> &'a str {
-        let has_room = self.by_action.len() < METRICS_ACTIONS_MAX;
-        if has_room || self.by_action.contains_key(action) { action } else { OTHER }
+        let has_space = self.by_action.len() < METRICS_ACTIONS_MAX;
+        if has_space || self.by_action.contains_key(action) { action } else { OTHER }
     }
 
     /// Returns the counters for an action's label, creating them if necessary.
-    pub(super) fn of(&mut self, action: &str) -> &mut OfAction {
+    pub(super) fn for_action(&mut self, action: &str) -> &mut ActionMetrics {
         let name = self.name(action).to_owned();
         self.by_action.entry(name).or_default()
     }
 
     /// Creates zeroed counters for all offered actions and all crons.
-    pub(super) fn expect(&mut self, state: &State) {
+    pub(super) fn register_actions(&mut self, state: &State) {
         for action in state.workers().flat_map(|worker| worker.actions.keys()) {
             if self.by_action.len() < METRICS_ACTIONS_MAX && !self.by_action.contains_key(action) {
-                self.of(action);
+                self.for_action(action);
             }
         }
         for cron in state.crons() {
-            let skipped = &mut self.of(&cron.spec.action).ticks.skipped;
+            let skipped = &mut self.for_action(&cron.spec.action).ticks.skipped;
             for reason in SkipReason::ALL {
                 skipped.entry(reason.name()).or_default();
             }
@@ -105,29 +105,35 @@ impl Jobs {
     /// Counts an event if this replica is responsible for it. `counts` selects the workers whose runs it
     /// counts.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other events have no counter")]
-    pub(super) fn note(&mut self, event: &Event, counts: impl Fn(WorkerId) -> bool, leads: bool) {
+    pub(super) fn record(
+        &mut self,
+        event: &Event,
+        counts: impl Fn(WorkerId) -> bool,
+        is_leader: bool,
+    ) {
         if let Some((job, (run, (at, end)))) = event.job().zip(event.ended_run()) {
             // A dead worker's replica may be down, so the leader counts its lost runs.
-            let is_ours = if *end == AttemptEnd::WorkerDead { leads } else { counts(run.worker) };
-            if is_ours {
-                let of = self.of(&job.spec.action);
-                *of.runs.entry(reason::name(end)).or_default() += 1;
-                of.run_times.note(between(run.started_at, *at));
+            let should_count =
+                if *end == AttemptEnd::WorkerDead { is_leader } else { counts(run.worker) };
+            if should_count {
+                let metrics = self.for_action(&job.spec.action);
+                *metrics.runs.entry(reason::name(end)).or_default() += 1;
+                metrics.run_times.record(between(run.started_at, *at));
             }
         }
         match event {
-            Event::Submitted(job) if leads => self.submitted(job),
-            Event::CronTicked(ticked) if leads => self.ticked(ticked),
+            Event::Submitted(job) if is_leader => self.submitted(job),
+            Event::CronTicked(ticked) if is_leader => self.ticked(ticked),
             Event::Claimed(job) if job.worker.is_some_and(&counts) => self.claimed(job),
-            Event::Ended(job) if leads => {
-                let of = self.of(&job.spec.action);
-                *of.ended.entry(job.status.name()).or_default() += 1;
-                of.failed += u64::from(job.has_failed_for_good());
+            Event::Ended(job) if is_leader => {
+                let metrics = self.for_action(&job.spec.action);
+                *metrics.ended.entry(job.status.name()).or_default() += 1;
+                metrics.failed += u64::from(job.has_failed_for_good());
             }
             Event::LinesAppended { job, first, .. } if job.worker.is_some_and(&counts) => {
-                self.of(&job.spec.action).lines += job.line_count - first;
+                self.for_action(&job.spec.action).lines += job.line_count - first;
             }
-            Event::Compacted(ids) if leads => {
+            Event::Compacted(ids) if is_leader => {
                 self.compacted += u64::try_from(ids.len()).unwrap_or(u64::MAX);
             }
             _ => {}
@@ -135,20 +141,20 @@ impl Jobs {
     }
 
     fn submitted(&mut self, job: &Job) {
-        let of = self.of(&job.spec.action);
+        let metrics = self.for_action(&job.spec.action);
         if job.retry_from != job.id {
             // A retry inherits the original's tick, but its backoff is not cron lateness.
-            of.retried += 1;
+            metrics.retried += 1;
             return;
         }
-        of.submitted += 1;
+        metrics.submitted += 1;
         if job.cron.is_some_and(|cron| cron.tick.is_some()) {
-            of.ticks.lateness.note(between(job.scheduled_at, job.created_at));
+            metrics.ticks.lateness.record(between(job.scheduled_at, job.created_at));
         }
     }
 
     fn ticked(&mut self, ticked: &Ticked) {
-        let ticks = &mut self.of(&ticked.cron.action).ticks;
+        let ticks = &mut self.for_action(&ticked.cron.action).ticks;
         match ticked.record.fate {
             Fate::Fired(_) => ticks.fired += ticked.record.count,
             Fate::Skipped(skip) => {
@@ -158,12 +164,12 @@ impl Jobs {
     }
 
     fn claimed(&mut self, job: &Job) {
-        let of = self.of(&job.spec.action);
-        of.claimed += 1;
+        let metrics = self.for_action(&job.spec.action);
+        metrics.claimed += 1;
         if let [first] = job.attempts.as_slice()
             && job.attempt_count == 1
         {
-            of.waits.note(between(job.scheduled_at.max(job.created_at), first.started_at));
+            metrics.waits.record(between(job.scheduled_at.max(job.created_at), first.started_at));
         }
     }
 }
@@ -180,9 +186,9 @@ mod tests {
     fn actions_over_the_limit_share_one_label() {
         let mut jobs = Jobs::default();
         for number in 0..METRICS_ACTIONS_MAX + 10 {
-            jobs.of(&format!("action-{number}")).submitted += 1;
+            jobs.for_action(&format!("action-{number}")).submitted += 1;
         }
-        jobs.of("action-0").submitted += 1;
+        jobs.for_action("action-0").submitted += 1;
         assert_eq!(jobs.by_action.len(), METRICS_ACTIONS_MAX + 1);
         assert_eq!(jobs.by_action[OTHER].submitted, 10);
         assert_eq!(jobs.by_action["action-0"].submitted, 2);

@@ -17,13 +17,13 @@ const FAMILIES: &str = include_str!("families.txt");
 #[derive(Debug)]
 struct Family {
     name: &'static str,
-    numbers: Numbers,
+    numbers: Values,
 }
 
 pub(super) type Labels = Vec<(&'static str, String)>;
 
 #[derive(Debug)]
-enum Numbers {
+enum Values {
     Plain(Vec<(Labels, f64)>),
     /// Histograms.
     Times(Vec<(Labels, Distribution)>),
@@ -56,7 +56,7 @@ impl Page {
         name: &'static str,
         numbers: impl IntoIterator<Item = (Labels, f64)>,
     ) {
-        self.0.push(Family { name, numbers: Numbers::Plain(numbers.into_iter().collect()) });
+        self.0.push(Family { name, numbers: Values::Plain(numbers.into_iter().collect()) });
     }
 
     /// Adds a histogram of durations.
@@ -65,7 +65,7 @@ impl Page {
         name: &'static str,
         times: impl IntoIterator<Item = (Labels, Distribution)>,
     ) {
-        self.0.push(Family { name, numbers: Numbers::Times(times.into_iter().collect()) });
+        self.0.push(Family { name, numbers: Values::Times(times.into_iter().collect()) });
     }
 
     pub(super) fn text(self) -> String {
@@ -90,13 +90,13 @@ impl Family {
         let (kind, help) = about.expect("every family is listed in families.txt");
         let is_counter = kind == "counter";
         let kind = match &self.numbers {
-            Numbers::Plain(_) if is_counter => MetricType::Counter,
-            Numbers::Plain(_) => MetricType::Gauge,
-            Numbers::Times(_) => MetricType::Histogram,
+            Values::Plain(_) if is_counter => MetricType::Counter,
+            Values::Plain(_) => MetricType::Gauge,
+            Values::Times(_) => MetricType::Histogram,
         };
         let mut family = encoder.encode_descriptor(self.name, help, None, kind)?;
         match &self.numbers {
-            Numbers::Plain(numbers) => {
+            Values::Plain(numbers) => {
                 for (labels, number) in numbers {
                     let mut metric = family.encode_family(labels)?;
                     if is_counter {
@@ -106,7 +106,7 @@ impl Family {
                     }
                 }
             }
-            Numbers::Times(numbers) => {
+            Values::Times(numbers) => {
                 for (labels, times) in numbers {
                     let mut metric = family.encode_family(labels)?;
                     let buckets: Vec<_> =
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn encodes_the_prometheus_text_format() {
         let times = Times::default();
-        times.note(std::time::Duration::from_micros(100));
+        times.record(std::time::Duration::from_micros(100));
         let labels = |value: &str| vec![("action", value.to_owned())];
         let mut page = Page::default();
         page.one("stint_raft_term", 1.5);

@@ -52,7 +52,7 @@ const CODES: [&str; 17] = [
 
 /// The counters of one route.
 #[derive(Debug, Default)]
-struct OfRoute {
+struct RouteMetrics {
     statuses: [Count; STATUSES.len()],
     codes: [Count; CODES.len()],
     times: Times,
@@ -60,31 +60,31 @@ struct OfRoute {
 
 /// The counters of all routes.
 #[derive(Debug)]
-pub(crate) struct Requests(Vec<(Route, OfRoute)>);
+pub(crate) struct Requests(Vec<(Route, RouteMetrics)>);
 
 impl Default for Requests {
     fn default() -> Self {
         let operations = Operation::ALL.into_iter().map(Route::Operation);
         let routes = operations.chain([Route::Probe, Route::Other]);
-        Self(routes.map(|route| (route, OfRoute::default())).collect())
+        Self(routes.map(|route| (route, RouteMetrics::default())).collect())
     }
 }
 
 impl Requests {
     /// Records a response and the time until its headers were ready.
-    pub(crate) fn note(&self, route: Route, code: Code, time: Duration) {
+    pub(crate) fn record(&self, route: Route, code: Code, time: Duration) {
         let Some((_, of)) = self.0.iter().find(|(known, _)| *known == route) else { return };
         let count = match code {
             Code::Http(status) => {
-                let place = STATUSES.iter().position(|known| *known == status);
-                of.statuses.get(place.unwrap_or(STATUSES.len() - 1))
+                let position = STATUSES.iter().position(|known| *known == status);
+                of.statuses.get(position.unwrap_or(STATUSES.len() - 1))
             }
             Code::Grpc(code) => usize::try_from(i32::from(code)).ok().and_then(|n| of.codes.get(n)),
         };
         if let Some(count) = count {
             count.add_one();
         }
-        of.times.note(time);
+        of.times.record(time);
     }
 
     /// Returns the route, code and count of every non-zero counter.
@@ -115,8 +115,8 @@ impl Code {
         match self {
             Self::Http(status) => status.to_string(),
             Self::Grpc(code) => {
-                let place = usize::try_from(i32::from(code)).ok();
-                place.and_then(|n| CODES.get(n)).copied().unwrap_or("UNKNOWN").to_owned()
+                let position = usize::try_from(i32::from(code)).ok();
+                position.and_then(|n| CODES.get(n)).copied().unwrap_or("UNKNOWN").to_owned()
             }
         }
     }
@@ -168,7 +168,7 @@ mod tests {
             (Route::Other, Code::Http(404)),
             (Route::Probe, Code::Grpc(tonic::Code::Unauthenticated)),
         ] {
-            requests.note(route, code, Duration::from_millis(1));
+            requests.record(route, code, Duration::from_millis(1));
         }
         let expected = [
             ("SubmitJob", "202", 2),

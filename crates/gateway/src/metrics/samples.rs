@@ -34,7 +34,7 @@ pub(super) struct Samples {
 }
 
 impl Samples {
-    pub(super) fn note(&mut self, event: &Event) {
+    pub(super) fn record(&mut self, event: &Event) {
         #[expect(clippy::wildcard_enum_match_arm, reason = "only submissions and ends are sampled")]
         match event {
             Event::Submitted(_) => self.current.submitted += 1,

@@ -7,7 +7,7 @@ use stint_core::{State, Timestamp, WORKER_REFUSED};
 use stint_measure::Times;
 
 use super::health::Healths;
-use super::jobs::{Jobs, OfAction};
+use super::jobs::{ActionMetrics, Jobs};
 use super::page::Page;
 use super::process::{Process, number};
 use super::{Metrics, workers};
@@ -18,7 +18,7 @@ impl Metrics {
     pub(crate) fn text(&self) -> String {
         let status = self.replica.status();
         let now = self.replica.now();
-        let me = self.replica.id();
+        let own_id = self.replica.id();
         let measures = self.replica.measures();
         let mut page = Page::default();
         raft(&mut page, &status, &measures);
@@ -26,11 +26,11 @@ impl Metrics {
         disk(&mut page, &status);
         let mut jobs = self.jobs.lock();
         self.replica.with_state(|state| {
-            jobs.expect(state);
+            jobs.register_actions(state);
             cluster(&mut page, state, now, &mut jobs);
             workers::all(&mut page, state);
-            workers::lacking(&mut page, state, &self.offers);
-            workers::own(&mut page, state, me, now);
+            workers::unserved_actions(&mut page, state, &self.offers);
+            workers::local_worker(&mut page, state, own_id, now);
         });
         counted(&mut page, &jobs);
         drop(jobs);
@@ -56,19 +56,19 @@ impl Metrics {
 fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
     let flag = |is: bool| if is { 1.0 } else { 0.0 };
     // Only the leader reports on other members, to avoid duplicate series.
-    let leads = status.leader == Some(status.id);
+    let is_leader = status.leader == Some(status.id);
     let lags = status.members.iter().filter_map(|member| {
-        let lag = member.lag.filter(|_| leads && member.id != status.id)?;
+        let lag = member.lag.filter(|_| is_leader && member.id != status.id)?;
         Some((member.id.to_string(), number(lag)))
     });
     let reachable = status.members.iter().filter_map(|member| {
-        let is = member.is_reachable.filter(|_| leads || member.id == status.id)?;
+        let is = member.is_reachable.filter(|_| is_leader || member.id == status.id)?;
         Some((member.id.to_string(), flag(is)))
     });
     let voters = status.members.iter().filter(|member| member.is_voter).count();
     let silence = status.silence.map_or(0.0, |silence| silence.lasts.as_secs_f64());
     page.by("stint_build_info", "version", [(VERSION.to_owned(), 1.0)]);
-    page.one("stint_raft_is_leader", flag(leads));
+    page.one("stint_raft_is_leader", flag(is_leader));
     page.one("stint_raft_has_leader", flag(status.leader.is_some()));
     page.one("stint_raft_leader_silence_seconds", silence);
     page.one("stint_raft_term", number(status.term));
@@ -116,7 +116,7 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
     for (action, count, since) in state.due_by_action() {
         let age = seconds_between(since, now);
         // Register the action, so that its series stay present when its queue is empty.
-        jobs.of(action);
+        jobs.for_action(action);
         let (sum, oldest) = due.entry(jobs.name(action).to_owned()).or_default();
         *sum += number(count);
         *oldest = oldest.max(age);
@@ -133,35 +133,39 @@ fn cluster(page: &mut Page, state: &State, now: Timestamp, jobs: &mut Jobs) {
 /// Adds the job counters.
 fn counted(page: &mut Page, jobs: &Jobs) {
     let all = || jobs.by_action.iter().map(|(action, of)| (("action", action.clone()), of));
-    let count =
-        |of: fn(&OfAction) -> u64| all().map(move |(label, all)| (vec![label], number(of(all))));
-    let by_word = |word: &'static str, of: fn(&OfAction) -> &BTreeMap<&'static str, u64>| {
+    let count = |of: fn(&ActionMetrics) -> u64| {
+        all().map(move |(label, all)| (vec![label], number(of(all))))
+    };
+    let by_label = |label_name: &'static str,
+                    of: fn(&ActionMetrics) -> &BTreeMap<&'static str, u64>| {
         all().flat_map(move |(label, all)| {
             let counts = of(all).iter();
-            counts.map(move |(is, n)| (vec![label.clone(), (word, (*is).to_owned())], number(*n)))
+            counts.map(move |(is, n)| {
+                (vec![label.clone(), (label_name, (*is).to_owned())], number(*n))
+            })
         })
     };
-    let times = |of: fn(&OfAction) -> &Times| {
+    let times = |of: fn(&ActionMetrics) -> &Times| {
         let all = all().map(move |(label, all)| (vec![label], of(all).read()));
         all.filter(|(_, times)| times.count > 0)
     };
     page.each("stint_jobs_submitted", count(|all| all.submitted));
     page.each("stint_jobs_retried", count(|all| all.retried));
-    page.each("stint_jobs_ended", by_word("status", |all| &all.ended));
+    page.each("stint_jobs_ended", by_label("status", |all| &all.ended));
     page.each("stint_jobs_failed", count(|all| all.failed));
     page.each("stint_claims", count(|all| all.claimed));
-    page.each("stint_runs", by_word("end", |all| &all.runs));
+    page.each("stint_runs", by_label("end", |all| &all.runs));
     page.times("stint_run_seconds", times(|all| &all.run_times));
     page.times("stint_claim_wait_seconds", times(|all| &all.waits));
     page.each("stint_output_lines", count(|all| all.lines));
     page.one("stint_jobs_compacted", number(jobs.compacted));
     page.one("stint_events_missed", number(jobs.missed));
     // Only for actions that have or had a cron.
-    let is_ticking = |all: &OfAction| all.ticks.fired > 0 || !all.ticks.skipped.is_empty();
+    let is_ticking = |all: &ActionMetrics| all.ticks.fired > 0 || !all.ticks.skipped.is_empty();
     let fired = all().filter(|(_, all)| is_ticking(all));
     let fired = fired.map(|(label, all)| (vec![label], number(all.ticks.fired)));
     page.each("stint_cron_ticks_fired", fired);
-    page.each("stint_cron_ticks_skipped", by_word("reason", |all| &all.ticks.skipped));
+    page.each("stint_cron_ticks_skipped", by_label("reason", |all| &all.ticks.skipped));
     page.times("stint_cron_lateness_seconds", times(|all| &all.ticks.lateness));
 }
 

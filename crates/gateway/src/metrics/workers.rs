@@ -13,10 +13,11 @@ use crate::offers::Offers;
 
 /// Adds the totals over all workers.
 pub(super) fn all(page: &mut Page, state: &State) {
-    let with = |status| state.workers().filter(move |worker| worker.status == status);
+    let with_status = |status| state.workers().filter(move |worker| worker.status == status);
     let statuses = [WorkerStatus::Running, WorkerStatus::Dead, WorkerStatus::Shutdown];
-    let counts = statuses.map(|status| (status.name().to_owned(), number(with(status).count())));
-    let live = || with(WorkerStatus::Running);
+    let counts =
+        statuses.map(|status| (status.name().to_owned(), number(with_status(status).count())));
+    let live = || with_status(WorkerStatus::Running);
     let draining = live().filter(|worker| worker.draining.is_some());
     let profiles = live().filter_map(|worker| worker.profile.as_ref());
     let warning = profiles.filter(|profile| !profile.warnings.is_empty());
@@ -32,7 +33,7 @@ pub(super) fn all(page: &mut Page, state: &State) {
 }
 
 /// Adds the jobs and actions that no worker can run.
-pub(super) fn lacking(page: &mut Page, state: &State, offers: &Offers) {
+pub(super) fn unserved_actions(page: &mut Page, state: &State, offers: &Offers) {
     let stuck = state.stuck(SHAPES_LOOKED_AT).into_iter().take(METRICS_ACTIONS_MAX);
     let unoffered = offers.missing(state).into_iter().take(METRICS_ACTIONS_MAX);
     page.by("stint_jobs_stuck", "action", stuck.map(|stuck| (stuck.action, number(stuck.count))));
@@ -40,8 +41,8 @@ pub(super) fn lacking(page: &mut Page, state: &State, offers: &Offers) {
 }
 
 /// Adds the gauges of this replica's worker, if it is running.
-pub(super) fn own(page: &mut Page, state: &State, me: WorkerId, now: Timestamp) {
-    let own = state.worker(me).filter(|worker| worker.status == WorkerStatus::Running);
+pub(super) fn local_worker(page: &mut Page, state: &State, own_id: WorkerId, now: Timestamp) {
+    let own = state.worker(own_id).filter(|worker| worker.status == WorkerStatus::Running);
     let own: Option<&Worker> = own.map(AsRef::as_ref);
     let lease = own.map(|own| seconds_between(now, own.heartbeat_expiration));
     page.one("stint_worker_runs", own.map(|own| number(own.runs.len())));

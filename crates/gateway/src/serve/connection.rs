@@ -21,7 +21,7 @@ use crate::config::Config;
 use crate::limits;
 use crate::serve::frontend::Frontend;
 use crate::serve::inbound::LargeBody;
-use crate::serve::wire::Wire;
+use crate::serve::wire::ClientStream;
 use crate::stopping::stopped;
 
 /// The activity of a connection, from which its timeouts are evaluated.
@@ -37,7 +37,7 @@ pub(crate) struct Activity {
     requests: AtomicUsize,
     /// The number of `requests` that are worker streams. A proxy may multiplex several with other requests.
     workers: AtomicUsize,
-    has_asked: AtomicBool,
+    has_seen_request: AtomicBool,
     /// When the last request ended, in milliseconds since `opened`.
     quiet_since: AtomicU64,
     /// When the first byte of the next request arrived, in milliseconds since `opened` plus one. 0 if none
@@ -69,17 +69,22 @@ enum Verdict {
 }
 
 impl Activity {
-    fn new(stream: &Socket, peer: SocketAddr, places: Arc<Connections>, place: Connected) -> Self {
+    fn new(
+        stream: &Socket,
+        peer: SocketAddr,
+        connections: Arc<Connections>,
+        permit: Connected,
+    ) -> Self {
         Self {
             peer,
             opened: Instant::now(),
             is_certified: matches!(stream, Socket::Left(Stream::Right(tls)) if tls.is_certified()),
-            places,
-            place: Mutex::new(place),
+            places: connections,
+            place: Mutex::new(permit),
             followers: Arc::new(Semaphore::new(limits::FOLLOWERS_PER_CONNECTION_MAX)),
             requests: AtomicUsize::new(0),
             workers: AtomicUsize::new(0),
-            has_asked: AtomicBool::new(false),
+            has_seen_request: AtomicBool::new(false),
             quiet_since: AtomicU64::new(0),
             head_since: AtomicU64::new(0),
             has_read: AtomicBool::new(false),
@@ -125,8 +130,8 @@ impl Activity {
     /// `RST_STREAM` with `PROTOCOL_ERROR` (RFC 9113, 6.4).
     pub(crate) fn writes(&self, bytes: &[u8]) {
         let is_reset = |frame: &[u8]| matches!(frame, [0, 0, 4, 3, 0, _, _, _, _, 0, 0, 0, 1]);
-        if !self.has_asked.load(Ordering::Relaxed) && bytes.windows(13).any(is_reset) {
-            self.places.tell_malformed(self.peer.ip());
+        if !self.has_seen_request.load(Ordering::Relaxed) && bytes.windows(13).any(is_reset) {
+            self.places.log_malformed(self.peer.ip());
         }
     }
 
@@ -154,9 +159,9 @@ impl Activity {
 
     /// Starts tracking an accepted worker stream. It does not count against the limits on client requests and
     /// connections.
-    pub(crate) fn begin_to_work(self: &Arc<Self>) -> Arc<InFlight> {
-        if let Some(place) = self.places.of_worker() {
-            *self.place.lock() = place;
+    pub(crate) fn begin_worker_stream(self: &Arc<Self>) -> Arc<InFlight> {
+        if let Some(permit) = self.places.worker_permit() {
+            *self.place.lock() = permit;
         }
         self.workers.fetch_add(1, Ordering::Relaxed);
         self.count(None, true)
@@ -167,7 +172,7 @@ impl Activity {
         request: Option<OwnedSemaphorePermit>,
         is_worker: bool,
     ) -> Arc<InFlight> {
-        self.has_asked.store(true, Ordering::Relaxed);
+        self.has_seen_request.store(true, Ordering::Relaxed);
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.head_since.store(0, Ordering::Relaxed);
         let activity = Arc::clone(self);
@@ -209,18 +214,18 @@ impl InFlight {
 
     /// Returns the admitted client, or the peer's address if the request has not been admitted.
     pub(crate) fn client(&self) -> Client {
-        let stranger = || Client::new(None, self.activity.peer.ip());
-        self.place.get().map_or_else(stranger, |place| place.client().clone())
+        let anonymous = || Client::new(None, self.activity.peer.ip());
+        self.place.get().map_or_else(anonymous, |permit| permit.client().clone())
     }
 
     /// Holds the client's concurrency permit until the request ends, and charges its rate limit.
-    pub(crate) fn occupy(&self, place: Permit) -> Result<(), ApiError> {
+    pub(crate) fn occupy(&self, permit: Permit) -> Result<(), ApiError> {
         // A request is admitted only once, so the cell is empty.
-        self.place.get_or_init(|| place).pay(Instant::now())
+        self.place.get_or_init(|| permit).consume_token(Instant::now())
     }
 
     /// Returns whether the request holds one of its client's concurrency permits.
-    pub(crate) fn has_place(&self) -> bool {
+    pub(crate) fn has_permit(&self) -> bool {
         self.place.get().is_some()
     }
 }
@@ -239,13 +244,13 @@ impl Drop for InFlight {
 pub(crate) async fn serve(
     stream: Socket,
     peer: SocketAddr,
-    place: Connected,
+    permit: Connected,
     frontend: Arc<Frontend>,
     mut stopping: watch::Receiver<bool>,
 ) {
     let config = frontend.config();
-    let activity = Arc::new(Activity::new(&stream, peer, frontend.connections(), place));
-    let wire = Wire::new(stream, Arc::clone(&activity), config.write_timeout);
+    let activity = Arc::new(Activity::new(&stream, peer, frontend.connections(), permit));
+    let wire = ClientStream::new(stream, Arc::clone(&activity), config.write_timeout);
     let service = service_fn(|request| {
         let (frontend, activity) = (Arc::clone(&frontend), Arc::clone(&activity));
         // The connection keeps its last request's future allocated. Boxing keeps that small for long-lived
@@ -257,7 +262,7 @@ pub(crate) async fn serve(
     // Checking at half the shortest timeout detects any expiry within 1.5 times that timeout.
     let shortest = config.head_timeout.min(config.idle_timeout).min(config.connection_age);
     let period = (shortest / 2).max(Duration::from_millis(1));
-    let mut look = pin!(tokio::time::sleep(period));
+    let mut check_timer = pin!(tokio::time::sleep(period));
     let (mut is_stopping, mut is_ending, mut is_idle) = (false, false, false);
     loop {
         tokio::select! {
@@ -268,7 +273,7 @@ pub(crate) async fn serve(
                 }
                 return;
             }
-            () = look.as_mut() => match activity.verdict(config) {
+            () = check_timer.as_mut() => match activity.verdict(config) {
                 Verdict::Fine => is_idle = false,
                 Verdict::Slow => return,
                 Verdict::Idle if is_idle => return,
@@ -282,7 +287,7 @@ pub(crate) async fn serve(
             (false, true) => config.idle_timeout,
             (false, false) => period,
         };
-        look.set(tokio::time::sleep(pause));
+        check_timer.set(tokio::time::sleep(pause));
         if !is_ending && (is_stopping || is_idle || activity.is_old(config.connection_age)) {
             connection.as_mut().graceful_shutdown();
             is_ending = true;

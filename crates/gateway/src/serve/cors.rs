@@ -99,15 +99,15 @@ impl Cors {
     }
 
     /// Returns whether the request comes from an allowed origin.
-    pub(crate) fn lists(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn allows(&self, headers: &HeaderMap) -> bool {
         self.origin(headers).is_some()
     }
 
     /// Returns the preflight response if the request is a preflight from an allowed origin.
     pub(crate) fn preflight<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        let is_asked = *request.method() == Method::OPTIONS
+        let is_preflight = *request.method() == Method::OPTIONS
             && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-        if !is_asked || self.origin(request.headers()).is_none() {
+        if !is_preflight || self.origin(request.headers()).is_none() {
             return None;
         }
         let mut response = Response::new(Body::empty());
@@ -133,14 +133,14 @@ pub(crate) struct Readable(Option<HeaderValue>);
 
 impl Readable {
     /// Adds the CORS headers and `Vary` to a response.
-    pub(crate) fn mark(self, answer: &mut HeaderMap) {
-        if !answer.contains_key(header::VARY) {
-            answer.insert(header::VARY, HeaderValue::from_static("origin"));
+    pub(crate) fn mark(self, response: &mut HeaderMap) {
+        if !response.contains_key(header::VARY) {
+            response.insert(header::VARY, HeaderValue::from_static("origin"));
         }
         if let Some(origin) = self.0 {
-            answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+            response.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
             let exposed = HeaderValue::from_static(EXPOSED_HEADERS);
-            answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
+            response.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed);
         }
     }
 }

@@ -37,7 +37,7 @@ use crate::operation::Operation;
 use crate::serve::connection::{Activity, InFlight};
 use crate::serve::cors::Cors;
 use crate::serve::inbound::Inbound;
-use crate::serve::marks::Marks;
+use crate::serve::marks::ResponseHeaders;
 use crate::serve::protocol::Protocol;
 use crate::serve::workers::{self, Workers};
 use crate::{grpc, limits};
@@ -60,7 +60,7 @@ pub(crate) struct Frontend {
     large_bodies: Arc<Shares>,
     cors: Cors,
     session: Session,
-    marks: Marks,
+    marks: ResponseHeaders,
     workers: Workers,
     refusals: Refusals,
 }
@@ -69,7 +69,8 @@ impl Frontend {
     pub(crate) fn new(
         api: Arc<Api>,
         replica: Replica,
-        (http, grpc): (Router, Router),
+        http: Router,
+        grpc: Router,
         config: Config,
         tls: Option<&Server>,
     ) -> Self {
@@ -85,7 +86,7 @@ impl Frontend {
             )),
             cors: Cors::new(Arc::clone(&config.allowed_origins)),
             session: Session { is_encrypted: tls.is_some() },
-            marks: Marks::new(replica),
+            marks: ResponseHeaders::new(replica),
             workers: Workers::new(&config, tls.is_some_and(Server::certifies_workers)),
             refusals: Refusals::default(),
             config,
@@ -106,14 +107,14 @@ impl Frontend {
         activity: Arc<Activity>,
         request: Request<Incoming>,
     ) -> Result<Response<Outbound>, Infallible> {
-        let began = Instant::now();
+        let started = Instant::now();
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let path = uri.path();
         let id = self.marks.id(request.headers());
         let protocol =
             if grpc::is_grpc(request.headers()) { Protocol::Grpc } else { Protocol::Http };
         let permit = Arc::clone(&self.requests).try_acquire_owned().ok();
-        let has_place = permit.is_some() || path == ALIVE_PATH;
+        let has_permit = permit.is_some() || path == ALIVE_PATH;
         let mut in_flight = activity.begin(permit);
         let subject = Arc::<OnceLock<_>>::default();
         let body_bytes = request.body().size_hint().lower();
@@ -124,24 +125,24 @@ impl Frontend {
         let parent = parent.filter(|_| self.config.traces.is_on()).and_then(TraceParent::parse);
         let readable =
             self.cors.readable_by(request.headers()).filter(|_| protocol == Protocol::Http);
-        let mut response = if has_place {
+        let mut response = if has_permit {
             let request_id = id.to_str().unwrap_or_default().to_owned();
             let subject = Arc::clone(&subject);
             let followers = activity.followers();
             let whence = Whence { remote: activity.peer(), request_id, subject, followers };
-            let carried_out = pin!(self.carry_out(protocol, whence, request, &in_flight));
-            let answer = carried_out.instrument(span.clone()).await;
+            let dispatched = pin!(self.dispatch(protocol, whence, request, &in_flight));
+            let reply = dispatched.instrument(span.clone()).await;
             match failpoint!("gateway::frontend::answer") {
-                Ok(()) => answer,
-                Err(why) => protocol.refusal(&ApiError::internal(&why.to_string())),
+                Ok(()) => reply,
+                Err(reason) => protocol.refusal(&ApiError::internal(&reason.to_string())),
             }
         } else {
             let message = "too many concurrent requests; retry, or use another replica";
             protocol.refusal(&ApiError::TooManyRequests(message.to_owned()))
         };
-        let (route, code) = protocol.sort(path, &response);
-        let time = began.elapsed();
-        self.api.metrics.requests.note(route, code, time);
+        let (route, code) = protocol.classify(path, &response);
+        let time = started.elapsed();
+        self.api.metrics.requests.record(route, code, time);
         span.in_scope(|| tracing::debug!(code = code.text(), ?time, "answered"));
         if !has_span && matches!(code, Code::Grpc(tonic::Code::Internal)) {
             new_span().in_scope(|| tracing::error!("job submission failed"));
@@ -159,16 +160,16 @@ impl Frontend {
                 end: now,
             });
         }
-        if code.is_too_many() && in_flight.has_place() {
+        if code.is_too_many() && in_flight.has_permit() {
             // The request keeps its permit during the delay, so a client that retries in a loop exhausts its
             // own concurrency limit.
             tokio::time::sleep(self.refusals.delay(body_bytes)).await;
         }
         if protocol == Protocol::Grpc
             && path == workers::STREAM_PATH
-            && workers::is_let_in(&response)
+            && workers::is_admitted(&response)
         {
-            in_flight = activity.begin_to_work();
+            in_flight = activity.begin_worker_stream();
         }
         self.marks.put(id, response.headers_mut());
         if let Some(readable) = readable {
@@ -178,7 +179,7 @@ impl Frontend {
     }
 
     /// Runs the request with its deadline. A panic fails only this request.
-    async fn carry_out(
+    async fn dispatch(
         &self,
         protocol: Protocol,
         whence: Whence,
@@ -187,9 +188,10 @@ impl Frontend {
     ) -> Response<Body> {
         let deadline =
             Deadline::from_headers(request.headers()).filter(|_| protocol == Protocol::Grpc);
-        let is_endless = protocol == Protocol::Grpc && request.uri().path() == workers::STREAM_PATH;
+        let is_streaming =
+            protocol == Protocol::Grpc && request.uri().path() == workers::STREAM_PATH;
         let mut request = request.map(|incoming| {
-            if is_endless {
+            if is_streaming {
                 return Body::new(incoming);
             }
             let (large_bodies, in_flight) = (Arc::clone(&self.large_bodies), Arc::clone(in_flight));
@@ -200,14 +202,14 @@ impl Frontend {
             request.extensions_mut().insert(deadline);
         }
         // Pin the future here, so that it is not copied into each future that wraps it.
-        let answer = pin!(self.pass(protocol, whence, request, in_flight));
-        let answer = AssertUnwindSafe(answer).catch_unwind();
-        if let Err(why) = failpoint!("gateway::frontend::request") {
-            return protocol.refusal(&ApiError::internal(&why.to_string()));
+        let reply = pin!(self.pass(protocol, whence, request, in_flight));
+        let reply = AssertUnwindSafe(reply).catch_unwind();
+        if let Err(reason) = failpoint!("gateway::frontend::request") {
+            return protocol.refusal(&ApiError::internal(&reason.to_string()));
         }
         let outcome = match deadline {
-            None => answer.await,
-            Some(Deadline(at)) => match tokio::time::timeout_at(at, answer).await {
+            None => reply.await,
+            Some(Deadline(at)) => match tokio::time::timeout_at(at, reply).await {
                 Ok(outcome) => outcome,
                 Err(_) => return Deadline::exceeded().into_http(),
             },
@@ -240,9 +242,9 @@ impl Frontend {
         let credentials = self.credentials(protocol, &request);
         let is_ping = protocol == Protocol::Http && request.uri().path().starts_with(PING_PATH);
         if is_worker || is_ping || preflight.is_some() || visit.is_some() || credentials.is_err() {
-            let stranger = Client::new(None, whence.remote.ip());
-            let admitted = self.clients.admit(stranger, Instant::now());
-            if let Err(error) = admitted.and_then(|place| in_flight.occupy(place)) {
+            let anonymous = Client::new(None, whence.remote.ip());
+            let admitted = self.clients.admit(anonymous, Instant::now());
+            if let Err(error) = admitted.and_then(|permit| in_flight.occupy(permit)) {
                 return protocol.refusal(&error);
             }
         }
@@ -251,8 +253,8 @@ impl Frontend {
         }
         // Box the rare paths, or their futures would enlarge that of every request.
         if is_worker {
-            let answer = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
-            return answer.unwrap_or_else(|error| protocol.refusal(&error));
+            let response = Box::pin(self.workers.receive(in_flight.activity(), request)).await;
+            return response.unwrap_or_else(|error| protocol.refusal(&error));
         }
         if is_ping {
             return Box::pin(ping::receive(&self.api, whence, request)).await;
@@ -273,13 +275,13 @@ impl Frontend {
                     Protocol::Grpc => self.grpc.clone(),
                 };
                 // Only API operations are buffered. Reflection has a streaming request.
-                let of_one_message = Operation::of_grpc(request.uri().path());
-                match (caller, of_one_message.filter(|_| protocol == Protocol::Grpc)) {
+                let unary_operation = Operation::of_grpc(request.uri().path());
+                match (caller, unary_operation.filter(|_| protocol == Protocol::Grpc)) {
                     (Some(caller), Some(operation)) => {
                         request.extensions_mut().insert(caller.clone());
-                        let asked = (&caller, operation);
-                        let answer = grpc::pass_on(&self.api, asked, request, router).await;
-                        return answer.unwrap_or_else(|error| protocol.refusal(&error));
+                        let response =
+                            grpc::forward(&self.api, &caller, operation, request, router).await;
+                        return response.unwrap_or_else(|error| protocol.refusal(&error));
                     }
                     (Some(caller), None) => drop(request.extensions_mut().insert(caller)),
                     (None, _) => {}
@@ -299,12 +301,12 @@ impl Frontend {
         request: &Request<Body>,
     ) -> Result<Option<Credentials>, ApiError> {
         let sent = Credentials::of(request.headers());
-        if protocol == Protocol::Grpc || Credentials::are_of_program(request.headers()) {
+        if protocol == Protocol::Grpc || Credentials::are_from_program(request.headers()) {
             return Ok(sent);
         }
         let is_foreign = !session::is_safe(request.method())
-            && session::From::of(request) == session::From::Foreign
-            && !self.cors.lists(request.headers());
+            && session::RequestSite::of(request) == session::RequestSite::CrossOrigin
+            && !self.cors.allows(request.headers());
         if is_foreign {
             return Err(ApiError::NotAuthorized(
                 "cross-origin request rejected: its origin is not listed in allowed_origins"

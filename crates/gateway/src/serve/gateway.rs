@@ -49,8 +49,9 @@ impl Gateway {
         let api = Arc::new(Api::new(replica.clone(), &config, stopping.clone()));
         let (services, health) = grpc::router(&api)?;
         let is_encrypted = tls.is_some();
-        let routers = (http::router(&api), services);
-        let frontend = Frontend::new(Arc::clone(&api), replica, routers, config, tls.as_ref());
+        let http = http::router(&api);
+        let frontend =
+            Frontend::new(Arc::clone(&api), replica, http, services, config, tls.as_ref());
         let frontend = Arc::new(frontend);
         let mut tasks = JoinSet::new();
         tasks.spawn(accept(listener, tls, frontend, stopping.clone()));
@@ -62,10 +63,10 @@ impl Gateway {
             let api = Arc::clone(&api);
             async move { api.run_metrics().await }
         });
-        let of_gateway = Arc::clone(&api);
+        let gateway_api = Arc::clone(&api);
         tasks.spawn(async move { api.run_hub().await });
         tracing::info!(address = %local_addr, is_encrypted, "serving clients");
-        Ok(Self { local_addr, stop, api: of_gateway, tasks })
+        Ok(Self { local_addr, stop, api: gateway_api, tasks })
     }
 
     /// Returns the address that the gateway listens on.
@@ -99,28 +100,28 @@ async fn accept(
     mut stopping: watch::Receiver<bool>,
 ) {
     let config = frontend.config().clone();
-    let places = frontend.connections();
+    let slots = frontend.connections();
     let mut connections = JoinSet::new();
     loop {
-        let room = tokio::select! {
+        let slot = tokio::select! {
             () = stopped(&mut stopping) => break,
-            room = places.room() => room,
+            slot = slots.acquire_slot() => slot,
         };
         let accepted = tokio::select! {
             () = stopped(&mut stopping) => break,
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, peer)) => match places.admit(room, peer.ip()) {
-                Ok(place) => {
+            Ok((stream, peer)) => match slots.admit(slot, peer.ip()) {
+                Ok(permit) => {
                     let opened = open(stream, peer, tls.clone(), config.handshake_timeout);
                     // Box the handshake, so that a long-lived connection does not keep its kilobytes.
                     let (opened, frontend) = (Box::pin(opened), Arc::clone(&frontend));
-                    connections.spawn(serve(opened, peer, place, frontend, stopping.clone()));
+                    connections.spawn(serve(opened, peer, permit, frontend, stopping.clone()));
                 }
-                Err(why) if tls.is_none() => {
+                Err(reason) if tls.is_none() => {
                     if let Either::Left(stream) = stream {
-                        turn_away(&stream, &why);
+                        reject(&stream, &reason);
                     }
                 }
                 // Do not spend a TLS handshake on a connection that is over the limit.
@@ -141,7 +142,7 @@ async fn accept(
 async fn serve(
     opened: impl Future<Output = Option<Socket>>,
     peer: SocketAddr,
-    place: Connected,
+    permit: Connected,
     frontend: Arc<Frontend>,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -150,7 +151,7 @@ async fn serve(
         opened = opened => opened,
     };
     if let Some(stream) = opened {
-        connection::serve(stream, peer, place, frontend, stopping).await;
+        connection::serve(stream, peer, permit, frontend, stopping).await;
     }
 }
 
@@ -165,7 +166,7 @@ async fn open(
         Either::Left(stream) => stream,
         Either::Right(carrier) => return Some(Socket::Right(carrier)),
     };
-    tune(&stream);
+    configure_socket(&stream);
     let Some(tls) = tls else { return Some(Socket::Left(Stream::Left(stream))) };
     let accepted = tls.accept(stream, timeout).await;
     // Any client can trigger this at will, so log it only at debug level.
@@ -177,7 +178,7 @@ async fn open(
 
 /// Disables Nagle's algorithm so that small responses are sent at once, and enables keepalive to detect dead
 /// peers.
-fn tune(stream: &TcpStream) {
+fn configure_socket(stream: &TcpStream) {
     let keepalive =
         TcpKeepalive::new().with_time(limits::PING_INTERVAL).with_interval(limits::PING_ANSWER_MAX);
     let outcome =
@@ -200,9 +201,9 @@ async fn drain(mut connections: JoinSet<()>, grace: Duration) {
 
 /// Writes an error to a refused plain-text connection. It never blocks, so a client that is not reading is
 /// simply disconnected.
-fn turn_away(stream: &TcpStream, why: &ApiError) {
-    let answer = http::last_answer(why);
-    if let Err(error) = stream.try_write(&answer) {
+fn reject(stream: &TcpStream, reason: &ApiError) {
+    let response = http::last_answer(reason);
+    if let Err(error) = stream.try_write(&response) {
         tracing::debug!(%error, "failed to send the rejection");
     }
 }

@@ -25,7 +25,7 @@ pub(crate) struct Inbound {
     timer: Option<Pin<Box<Sleep>>>,
     bytes: usize,
     /// Whether the body has been polled.
-    is_begun: bool,
+    is_started: bool,
     /// Whether a large-body permit has been requested, successfully or not.
     is_large: bool,
     large_bodies: Arc<Shares>,
@@ -71,7 +71,7 @@ impl Inbound {
             timeout,
             timer: None,
             bytes: 0,
-            is_begun: false,
+            is_started: false,
             is_large: false,
             large_bodies,
             in_flight,
@@ -80,7 +80,7 @@ impl Inbound {
 
     /// Takes a large-body permit before reading, if the declared length requires one.
     fn begin(&mut self) -> Result<(), InboundError> {
-        if std::mem::replace(&mut self.is_begun, true) {
+        if std::mem::replace(&mut self.is_started, true) {
             return Ok(());
         }
         let declared = usize::try_from(self.incoming.size_hint().lower()).unwrap_or(usize::MAX);
@@ -88,7 +88,7 @@ impl Inbound {
             return Ok(());
         }
         self.is_large = true;
-        self.take_room()
+        self.acquire_permit()
     }
 
     /// Counts received bytes, and takes a large-body permit once they exceed the threshold.
@@ -98,10 +98,10 @@ impl Inbound {
             return Ok(());
         }
         self.is_large = true;
-        self.take_room()
+        self.acquire_permit()
     }
 
-    fn take_room(&mut self) -> Result<(), InboundError> {
+    fn acquire_permit(&mut self) -> Result<(), InboundError> {
         let client = self.in_flight.client();
         let permit = self.large_bodies.take(client.clone()).map_err(|taken| {
             let message = match taken {

@@ -19,13 +19,13 @@ const REPLICA: HeaderName = HeaderName::from_static("stint-replica");
 const LEADER: HeaderName = HeaderName::from_static("stint-leader");
 
 /// Adds these headers to responses.
-pub(super) struct Marks {
+pub(super) struct ResponseHeaders {
     replica: Replica,
     own: HeaderValue,
     ids: RequestIds,
 }
 
-impl Marks {
+impl ResponseHeaders {
     pub(super) fn new(replica: Replica) -> Self {
         Self { own: name(replica.id()), replica, ids: RequestIds::new() }
     }
@@ -35,12 +35,12 @@ impl Marks {
         self.ids.of(request)
     }
 
-    pub(super) fn put(&self, id: HeaderValue, answer: &mut HeaderMap) {
-        answer.insert(REQUEST_ID, id);
-        answer.insert(REPLICA, self.own.clone());
+    pub(super) fn put(&self, id: HeaderValue, response: &mut HeaderMap) {
+        response.insert(REQUEST_ID, id);
+        response.insert(REPLICA, self.own.clone());
         if let Some(leader) = self.replica.leader() {
             let is_own = leader == self.replica.id();
-            answer.insert(LEADER, if is_own { self.own.clone() } else { name(leader) });
+            response.insert(LEADER, if is_own { self.own.clone() } else { name(leader) });
         }
     }
 }
@@ -64,7 +64,7 @@ impl RequestIds {
 
     /// Returns the client's own id if it is valid, otherwise a new one.
     fn of(&self, headers: &HeaderMap) -> HeaderValue {
-        if let Some(id) = headers.get(REQUEST_ID).filter(|id| is_sane(id.as_bytes())) {
+        if let Some(id) = headers.get(REQUEST_ID).filter(|id| is_valid(id.as_bytes())) {
             return id.clone();
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -76,7 +76,7 @@ impl RequestIds {
     }
 }
 
-fn is_sane(id: &[u8]) -> bool {
+fn is_valid(id: &[u8]) -> bool {
     let is_token = |byte: &u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     !id.is_empty() && id.len() <= limits::REQUEST_ID_BYTES_MAX && id.iter().all(is_token)
 }

@@ -35,7 +35,7 @@ impl Protocol {
 
     /// Returns the metric labels of a response. A gRPC stream counts as OK, because its final status is not
     /// known yet.
-    pub(super) fn sort(self, path: &str, response: &Response<Body>) -> (Route, Code) {
+    pub(super) fn classify(self, path: &str, response: &Response<Body>) -> (Route, Code) {
         let route = |operation: Option<Operation>| match operation {
             Some(operation) => Route::Operation(operation),
             None if self.is_probe(path) => Route::Probe,

@@ -14,7 +14,7 @@ use crate::limits;
 use crate::serve::connection::Activity;
 
 /// A client socket with a write timeout.
-pub(crate) struct Wire {
+pub(crate) struct ClientStream {
     stream: Socket,
     activity: Arc<Activity>,
     write_timeout: Duration,
@@ -24,14 +24,14 @@ pub(crate) struct Wire {
     has_yielded: bool,
 }
 
-impl Wire {
+impl ClientStream {
     pub(crate) fn new(stream: Socket, activity: Arc<Activity>, write_timeout: Duration) -> Self {
         Self { stream, activity, write_timeout, stalled: None, has_yielded: false }
     }
 
     /// Yields once before a small write, so that other ready responses can be batched with it. One commit
     /// completes many requests, and each would otherwise wake the connection for its own system call.
-    fn gather(&mut self, cx: &Context<'_>, slices: &[IoSlice<'_>]) -> Poll<()> {
+    fn coalesce(&mut self, cx: &Context<'_>, slices: &[IoSlice<'_>]) -> Poll<()> {
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
         self.has_yielded = !self.has_yielded
             && self.stalled.is_none()
@@ -48,7 +48,11 @@ impl Wire {
     }
 
     /// Fails a write that has been blocked for longer than the timeout.
-    fn watch<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<Result<T>>) -> Poll<Result<T>> {
+    fn check_stall<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        outcome: Poll<Result<T>>,
+    ) -> Poll<Result<T>> {
         if outcome.is_ready() {
             self.stalled = None;
             return outcome;
@@ -61,7 +65,7 @@ impl Wire {
     }
 }
 
-impl AsyncRead for Wire {
+impl AsyncRead for ClientStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -76,15 +80,15 @@ impl AsyncRead for Wire {
     }
 }
 
-impl AsyncWrite for Wire {
+impl AsyncWrite for ClientStream {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<Result<usize>> {
-        ready!(self.gather(cx, &[IoSlice::new(bytes)]));
+        ready!(self.coalesce(cx, &[IoSlice::new(bytes)]));
         let outcome = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.watch(cx, outcome)
+        self.check_stall(cx, outcome)
     }
 
     fn poll_write_vectored(
@@ -92,9 +96,9 @@ impl AsyncWrite for Wire {
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<Result<usize>> {
-        ready!(self.gather(cx, slices));
+        ready!(self.coalesce(cx, slices));
         let outcome = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.watch(cx, outcome)
+        self.check_stall(cx, outcome)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -104,11 +108,11 @@ impl AsyncWrite for Wire {
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         // With TLS a write may only fill a buffer, so the flush can be what blocks.
         let outcome = Pin::new(&mut self.stream).poll_flush(cx);
-        self.watch(cx, outcome)
+        self.check_stall(cx, outcome)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let outcome = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.watch(cx, outcome)
+        self.check_stall(cx, outcome)
     }
 }

@@ -48,13 +48,13 @@ impl Workers {
             ));
         }
         request.extensions_mut().insert(connection.peer());
-        let answer = tokio::time::timeout(self.timeout, router.call(request)).await;
-        let Ok(answer) = answer.map_err(|_| ApiError::TooSlow(self.timeout.as_secs()))?;
-        Ok(answer)
+        let response = tokio::time::timeout(self.timeout, router.call(request)).await;
+        let Ok(response) = response.map_err(|_| ApiError::TooSlow(self.timeout.as_secs()))?;
+        Ok(response)
     }
 }
 
 /// Returns whether a gRPC response starts a stream. A rejection has its status in the headers.
-pub(super) fn is_let_in(answer: &Response<Body>) -> bool {
-    answer.status().is_success() && !answer.headers().contains_key(tonic::Status::GRPC_STATUS)
+pub(super) fn is_admitted(response: &Response<Body>) -> bool {
+    response.status().is_success() && !response.headers().contains_key(tonic::Status::GRPC_STATUS)
 }

@@ -24,10 +24,10 @@ pub(crate) fn attention(all: Attention) -> v0::GetAttentionResponse {
             health: item.health.as_deref().map(health),
         })
     });
-    let left_out = all.left_out.into_iter().map(|(of, count)| (of.name().to_owned(), count));
+    let omitted = all.left_out.into_iter().map(|(of, count)| (of.name().to_owned(), count));
     v0::GetAttentionResponse {
         items: items.collect(),
-        left_out: left_out.collect(),
+        left_out: omitted.collect(),
         at: Some(timestamp(all.at)),
     }
 }

@@ -45,8 +45,8 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
                 is_voter: member.is_voter,
                 is_leader: status.leader == Some(member.id),
                 lag: member.lag,
-                disk_free_bytes: room(&member).map(|(free, _)| free),
-                disk_total_bytes: room(&member).map(|(_, total)| total),
+                disk_free_bytes: disk_space(&member).map(|(free, _)| free),
+                disk_total_bytes: disk_space(&member).map(|(_, total)| total),
                 time_zone_rules: member.time_zone_rules().map(str::to_owned),
                 newest_feature_level: member.build.as_ref().map(|build| build.newest_level.get()),
                 version: member.build.map(|build| build.version),
@@ -58,7 +58,7 @@ pub(crate) fn cluster(view: ClusterView) -> v0::GetClusterStatusResponse {
 }
 
 /// Returns a member's free and total disk space.
-fn room(member: &MemberStatus) -> Option<(u64, u64)> {
+fn disk_space(member: &MemberStatus) -> Option<(u64, u64)> {
     member.condition.as_ref()?.disk
 }
 

@@ -78,7 +78,7 @@ pub(crate) fn declarations(text: String) -> v0::GetDeclarationsResponse {
 }
 
 pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
-    let Declared { set, is_dry_run, differences, left_out, plan, warnings } = declared;
+    let Declared { set, is_dry_run, differences, left_out: omitted, plan, warnings } = declared;
     let difference = |difference| {
         let Difference { change, kind, action, name, text, unfinished_jobs } = difference;
         let (change, kind) = (change.to_owned(), kind.to_owned());
@@ -96,7 +96,7 @@ pub(crate) fn declared(declared: Declared) -> v0::DeclareResponse {
         changed: !differences.is_empty(),
         dry_run: is_dry_run,
         differences: differences.into_iter().map(difference).collect(),
-        left_out,
+        left_out: omitted,
         plan,
         warnings,
     }

@@ -156,7 +156,7 @@ static POLICY: CronPolicy = CronPolicy {
 };
 
 /// The fields that stint adds after the documented ones.
-const OURS: &str = concat!(
+const EXTRA_FIELDS: &str = concat!(
     r#""missed":"one","missedWindow":"10s","overlap":"allow","jitter":"","#,
     r#""isPaused":false,"fired":0,"skipped":{},"noRetries":false}"#
 );
@@ -199,7 +199,7 @@ fn cron_matches_the_documented_json() {
         r#""deadline":"","stopTimeout":"","nextRun":"2017-02-22T03:54:57Z","#
     );
     let json = serde_json::to_string(&cron(view(&spec))).unwrap();
-    assert_eq!(json, format!("{documented}{OURS}"));
+    assert_eq!(json, format!("{documented}{EXTRA_FIELDS}"));
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn finished_schedule_has_no_next_run() {
     let spec = license_update();
     let ended = CronView { next_run: None, time_zone: Some("Europe/Berlin"), ..view(&spec) };
     let json = serde_json::to_string(&cron(ended)).unwrap();
-    let end = format!(r#""stopTimeout":"","timeZone":"Europe/Berlin",{OURS}"#);
+    let end = format!(r#""stopTimeout":"","timeZone":"Europe/Berlin",{EXTRA_FIELDS}"#);
     assert!(json.ends_with(&end), "{json}");
 }
 

@@ -14,31 +14,31 @@ use tonic_prost::ProstCodec;
 use tonic_types::StatusExt as _;
 
 use crate::grpc::channel;
-use crate::harness::{House, propose};
+use crate::harness::{TestCluster, propose};
 
 /// Starts a cluster that requires tokens, and returns an `authorization` header for each role.
-async fn with_roles() -> (House, [(Role, String); 3]) {
-    let (house, admin) = House::closed().await;
+async fn with_roles() -> (TestCluster, [(Role, String); 3]) {
+    let (cluster, admin) = TestCluster::closed().await;
     let mut bearers = Vec::new();
     for role in [Role::Viewer, Role::Operator] {
-        let secret = give(&house, role.name(), role, None).await;
+        let secret = create_token(&cluster, role.name(), role, None).await;
         bearers.push((role, bearer(&secret)));
     }
     bearers.push((Role::Admin, bearer(&admin)));
-    (house, bearers.try_into().expect("three roles"))
+    (cluster, bearers.try_into().expect("three roles"))
 }
 
 /// Starts a cluster that requires tokens, and returns the tokens of two operators.
-pub(crate) async fn with_two(config: Config) -> (House, Secret, Secret) {
-    let (house, _) = House::closed_with(config).await;
-    let ann = give(&house, "ann", Role::Operator, None).await;
-    let bob = give(&house, "bob", Role::Operator, None).await;
-    (house, ann, bob)
+pub(crate) async fn with_two(config: Config) -> (TestCluster, Secret, Secret) {
+    let (cluster, _) = TestCluster::closed_with(config).await;
+    let ann = create_token(&cluster, "ann", Role::Operator, None).await;
+    let bob = create_token(&cluster, "bob", Role::Operator, None).await;
+    (cluster, ann, bob)
 }
 
 /// Creates a token for a user.
-pub(crate) async fn give(
-    house: &House,
+pub(crate) async fn create_token(
+    cluster: &TestCluster,
     user: &str,
     role: Role,
     expires_at: Option<Timestamp>,
@@ -51,7 +51,7 @@ pub(crate) async fn give(
         expires_at,
         description: String::new(),
     };
-    propose(house, Command::CreateToken(Box::new(new))).await;
+    propose(cluster, Command::CreateToken(Box::new(new))).await;
     secret
 }
 
@@ -66,8 +66,8 @@ pub(crate) fn basic(user: &str, secret: &Secret) -> String {
 
 /// Calls a method with a message that fails quickly, so that streams end: an unknown id for methods that take
 /// one, and the wrong wire type for those that take a number.
-async fn call(house: &House, path: &str, authorization: &str) -> Result<(), Status> {
-    let channel = channel(house).await;
+async fn call(cluster: &TestCluster, path: &str, authorization: &str) -> Result<(), Status> {
+    let channel = channel(cluster).await;
     let mut grpc = tonic::client::Grpc::new(channel);
     grpc.ready().await.expect("a connection");
     let mut request = Request::new(v0::GetJobRequest { id: "nobody".to_owned() });
@@ -80,7 +80,7 @@ async fn call(house: &House, path: &str, authorization: &str) -> Result<(), Stat
     grpc.unary(request, path, codec).await.map(drop)
 }
 
-async fn http(house: &House, operation: Operation, authorization: &str) -> (u16, String) {
+async fn http(cluster: &TestCluster, operation: Operation, authorization: &str) -> (u16, String) {
     let (method, path) = operation.http();
     let id = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
     let mut path = format!("{}{}", Operation::BASE_PATH, path.replace("{id}", id));
@@ -88,17 +88,21 @@ async fn http(house: &House, operation: Operation, authorization: &str) -> (u16,
         // A valid watch would never end.
         path.push_str("?kinds=none");
     }
-    let answer = house.ask_as(method.as_str(), &path, authorization, "").await;
-    let code = if answer.status >= 400 { answer.refusal().1 } else { String::new() };
-    assert_eq!(answer.status == 401, code == "NOT_AUTHENTICATED", "{answer:?}");
-    assert_eq!(answer.status == 403, code == "NOT_AUTHORIZED", "{answer:?}");
-    assert_eq!(answer.status == 401, answer.header("www-authenticate").is_some(), "{answer:?}");
-    (answer.status, code)
+    let response = cluster.request_as(method.as_str(), &path, authorization, "").await;
+    let code = if response.status >= 400 { response.refusal().1 } else { String::new() };
+    assert_eq!(response.status == 401, code == "NOT_AUTHENTICATED", "{response:?}");
+    assert_eq!(response.status == 403, code == "NOT_AUTHORIZED", "{response:?}");
+    assert_eq!(
+        response.status == 401,
+        response.header("www-authenticate").is_some(),
+        "{response:?}"
+    );
+    (response.status, code)
 }
 
-async fn grpc(house: &House, operation: Operation, authorization: &str) -> Code {
+async fn grpc(cluster: &TestCluster, operation: Operation, authorization: &str) -> Code {
     let (service, method) = operation.grpc();
-    let Err(status) = call(house, &format!("/{service}/{method}"), authorization).await else {
+    let Err(status) = call(cluster, &format!("/{service}/{method}"), authorization).await else {
         return Code::Ok;
     };
     let reason = status.get_details_error_info().map(|info| info.reason).unwrap_or_default();
@@ -111,33 +115,38 @@ async fn grpc(house: &House, operation: Operation, authorization: &str) -> Code 
 /// Some v0 clients exchange their password for a token first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_exchange_returns_the_basic_auth_token() {
-    let (house, _) = House::closed().await;
-    let ann = give(&house, "ann", Role::Viewer, None).await;
-    let answer = house.ask_as("GET", "/auth/token", &basic("ann", &ann), "").await;
-    assert_eq!((answer.status, answer.json()), (200, json!({"token": ann.reveal()})));
-    assert_eq!(answer.header("cache-control"), Some("no-store"));
-    for wrong in ["", &basic("bob", &ann)] {
-        assert_eq!(house.ask_as("GET", "/auth/token", wrong, "").await.status, 401, "{wrong}");
+    let (cluster, _) = TestCluster::closed().await;
+    let ann = create_token(&cluster, "ann", Role::Viewer, None).await;
+    let response = cluster.request_as("GET", "/auth/token", &basic("ann", &ann), "").await;
+    assert_eq!((response.status, response.json()), (200, json!({"token": ann.reveal()})));
+    assert_eq!(response.header("cache-control"), Some("no-store"));
+    for invalid in ["", &basic("bob", &ann)] {
+        assert_eq!(
+            cluster.request_as("GET", "/auth/token", invalid, "").await.status,
+            401,
+            "{invalid}"
+        );
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn roles_are_enforced_on_both_protocols() {
-    let (house, bearers) = with_roles().await;
+    let (cluster, bearers) = with_roles().await;
     for operation in Operation::ALL {
-        let stranger = (http(&house, operation, "").await.0, grpc(&house, operation, "").await);
-        assert_eq!(stranger, (401, Code::Unauthenticated), "{operation:?} without a token");
+        let anonymous =
+            (http(&cluster, operation, "").await.0, grpc(&cluster, operation, "").await);
+        assert_eq!(anonymous, (401, Code::Unauthenticated), "{operation:?} without a token");
         for (role, bearer) in &bearers {
-            let by_http = http(&house, operation, bearer).await.0;
-            let by_grpc = grpc(&house, operation, bearer).await;
+            let by_http = http(&cluster, operation, bearer).await.0;
+            let by_grpc = grpc(&cluster, operation, bearer).await;
             let may = *role >= operation.role();
             assert_eq!(by_http == 403, !may, "{operation:?} by {role}: {by_http}");
             assert_eq!(by_grpc == Code::PermissionDenied, !may, "{operation:?} by {role}");
             assert!(by_http != 401 && by_grpc != Code::Unauthenticated, "{operation:?} by {role}");
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[test]
@@ -167,19 +176,19 @@ fn viewers_are_read_only_and_tokens_need_admin() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn anonymous_callers_get_only_probes_and_docs() {
-    let (house, _) = House::closed().await;
+    let (cluster, _) = TestCluster::closed().await;
     for path in ["/healthz", "/readyz", "/version", "/healthz/", "/api/v0/docs.json"] {
-        assert_eq!(house.get(path).await.status, 200, "{path}");
+        assert_eq!(cluster.get(path).await.status, 200, "{path}");
     }
     for path in ["/", "/nothing", "/api/v0/nothing", "/healthz/x", "/api/v0/jobs/"] {
         assert_eq!(
-            house.get(path).await.refusal(),
+            cluster.get(path).await.refusal(),
             (401, "NOT_AUTHENTICATED".to_owned()),
             "{path}"
         );
     }
     assert_eq!(
-        call(&house, "/grpc.health.v1.Health/Check", "").await.err().map(|s| s.code()),
+        call(&cluster, "/grpc.health.v1.Health/Check", "").await.err().map(|s| s.code()),
         Some(Code::NotFound),
         "health needs no token, and reports the unknown service"
     );
@@ -188,25 +197,25 @@ async fn anonymous_callers_get_only_probes_and_docs() {
         "/stint.v0.Jobs/Nothing",
         "/grpc.health.v1.Healthy/Check",
     ] {
-        let status = call(&house, path, "").await.expect_err("a refusal");
+        let status = call(&cluster, path, "").await.expect_err("a refusal");
         assert_eq!(status.code(), Code::Unauthenticated, "{path}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_work_for_their_user_until_they_expire() {
-    let (house, _) = House::closed().await;
-    let far = Timestamp::from_ms(house.replica.now().as_ms() + 3_600_000);
-    let ann = give(&house, "ann", Role::Viewer, Some(far)).await;
-    let soon = Timestamp::from_ms(house.replica.now().as_ms() + 200);
-    let bob = give(&house, "bob", Role::Viewer, Some(soon)).await;
+    let (cluster, _) = TestCluster::closed().await;
+    let far = Timestamp::from_ms(cluster.replica.now().as_ms() + 3_600_000);
+    let ann = create_token(&cluster, "ann", Role::Viewer, Some(far)).await;
+    let expiry = Timestamp::from_ms(cluster.replica.now().as_ms() + 200);
+    let bob = create_token(&cluster, "bob", Role::Viewer, Some(expiry)).await;
     let status = async |authorization: &str| {
-        house.ask_as("GET", "/api/v0/workers", authorization, "").await.status
+        cluster.request_as("GET", "/api/v0/workers", authorization, "").await.status
     };
     assert_eq!(status(&bearer(&ann)).await, 200);
     assert_eq!(status(&basic("ann", &ann)).await, 200);
-    for wrong in [
+    for invalid in [
         basic("bob", &ann),
         basic("", &ann),
         basic("ann", &Secret::draw().expect("a secret")),
@@ -214,38 +223,38 @@ async fn tokens_work_for_their_user_until_they_expire() {
         "Bearer stint_".to_owned(),
         "Basic".to_owned(),
     ] {
-        assert_eq!(status(&wrong).await, 401, "{wrong}");
+        assert_eq!(status(&invalid).await, 401, "{invalid}");
     }
     crate::harness::until("the token to expire", async || status(&bearer(&bob)).await == 401).await;
-    assert!(house.replica.now() >= soon);
+    assert!(cluster.replica.now() >= expiry);
 
     let revoke = Command::RevokeToken { id: TokenId::of(ann.hash()) };
-    propose(&house, revoke).await;
+    propose(&cluster, revoke).await;
 
     assert_eq!(status(&bearer(&ann)).await, 401);
     assert_eq!(status(&basic("ann", &ann)).await, 401);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn token_lifecycle_matches_on_both_protocols() {
-    let (house, admin) = House::closed().await;
+    let (cluster, admin) = TestCluster::closed().await;
     let admin = bearer(&admin);
     let body = r#"{"user":"ann","role":"operator","expiresIn":"1h","description":"deploys"}"#;
-    let created = house.ask_as("POST", "/api/v0/tokens", &admin, body).await;
+    let created = cluster.request_as("POST", "/api/v0/tokens", &admin, body).await;
     assert_eq!(created.status, 201, "{created:?}");
     assert_eq!(created.header("cache-control"), Some("no-store"));
     let created = created.json();
     let secret = created["secret"].as_str().expect("a secret");
     assert!(secret.starts_with("stint_"), "{secret}");
-    let listed = house.ask_as("GET", "/api/v0/tokens", &admin, "").await.json();
+    let listed = cluster.request_as("GET", "/api/v0/tokens", &admin, "").await.json();
     assert_eq!(listed["tokens"][1], created["token"]);
     assert_eq!(listed["tokens"][0]["user"], "admin");
     assert_eq!(listed["tokens"][0].get("expiresAt"), None);
     assert_eq!(created["token"]["description"], "deploys");
     assert!(!listed.to_string().contains("stint_"), "{listed}");
 
-    let channel = channel(&house).await;
+    let channel = channel(&cluster).await;
     let mut tokens = TokensClient::with_interceptor(channel, {
         let admin = admin.clone();
         move |mut request: Request<()>| {
@@ -261,10 +270,10 @@ async fn token_lifecycle_matches_on_both_protocols() {
     assert_eq!(seconds(ann.expires_at) - seconds(ann.created_at), 3_600);
     tokens.revoke_token(v0::RevokeTokenRequest { id: ann.id.clone() }).await.expect("an answer");
     let path = format!("/api/v0/tokens/{}", ann.id);
-    let again = house.ask_as("DELETE", &path, &admin, "").await;
+    let again = cluster.request_as("DELETE", &path, &admin, "").await;
     assert_eq!(again.refusal(), (404, "NO_SUCH_TOKEN".to_owned()));
     let first = listed["tokens"][0]["id"].as_str().expect("an id");
-    let last = house.ask_as("DELETE", &format!("/api/v0/tokens/{first}"), &admin, "").await;
+    let last = cluster.request_as("DELETE", &format!("/api/v0/tokens/{first}"), &admin, "").await;
     assert_eq!(last.refusal(), (409, "CONFLICT".to_owned()));
     for body in [
         r#"{"user":"ann"}"#,
@@ -273,42 +282,43 @@ async fn token_lifecycle_matches_on_both_protocols() {
         r#"{"role":"viewer"}"#,
         r#"{"user":"ann","role":"viewer","expiresIn":"soon"}"#,
     ] {
-        let refusal = house.ask_as("POST", "/api/v0/tokens", &admin, body).await.refusal();
+        let refusal = cluster.request_as("POST", "/api/v0/tokens", &admin, body).await.refusal();
         assert_eq!(refusal, (400, "INVALID_PARAMETERS".to_owned()), "{body}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn insecure_open_is_ignored_once_tokens_exist() {
-    let house = House::start().await;
-    assert_eq!(house.get("/api/v0/tokens").await.json(), serde_json::json!({"tokens": []}));
+    let cluster = TestCluster::start().await;
+    assert_eq!(cluster.get("/api/v0/tokens").await.json(), serde_json::json!({"tokens": []}));
     let body = r#"{"user":"ann","role":"viewer"}"#;
-    assert_eq!(house.post("/api/v0/tokens", body).await.refusal(), (409, "CONFLICT".to_owned()));
+    assert_eq!(cluster.post("/api/v0/tokens", body).await.refusal(), (409, "CONFLICT".to_owned()));
 
     let hash = Secret::draw().expect("a secret").hash();
-    propose(&house, Command::Close { hash }).await;
+    propose(&cluster, Command::Close { hash }).await;
 
-    assert_eq!(house.get("/api/v0/jobs").await.status, 401, "despite starting with is_open");
+    assert_eq!(cluster.get("/api/v0/jobs").await.status, 401, "despite starting with is_open");
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let config = Config { is_open: true, ..Config::default() };
-    let other = Gateway::start(listener, house.replica.clone(), config, None).expect("a gateway");
+    let other = Gateway::start(listener, cluster.replica.clone(), config, None).expect("a gateway");
     let at = other.local_addr();
-    assert_eq!(House::get_at(at, "/api/v0/jobs").await.status, 401);
+    assert_eq!(TestCluster::get_at(at, "/api/v0/jobs").await.status, 401);
     other.shutdown().await;
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn audit_log_records_caller_change_and_result() {
-    let (house, bearers) = with_roles().await;
+    let (cluster, bearers) = with_roles().await;
     let [_, (_, operator), (_, admin)] = &bearers;
-    let submitted = house.ask_as("POST", "/api/v0/jobs", operator, r#"{"action":"noop"}"#).await;
+    let submitted =
+        cluster.request_as("POST", "/api/v0/jobs", operator, r#"{"action":"noop"}"#).await;
     assert_eq!(submitted.status, 202, "{submitted:?}");
     let id = submitted.json()["id"].as_str().expect("an id").to_owned();
     let unknown = r#"{"action":"unheard-of"}"#;
-    assert_eq!(house.ask_as("POST", "/api/v0/jobs", operator, unknown).await.status, 404);
-    let channel = channel(&house).await;
+    assert_eq!(cluster.request_as("POST", "/api/v0/jobs", operator, unknown).await.status, 404);
+    let channel = channel(&cluster).await;
     let bearer = admin.clone();
     let mut jobs = JobsClient::with_interceptor(channel, move |mut request: Request<()>| {
         request.metadata_mut().insert("authorization", bearer.parse().expect("a value"));
@@ -317,12 +327,12 @@ async fn audit_log_records_caller_change_and_result() {
     });
     jobs.cancel_job(v0::CancelJobRequest { id: id.clone() }).await.expect("an answer");
     // Neither reads nor unauthorized requests are recorded.
-    assert_eq!(house.ask_as("GET", "/api/v0/tokens", operator, "").await.status, 403);
+    assert_eq!(cluster.request_as("GET", "/api/v0/tokens", operator, "").await.status, 403);
 
     let read = async |query: &str| {
-        let answer = house.ask_as("GET", &format!("/api/v0/audit{query}"), admin, "").await;
-        assert_eq!(answer.status, 200, "{answer:?}");
-        answer.json()["records"].as_array().expect("records").clone()
+        let response = cluster.request_as("GET", &format!("/api/v0/audit{query}"), admin, "").await;
+        assert_eq!(response.status, 200, "{response:?}");
+        response.json()["records"].as_array().expect("records").clone()
     };
     let all = read("").await;
 
@@ -344,5 +354,5 @@ async fn audit_log_records_caller_change_and_result() {
     assert_eq!(read("?user=operator&start=1").await, all[2..]);
     assert_eq!(read("?limit=1").await, all[..1]);
     assert!(read("?user=nobody").await.is_empty());
-    house.stop().await;
+    cluster.stop().await;
 }

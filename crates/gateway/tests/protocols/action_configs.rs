@@ -6,38 +6,38 @@ use stint_proto::v0::action_configs_client::ActionConfigsClient;
 use tonic::Code;
 
 use crate::grpc::{channel, reason};
-use crate::harness::House;
+use crate::harness::TestCluster;
 
 const PATH: &str = "/api/v0/action_configs";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn action_config_lifecycle() {
-    let house = House::start().await;
-    assert_eq!(house.get(PATH).await.body, r#"{"actionConfigs":[]}"#);
-    let answer = house.post(PATH, r#"{"action":"noop","parameters":{"A":"b"}}"#).await;
-    assert_eq!(answer.status, 202, "{answer:?}");
-    let id = answer.json()["id"].as_str().expect("an id").to_owned();
+    let cluster = TestCluster::start().await;
+    assert_eq!(cluster.get(PATH).await.body, r#"{"actionConfigs":[]}"#);
+    let response = cluster.post(PATH, r#"{"action":"noop","parameters":{"A":"b"}}"#).await;
+    assert_eq!(response.status, 202, "{response:?}");
+    let id = response.json()["id"].as_str().expect("an id").to_owned();
     assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     let literal = format!(r#"{{"id":"{id}","action":"noop","parameters":{{"A":"b"}}}}"#);
-    assert_eq!(answer.body, literal);
-    assert_eq!(house.get(&format!("{PATH}/noop/")).await.body, literal);
-    assert_eq!(house.get(PATH).await.body, format!(r#"{{"actionConfigs":[{literal}]}}"#));
+    assert_eq!(response.body, literal);
+    assert_eq!(cluster.get(&format!("{PATH}/noop/")).await.body, literal);
+    assert_eq!(cluster.get(PATH).await.body, format!(r#"{{"actionConfigs":[{literal}]}}"#));
 
     // Jobs inherit the config's parameters unless they set their own.
     for (own, expected) in [("null", "b"), (r#"{"A":"own"}"#, "own")] {
         let body = format!(r#"{{"action":"noop","parameters":{own}}}"#);
-        let job = house.post("/api/v0/jobs", &body).await.json();
+        let job = cluster.post("/api/v0/jobs", &body).await.json();
         assert_eq!(job["parameters"], json!({"A": expected}));
     }
-    let second = house.post(PATH, r#"{"action":"noop"}"#).await.json();
+    let second = cluster.post(PATH, r#"{"action":"noop"}"#).await.json();
     assert_ne!(second["id"], id.as_str());
     assert_eq!(second["parameters"], json!(null));
-    assert_eq!(house.get(PATH).await.json(), json!({"actionConfigs": [second]}));
+    assert_eq!(cluster.get(PATH).await.json(), json!({"actionConfigs": [second]}));
 
     let path = format!("{PATH}/noop");
-    let answer = house.delete(&path).await;
-    assert_eq!((answer.status, answer.body.as_str()), (204, ""));
-    let gone = house.get(&path).await;
+    let response = cluster.delete(&path).await;
+    assert_eq!((response.status, response.body.as_str()), (204, ""));
+    let gone = cluster.get(&path).await;
     assert_eq!(
         (gone.status, gone.json()),
         (
@@ -49,13 +49,13 @@ async fn action_config_lifecycle() {
             }]})
         )
     );
-    assert_eq!(house.delete(&path).await.body, gone.body);
-    house.stop().await;
+    assert_eq!(cluster.delete(&path).await.body, gone.body);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_action_configs_get_the_right_code() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let wide = json!({"action": "noop", "parameters": {"P": "x".repeat(300 << 10)}}).to_string();
     let wider = json!({"action": "noop", "parameters": {"P": "x".repeat(600 << 10)}}).to_string();
     for (body, status, code) in [
@@ -67,26 +67,26 @@ async fn invalid_action_configs_get_the_right_code() {
         (&wide, 400, "INVALID_PARAMETERS"),
         (&wider, 400, "INVALID_PARAMETERS"),
     ] {
-        let answer = house.post(PATH, body).await;
+        let response = cluster.post(PATH, body).await;
         let shown: String = body.chars().take(60).collect();
-        assert_eq!(answer.refusal(), (status, code.to_owned()), "{shown}: {answer:?}");
+        assert_eq!(response.refusal(), (status, code.to_owned()), "{shown}: {response:?}");
     }
     let long = "x".repeat(10_000);
     for action in ["noop", "..%2f..%2fetc%2fpasswd", "%00", "%ff", &long] {
         let path = format!("{PATH}/{action}");
-        for answer in [house.get(&path).await, house.delete(&path).await] {
-            assert_eq!(answer.refusal(), (404, "NO_SUCH_ACTION_CONFIG".to_owned()), "{action}");
-            assert!(answer.body.len() < 500, "{} bytes", answer.body.len());
+        for response in [cluster.get(&path).await, cluster.delete(&path).await] {
+            assert_eq!(response.refusal(), (404, "NO_SUCH_ACTION_CONFIG".to_owned()), "{action}");
+            assert!(response.body.len() < 500, "{} bytes", response.body.len());
         }
     }
-    assert_eq!(house.get(PATH).await.body, r#"{"actionConfigs":[]}"#);
-    house.stop().await;
+    assert_eq!(cluster.get(PATH).await.body, r#"{"actionConfigs":[]}"#);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn action_configs_match_on_both_protocols() {
-    let house = House::start().await;
-    let mut configs = ActionConfigsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut configs = ActionConfigsClient::new(channel(&cluster).await);
     let parameters = v0::StringMap { entries: [("A".to_owned(), "b".to_owned())].into() };
     let put = v0::PutActionConfigRequest {
         action: "sleep".to_owned(),
@@ -99,7 +99,7 @@ async fn action_configs_match_on_both_protocols() {
     let list = configs.list_action_configs(v0::ListActionConfigsRequest::default()).await;
     let list = list.expect("a list").into_inner().action_configs;
     assert_eq!(list, std::slice::from_ref(&put));
-    let json = house.get(&format!("{PATH}/sleep")).await.json();
+    let json = cluster.get(&format!("{PATH}/sleep")).await.json();
     assert_eq!(json, json!({"id": put.id, "action": "sleep", "parameters": {"A": "b"}}));
     let request = v0::DeleteActionConfigRequest { action: "sleep".to_owned() };
     configs.delete_action_config(request.clone()).await.expect("a deletion");
@@ -113,5 +113,5 @@ async fn action_configs_match_on_both_protocols() {
     let nameless = v0::PutActionConfigRequest::default();
     let status = configs.put_action_config(nameless).await.expect_err("a refusal");
     assert_eq!(reason(&status), (Code::InvalidArgument, "INVALID_PARAMETERS".to_owned()));
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -5,47 +5,47 @@ use std::fmt::Write as _;
 use serde_json::json;
 use stint_gateway::Operation;
 
-use crate::harness::House;
+use crate::harness::TestCluster;
 
 const UNKNOWN: &str = "1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_have_the_v0_shape_and_name_the_field() {
-    let house = House::start().await;
-    let answer = house.post("/api/v0/jobs", r#"{"action":"noop","retries":"1"}"#).await;
-    assert_eq!(answer.status, 400);
-    assert_eq!(answer.header("content-type"), Some("application/json; charset=utf-8"));
+    let cluster = TestCluster::start().await;
+    let response = cluster.post("/api/v0/jobs", r#"{"action":"noop","retries":"1"}"#).await;
+    assert_eq!(response.status, 400);
+    assert_eq!(response.header("content-type"), Some("application/json; charset=utf-8"));
     assert_eq!(
-        answer.body,
+        response.body,
         concat!(
             r#"{"errors":[{"code":"INVALID_PARAMETERS","message":"#,
             r#""retries: expected an integer from 0 to 1000, got the string \"1\"","detail":"#,
             r#"{"field":"retries","expected":"an integer from 0 to 1000","got":"the string \"1\""}}]}"#
         )
     );
-    let answer = house.get("/api/v0/nothing").await;
+    let response = cluster.get("/api/v0/nothing").await;
     assert_eq!(
-        answer.body,
+        response.body,
         concat!(
             r#"{"errors":[{"code":"NOT_FOUND","#,
             r#""message":"/api/v0/nothing: there is nothing here","detail":null}]}"#
         )
     );
-    let answer = house.get(&format!("/api/v0/jobs/{UNKNOWN}")).await;
+    let response = cluster.get(&format!("/api/v0/jobs/{UNKNOWN}")).await;
     assert_eq!(
-        answer.json(),
+        response.json(),
         json!({"errors": [{
             "code": "NO_SUCH_JOB",
             "message": format!("job {UNKNOWN}: no such job"),
             "detail": {"jobID": UNKNOWN},
         }]})
     );
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_submissions_get_the_right_code() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let deep = format!("{}{}", "[".repeat(65), "]".repeat(65));
     let wide = format!(r#"{{"action":"noop","parameters":{{"P":"{}"}}}}"#, "x".repeat(300 << 10));
     let wider = format!(r#"{{"action":"{}"}}"#, "x".repeat(600 << 10));
@@ -63,33 +63,34 @@ async fn invalid_submissions_get_the_right_code() {
         (&wide, 400, "INVALID_PARAMETERS"),
         (&wider, 400, "INVALID_PARAMETERS"),
     ] {
-        let answer = house.post("/api/v0/jobs", body).await;
+        let response = cluster.post("/api/v0/jobs", body).await;
         let shown: String = body.chars().take(60).collect();
-        assert_eq!(answer.refusal(), (status, code.to_owned()), "{shown}: {answer:?}");
+        assert_eq!(response.refusal(), (status, code.to_owned()), "{shown}: {response:?}");
     }
     let head = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 14";
-    let answer = house.ask([head.as_bytes(), b"\r\n\r\n{\"action\":\"\xff\"}"].concat()).await;
-    assert_eq!(answer.refusal(), (400, "INVALID_JSON".to_owned()));
-    assert!(answer.body.contains("not UTF-8"), "{answer:?}");
+    let response = cluster.ask([head.as_bytes(), b"\r\n\r\n{\"action\":\"\xff\"}"].concat()).await;
+    assert_eq!(response.refusal(), (400, "INVALID_JSON".to_owned()));
+    assert!(response.body.contains("not UTF-8"), "{response:?}");
     let head = "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 17";
-    let answer =
-        house.ask(format!("{head}\r\nContent-Encoding: gzip\r\n\r\n{{\"action\":\"noop\"}}")).await;
-    assert_eq!(answer.refusal(), (415, "UNSUPPORTED_MEDIA_TYPE".to_owned()));
-    assert_eq!(house.get("/api/v0/jobs?limit=0").await.body, r#"{"jobs":[]}"#);
-    house.stop().await;
+    let response = cluster
+        .ask(format!("{head}\r\nContent-Encoding: gzip\r\n\r\n{{\"action\":\"noop\"}}"))
+        .await;
+    assert_eq!(response.refusal(), (415, "UNSUPPORTED_MEDIA_TYPE".to_owned()));
+    assert_eq!(cluster.get("/api/v0/jobs?limit=0").await.body, r#"{"jobs":[]}"#);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bodies_over_one_mib_are_too_large() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let body = |bytes: usize| format!(r#"{{"action":"noop","x":"{}"}}"#, "x".repeat(bytes));
     let limit = 1 << 20;
     let fits = body(limit - body(0).len());
-    assert_eq!(house.post("/api/v0/jobs", &fits).await.status, 202);
+    assert_eq!(cluster.post("/api/v0/jobs", &fits).await.status, 202);
     let over = body(limit + 1 - body(0).len());
     for large in [over, body(2 << 20), body(8 << 20)] {
-        let answer = house.post("/api/v0/jobs", &large).await;
-        assert_eq!(answer.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
+        let response = cluster.post("/api/v0/jobs", &large).await;
+        assert_eq!(response.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
         if large.len() > 4 << 20 {
             continue;
         }
@@ -98,28 +99,28 @@ async fn bodies_over_one_mib_are_too_large() {
             let text = std::str::from_utf8(chunk).unwrap();
             write!(chunks, "{:x}\r\n{text}\r\n", chunk.len()).unwrap();
         }
-        let answer = house
+        let response = cluster
             .ask(format!(
                 "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\
                  Transfer-Encoding: chunked\r\n\r\n{chunks}0\r\n\r\n"
             ))
             .await;
-        assert_eq!(answer.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
+        assert_eq!(response.refusal(), (413, "TOO_LARGE".to_owned()), "{} bytes", large.len());
     }
     // A client that sends `Expect` is rejected before it sends the body, without a `100 Continue`.
-    let answer = house
+    let response = cluster
         .ask(
             "POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\n\
              Content-Length: 1048577\r\n\r\n",
         )
         .await;
-    assert_eq!(answer.refusal(), (413, "TOO_LARGE".to_owned()));
-    house.stop().await;
+    assert_eq!(response.refusal(), (413, "TOO_LARGE".to_owned()));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn queries_parse_like_go() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     for query in [
         "",
         "action=any&worker=any&running=any&start=0&limit=10",
@@ -130,8 +131,8 @@ async fn queries_parse_like_go() {
         "unknown=%20x&&=",
         "start=1000000",
     ] {
-        let answer = house.get(&format!("/api/v0/jobs?{query}")).await;
-        assert_eq!((answer.status, answer.body.as_str()), (200, r#"{"jobs":[]}"#), "{query}");
+        let response = cluster.get(&format!("/api/v0/jobs?{query}")).await;
+        assert_eq!((response.status, response.body.as_str()), (200, r#"{"jobs":[]}"#), "{query}");
     }
     for query in [
         "limit=-1",
@@ -148,17 +149,17 @@ async fn queries_parse_like_go() {
         "action=%ff",
         "unknown=%c3%28",
     ] {
-        let answer = house.get(&format!("/api/v0/jobs?{query}")).await;
-        assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{query}");
+        let response = cluster.get(&format!("/api/v0/jobs?{query}")).await;
+        assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{query}");
     }
     let logs = format!("/api/v0/jobs/{UNKNOWN}/logs?stream=perhaps");
-    assert_eq!(house.get(&logs).await.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
-    house.stop().await;
+    assert_eq!(cluster.get(&logs).await.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn malformed_ids_are_not_found() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let long = "x".repeat(10_000);
     for id in [
         "0",
@@ -176,24 +177,26 @@ async fn malformed_ids_are_not_found() {
     ] {
         let job = (404, "NO_SUCH_JOB".to_owned());
         let path = format!("/api/v0/jobs/{id}");
-        assert_eq!(house.get(&path).await.refusal(), job, "{id}");
-        assert_eq!(house.delete(&path).await.refusal(), job, "{id}");
-        assert_eq!(house.get(&format!("{path}/logs/")).await.refusal(), job, "{id}");
-        assert_eq!(house.get(&format!("{path}/logs?stream=1")).await.refusal(), job, "{id}");
-        assert_eq!(house.post(&format!("{path}/cancel"), "").await.refusal(), job, "{id}");
+        assert_eq!(cluster.get(&path).await.refusal(), job, "{id}");
+        assert_eq!(cluster.delete(&path).await.refusal(), job, "{id}");
+        assert_eq!(cluster.get(&format!("{path}/logs/")).await.refusal(), job, "{id}");
+        assert_eq!(cluster.get(&format!("{path}/logs?stream=1")).await.refusal(), job, "{id}");
+        assert_eq!(cluster.post(&format!("{path}/cancel"), "").await.refusal(), job, "{id}");
         let worker = format!("/api/v0/workers/{id}/capacity");
-        let answer = house.post(&worker, r#"{"capacityMap":{}}"#).await;
-        assert_eq!(answer.refusal(), (404, "NO_SUCH_WORKER".to_owned()), "{id}");
-        assert!(answer.body.len() < 500, "{} bytes", answer.body.len());
+        let response = cluster.post(&worker, r#"{"capacityMap":{}}"#).await;
+        assert_eq!(response.refusal(), (404, "NO_SUCH_WORKER".to_owned()), "{id}");
+        assert!(response.body.len() < 500, "{} bytes", response.body.len());
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_methods_get_an_allow_header() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let ask = async |method: &str, path: &str| {
-        house.ask(format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
+        cluster
+            .ask(format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"))
+            .await
     };
     for (method, path, allow) in [
         ("PUT", "/api/v0/jobs", "GET,HEAD,POST"),
@@ -205,24 +208,24 @@ async fn wrong_methods_get_an_allow_header() {
         ("BREW", "/api/v0/meta/cluster_status", "GET,HEAD"),
         ("POST", "/healthz", "GET,HEAD"),
     ] {
-        let answer = ask(method, path).await;
-        assert_eq!(answer.refusal(), (405, "NOT_ALLOWED".to_owned()), "{method} {path}");
-        let mut allowed: Vec<_> = answer.header("allow").unwrap_or_default().split(',').collect();
+        let response = ask(method, path).await;
+        assert_eq!(response.refusal(), (405, "NOT_ALLOWED".to_owned()), "{method} {path}");
+        let mut allowed: Vec<_> = response.header("allow").unwrap_or_default().split(',').collect();
         allowed.sort_unstable();
         assert_eq!(allowed.join(","), allow, "{method} {path}");
     }
     for path in ["/", "/api", "/api/v0", "/api/v1/jobs", "//api/v0/jobs", "/x"] {
         assert_eq!(ask("GET", path).await.refusal(), (404, "NOT_FOUND".to_owned()), "{path}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn content_type_is_checked_only_for_bodies() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let post = async |path: &str, headers: &str, body: &str| {
         let length = body.len();
-        house
+        cluster
             .ask(format!(
                 "POST {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{headers}\
                  Content-Length: {length}\r\n\r\n{body}"
@@ -245,13 +248,13 @@ async fn content_type_is_checked_only_for_bodies() {
     let accept = "Accept: text/html\r\n";
     let refused = (406, "NOT_ACCEPTABLE".to_owned());
     assert_eq!(post("/api/v0/jobs", accept, noop).await.refusal(), refused);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trailing_slash_is_optional() {
-    let house = House::start().await;
-    crate::crons::risen(&house).await;
+    let cluster = TestCluster::start().await;
+    crate::crons::wait_for_feature_level(&cluster).await;
     for operation in Operation::ALL {
         let (method, path) = operation.http();
         for slash in ["", "/"] {
@@ -261,16 +264,16 @@ async fn trailing_slash_is_optional() {
                 // A valid watch would never end.
                 path.push_str("?kinds=none");
             }
-            let answer = house
+            let response = cluster
                 .ask(format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"))
                 .await;
-            let is_answered = match answer.status {
+            let is_answered = match response.status {
                 200 | 201 => true,
-                400 | 404 => answer.refusal().1 != "NOT_FOUND",
+                400 | 404 => response.refusal().1 != "NOT_FOUND",
                 _ => false,
             };
-            assert!(is_answered, "{method} {path}: {answer:?}");
+            assert!(is_answered, "{method} {path}: {response:?}");
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -3,16 +3,22 @@
 use stint_core::{Command, Role, TokenId};
 use stint_gateway::Secret;
 
-use crate::access::{basic, bearer, give};
-use crate::harness::{Answer, House, propose};
+use crate::access::{basic, bearer, create_token};
+use crate::harness::{HttpResponse, TestCluster, propose};
 
 const BROWSER: &str = "Accept: text/html,application/xhtml+xml,*/*;q=0.8\r\n";
-const OWN: &str = "Sec-Fetch-Site: same-origin\r\n";
-const OURS: &str = "Sec-Fetch-Site: same-origin\r\nX-Stint-Page: 1\r\n";
+const SAME_ORIGIN: &str = "Sec-Fetch-Site: same-origin\r\n";
+const PAGE_HEADERS: &str = "Sec-Fetch-Site: same-origin\r\nX-Stint-Page: 1\r\n";
 
-async fn ask(house: &House, method: &str, path: &str, headers: &str, body: &str) -> Answer {
+async fn ask(
+    cluster: &TestCluster,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: &str,
+) -> HttpResponse {
     let length = body.len();
-    house
+    cluster
         .ask(format!(
             "{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{headers}\
              Content-Length: {length}\r\n\r\n{body}"
@@ -20,10 +26,11 @@ async fn ask(house: &House, method: &str, path: &str, headers: &str, body: &str)
         .await
 }
 
-async fn sign_in(house: &House, secret: &str, next: &str) -> Answer {
+async fn sign_in(cluster: &TestCluster, secret: &str, next: &str) -> HttpResponse {
     let form = format!("token={secret}&next={next}");
-    let headers = format!("{BROWSER}{OWN}Content-Type: application/x-www-form-urlencoded\r\n");
-    ask(house, "POST", "/login", &headers, &form).await
+    let headers =
+        format!("{BROWSER}{SAME_ORIGIN}Content-Type: application/x-www-form-urlencoded\r\n");
+    ask(cluster, "POST", "/login", &headers, &form).await
 }
 
 /// Builds the session cookie header for a token.
@@ -33,74 +40,74 @@ fn cookie(secret: &Secret) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn non_html_requests_get_api_responses() {
-    let (house, _) = House::closed().await;
+    let (cluster, _) = TestCluster::closed().await;
     for headers in ["", "Accept: */*\r\n", "Accept: application/json\r\n"] {
         for path in ["/", "/crons", "/login", "/jobs/x"] {
-            let answer = ask(&house, "GET", path, headers, "").await;
-            assert_eq!(answer.refusal(), (401, "NOT_AUTHENTICATED".to_owned()), "{path}");
+            let response = ask(&cluster, "GET", path, headers, "").await;
+            assert_eq!(response.refusal(), (401, "NOT_AUTHENTICATED".to_owned()), "{path}");
         }
     }
-    let answer = ask(&house, "GET", "/api/v0/jobs", BROWSER, "").await;
-    assert_eq!(answer.refusal(), (401, "NOT_AUTHENTICATED".to_owned()));
-    house.stop().await;
-    let house = House::start().await;
-    assert_eq!(house.get("/").await.refusal(), (404, "NOT_FOUND".to_owned()));
-    let answer = ask(&house, "GET", "/", BROWSER, "").await;
-    assert_eq!(answer.status, 200);
-    assert!(answer.body.contains("open: anybody may do anything"), "{answer:?}");
-    house.stop().await;
+    let response = ask(&cluster, "GET", "/api/v0/jobs", BROWSER, "").await;
+    assert_eq!(response.refusal(), (401, "NOT_AUTHENTICATED".to_owned()));
+    cluster.stop().await;
+    let cluster = TestCluster::start().await;
+    assert_eq!(cluster.get("/").await.refusal(), (404, "NOT_FOUND".to_owned()));
+    let response = ask(&cluster, "GET", "/", BROWSER, "").await;
+    assert_eq!(response.status, 200);
+    assert!(response.body.contains("open: anybody may do anything"), "{response:?}");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn session_ends_when_its_token_is_revoked() {
-    let (house, _) = House::closed().await;
-    let ann = give(&house, "ann", Role::Viewer, None).await;
-    let stranger = ask(&house, "GET", "/crons?x=1", BROWSER, "").await;
-    assert_eq!(stranger.status, 303);
-    assert_eq!(stranger.header("location"), Some("/login?next=/crons%3Fx%3D1"));
-    for wrong in ["", "stint_", &Secret::draw().expect("a secret").reveal()] {
-        let answer = sign_in(&house, wrong, "/").await;
-        assert_eq!(answer.status, 401, "{wrong}");
-        assert!(answer.body.contains("role=\"alert\""), "{answer:?}");
-        assert_eq!(answer.header("set-cookie"), None);
+    let (cluster, _) = TestCluster::closed().await;
+    let ann = create_token(&cluster, "ann", Role::Viewer, None).await;
+    let anonymous = ask(&cluster, "GET", "/crons?x=1", BROWSER, "").await;
+    assert_eq!(anonymous.status, 303);
+    assert_eq!(anonymous.header("location"), Some("/login?next=/crons%3Fx%3D1"));
+    for invalid in ["", "stint_", &Secret::draw().expect("a secret").reveal()] {
+        let response = sign_in(&cluster, invalid, "/").await;
+        assert_eq!(response.status, 401, "{invalid}");
+        assert!(response.body.contains("role=\"alert\""), "{response:?}");
+        assert_eq!(response.header("set-cookie"), None);
     }
 
-    let answer = sign_in(&house, &ann.reveal(), "/crons").await;
-    assert_eq!((answer.status, answer.header("location")), (303, Some("/crons")));
-    let set = answer.header("set-cookie").expect("a cookie");
+    let response = sign_in(&cluster, &ann.reveal(), "/crons").await;
+    assert_eq!((response.status, response.header("location")), (303, Some("/crons")));
+    let set = response.header("set-cookie").expect("a cookie");
     assert!(set.contains("HttpOnly") && set.contains("SameSite=Lax"), "{set}");
     let session = format!("Cookie: {}\r\n", set.split(';').next().unwrap_or_default());
-    let page = ask(&house, "GET", "/crons", &format!("{BROWSER}{session}"), "").await;
+    let page = ask(&cluster, "GET", "/crons", &format!("{BROWSER}{session}"), "").await;
     assert_eq!(page.status, 200);
     assert!(page.body.contains("data-user=\"ann\"") && page.body.contains("data-role=\"viewer\""));
     assert!(page.body.contains("ListJobs") && !page.body.contains("SubmitJob"), "{page:?}");
     let policy = page.header("content-security-policy").expect("a policy");
     assert!(policy.starts_with("default-src 'none'") && !policy.contains("unsafe"), "{policy}");
-    let read = ask(&house, "GET", "/api/v0/jobs", &format!("{OWN}{session}"), "").await;
+    let read = ask(&cluster, "GET", "/api/v0/jobs", &format!("{SAME_ORIGIN}{session}"), "").await;
     assert_eq!(read.status, 200);
 
-    propose(&house, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
+    propose(&cluster, Command::RevokeToken { id: TokenId::of(ann.hash()) }).await;
 
-    let read = ask(&house, "GET", "/api/v0/jobs", &format!("{OWN}{session}"), "").await;
+    let read = ask(&cluster, "GET", "/api/v0/jobs", &format!("{SAME_ORIGIN}{session}"), "").await;
     assert_eq!(read.status, 401);
-    let page = ask(&house, "GET", "/crons", &format!("{BROWSER}{session}"), "").await;
+    let page = ask(&cluster, "GET", "/crons", &format!("{BROWSER}{session}"), "").await;
     assert_eq!(page.status, 303);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cross_origin_requests_cannot_use_a_session() {
-    let (house, _) = House::closed().await;
-    let bob = cookie(&give(&house, "bob", Role::Operator, None).await);
+    let (cluster, _) = TestCluster::closed().await;
+    let bob = cookie(&create_token(&cluster, "bob", Role::Operator, None).await);
     let job = r#"{"action":"noop"}"#;
     let submit = async |headers: &str| {
-        ask(&house, "POST", "/api/v0/jobs", &format!("{bob}{headers}"), job).await.status
+        ask(&cluster, "POST", "/api/v0/jobs", &format!("{bob}{headers}"), job).await.status
     };
-    assert_eq!(submit(OURS).await, 202);
+    assert_eq!(submit(PAGE_HEADERS).await, 202);
     assert_eq!(submit("Origin: http://x\r\nX-Stint-Page: 1\r\n").await, 202);
     for forged in [
         "",
-        OWN,
+        SAME_ORIGIN,
         "X-Stint-Page: 1\r\n",
         "Origin: http://x\r\n",
         "Sec-Fetch-Site: cross-site\r\nX-Stint-Page: 1\r\n",
@@ -111,40 +118,40 @@ async fn cross_origin_requests_cannot_use_a_session() {
         assert_eq!(submit(forged).await, 403, "{forged}");
     }
     let read = format!("{bob}Sec-Fetch-Site: cross-site\r\n");
-    assert_eq!(ask(&house, "GET", "/api/v0/jobs", &read, "").await.status, 403);
+    assert_eq!(ask(&cluster, "GET", "/api/v0/jobs", &read, "").await.status, 403);
     // A valid cookie does not make up for an invalid token.
     let both = format!("{bob}Authorization: Bearer stint_x\r\n");
-    assert_eq!(ask(&house, "GET", "/api/v0/jobs", &both, "").await.status, 401);
+    assert_eq!(ask(&cluster, "GET", "/api/v0/jobs", &both, "").await.status, 401);
     let leave = format!("{BROWSER}{bob}Content-Type: application/x-www-form-urlencoded\r\n");
     let forged = format!("{leave}Sec-Fetch-Site: cross-site\r\n");
-    assert_eq!(ask(&house, "POST", "/logout", &forged, "").await.header("set-cookie"), None);
-    let left = ask(&house, "POST", "/logout", &format!("{leave}{OWN}"), "").await;
+    assert_eq!(ask(&cluster, "POST", "/logout", &forged, "").await.header("set-cookie"), None);
+    let left = ask(&cluster, "POST", "/logout", &format!("{leave}{SAME_ORIGIN}"), "").await;
     assert!(left.header("set-cookie").is_some_and(|set| set.contains("Max-Age=0")), "{left:?}");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn open_cluster_rejects_cross_origin_writes() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let job = r#"{"action":"noop"}"#;
     for (headers, status) in [
         ("", 202),
         ("Origin: http://x\r\n", 202),
-        (OURS, 202),
+        (PAGE_HEADERS, 202),
         ("Origin: http://evil.example\r\n", 403),
         ("Sec-Fetch-Site: cross-site\r\n", 403),
     ] {
-        assert_eq!(ask(&house, "POST", "/api/v0/jobs", headers, job).await.status, status);
+        assert_eq!(ask(&cluster, "POST", "/api/v0/jobs", headers, job).await.status, status);
     }
-    assert_eq!(ask(&house, "GET", "/api/v0/jobs", "Origin: http://e\r\n", "").await.status, 200);
-    house.stop().await;
+    assert_eq!(ask(&cluster, "GET", "/api/v0/jobs", "Origin: http://e\r\n", "").await.status, 200);
+    cluster.stop().await;
 }
 
 /// A browser caches Basic credentials and resends them for requests from any page.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cross_origin_writes_cannot_use_saved_passwords() {
-    let (house, _) = House::closed().await;
-    let ann = give(&house, "ann", Role::Operator, None).await;
+    let (cluster, _) = TestCluster::closed().await;
+    let ann = create_token(&cluster, "ann", Role::Operator, None).await;
     let job = r#"{"action":"noop"}"#;
     let (basic, bearer) = (basic("ann", &ann), bearer(&ann));
     for (way, headers, status) in [
@@ -158,25 +165,25 @@ async fn cross_origin_writes_cannot_use_saved_passwords() {
         (&bearer, "Origin: http://evil.example\r\n", 202),
     ] {
         let headers = format!("Authorization: {way}\r\n{headers}");
-        let answer = ask(&house, "POST", "/api/v0/jobs", &headers, job).await;
-        assert_eq!(answer.status, status, "{headers}");
+        let response = ask(&cluster, "POST", "/api/v0/jobs", &headers, job).await;
+        assert_eq!(response.status, status, "{headers}");
     }
     let read = format!("Authorization: {basic}\r\nSec-Fetch-Site: cross-site\r\n");
-    assert_eq!(ask(&house, "GET", "/api/v0/jobs", &read, "").await.status, 200);
-    house.stop().await;
+    assert_eq!(ask(&cluster, "GET", "/api/v0/jobs", &read, "").await.status, 200);
+    cluster.stop().await;
     // The same holds in an open cluster, where a page can put made-up credentials into the URL.
-    let house = House::start().await;
-    let made_up = "Authorization: Basic YTpi\r\nOrigin: http://evil.example\r\n";
-    assert_eq!(ask(&house, "POST", "/api/v0/jobs", made_up, job).await.status, 403);
-    house.stop().await;
+    let cluster = TestCluster::start().await;
+    let fake_token = "Authorization: Basic YTpi\r\nOrigin: http://evil.example\r\n";
+    assert_eq!(ask(&cluster, "POST", "/api/v0/jobs", fake_token, job).await.status, 403);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn form_content_type_is_json_except_from_browsers() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let form = "Content-Type: application/x-www-form-urlencoded\r\n";
     let submit = async |headers: &str, body: &str| {
-        ask(&house, "POST", "/api/v0/jobs", &format!("{form}{headers}"), body).await
+        ask(&cluster, "POST", "/api/v0/jobs", &format!("{form}{headers}"), body).await
     };
     let job = r#"{"action":"noop"}"#;
     assert_eq!(submit("User-Agent: curl/8.14.1\r\nAccept: */*\r\n", job).await.status, 202);
@@ -184,23 +191,23 @@ async fn form_content_type_is_json_except_from_browsers() {
     assert_eq!(from_browser.refusal(), (415, "UNSUPPORTED_MEDIA_TYPE".to_owned()));
     let form = submit("User-Agent: curl/8.14.1\r\n", "action=noop").await;
     assert_eq!(form.refusal(), (400, "INVALID_JSON".to_owned()));
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_assets_of_this_build_are_cacheable() {
-    let (house, _) = House::closed().await;
-    let page = ask(&house, "GET", "/login", BROWSER, "").await;
+    let (cluster, _) = TestCluster::closed().await;
+    let page = ask(&cluster, "GET", "/login", BROWSER, "").await;
     let path = page.body.split('"').find(|text| text.ends_with("/style.css")).expect("a sheet");
-    let sheet = house.get(path).await;
+    let sheet = cluster.get(path).await;
     assert_eq!(
         (sheet.status, sheet.header("content-type")),
         (200, Some("text/css; charset=utf-8"))
     );
     assert!(sheet.header("cache-control").is_some_and(|age| age.contains("immutable")));
-    let other = house.get("/assets/0000000000000000/style.css").await;
+    let other = cluster.get("/assets/0000000000000000/style.css").await;
     assert_eq!((other.status, other.header("cache-control")), (200, Some("no-cache")));
     assert_eq!(other.body, sheet.body);
-    assert_eq!(house.get("/assets/x/..%2fstyle.css").await.status, 401);
-    house.stop().await;
+    assert_eq!(cluster.get("/assets/x/..%2fstyle.css").await.status, 401);
+    cluster.stop().await;
 }

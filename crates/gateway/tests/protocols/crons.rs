@@ -10,10 +10,10 @@ use tonic::Code;
 use tonic_types::StatusExt as _;
 
 use crate::grpc::{channel, reason};
-use crate::harness::House;
+use crate::harness::TestCluster;
 
 /// The fields that follow the v0 ones in a cron with default options, before its first tick.
-const OURS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overlap\":\"allow\",\
+const EXTRA_FIELDS: &str = "\"missed\":\"one\",\"missedWindow\":\"10s\",\"overlap\":\"allow\",\
     \"jitter\":\"\",\"isPaused\":false,\"fired\":0,\"skipped\":{},\"noRetries\":false}";
 
 const DAY: Duration = Duration::from_hours(24);
@@ -30,19 +30,19 @@ fn now() -> DateTime<Utc> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cron_lifecycle() {
-    let house = House::start().await;
-    assert_eq!(house.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
+    let cluster = TestCluster::start().await;
+    assert_eq!(cluster.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
     let before = now();
-    let answer = house
+    let response = cluster
         .post(
             "/api/v0/crons/",
             r#"{"action":"noop","schedule":"57 54 3 * * *","retries":2,"capacityMap":null,
                 "parameters":null,"deadline":"","stopTimeout":"","futureField":[{}]}"#,
         )
         .await;
-    assert_eq!(answer.status, 202, "{answer:?}");
-    assert_eq!(answer.header("content-type"), Some("application/json; charset=utf-8"));
-    let cron = answer.json();
+    assert_eq!(response.status, 202, "{response:?}");
+    assert_eq!(response.header("content-type"), Some("application/json; charset=utf-8"));
+    let cron = response.json();
     let id = cron["id"].as_str().expect("an id").to_owned();
     assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     let next = next_run(&cron);
@@ -51,16 +51,16 @@ async fn cron_lifecycle() {
     let literal = format!(
         "{{\"id\":\"{id}\",\"action\":\"noop\",\"schedule\":\"57 54 3 * * *\",\"retries\":2,\
          \"capacityMap\":null,\"parameters\":null,\"deadline\":\"\",\"stopTimeout\":\"\",\
-         \"nextRun\":\"{}T03:54:57Z\",{OURS}",
+         \"nextRun\":\"{}T03:54:57Z\",{EXTRA_FIELDS}",
         next.date_naive(),
     );
-    assert_eq!(answer.body, literal);
-    assert_eq!(house.get("/api/v0/crons/noop").await.body, literal);
-    assert_eq!(house.get("/api/v0/crons").await.body, format!(r#"{{"crons":[{literal}]}}"#));
+    assert_eq!(response.body, literal);
+    assert_eq!(cluster.get("/api/v0/crons/noop").await.body, literal);
+    assert_eq!(cluster.get("/api/v0/crons").await.body, format!(r#"{{"crons":[{literal}]}}"#));
 
     // An update keeps the cron's id.
-    risen(&house).await;
-    let answer = house
+    wait_for_feature_level(&cluster).await;
+    let response = cluster
         .post(
             "/api/v0/crons",
             r#"{"action":"noop","schedule":"@every 1h30m","capacityMap":{"scan":1},
@@ -68,8 +68,8 @@ async fn cron_lifecycle() {
                 "timeZone":"Europe/Berlin"}"#,
         )
         .await;
-    assert_eq!(answer.status, 202, "{answer:?}");
-    let second = answer.json();
+    assert_eq!(response.status, 202, "{response:?}");
+    let second = response.json();
     assert_eq!(second["id"], id.as_str());
     let expected = json!({
         "id": second["id"], "action": "noop", "schedule": "@every 1h30m", "retries": 0,
@@ -79,11 +79,11 @@ async fn cron_lifecycle() {
         "isPaused": false, "fired": 0, "skipped": {}, "noRetries": false,
     });
     assert_eq!(second, expected);
-    assert_eq!(house.get("/api/v0/crons").await.json(), json!({"crons": [second]}));
+    assert_eq!(cluster.get("/api/v0/crons").await.json(), json!({"crons": [second]}));
 
-    let answer = house.delete("/api/v0/crons/noop/").await;
-    assert_eq!((answer.status, answer.body.as_str()), (204, ""));
-    let gone = house.get("/api/v0/crons/noop").await;
+    let response = cluster.delete("/api/v0/crons/noop/").await;
+    assert_eq!((response.status, response.body.as_str()), (204, ""));
+    let gone = cluster.get("/api/v0/crons/noop").await;
     assert_eq!(
         (gone.status, gone.json()),
         (
@@ -95,53 +95,53 @@ async fn cron_lifecycle() {
             }]})
         )
     );
-    assert_eq!(house.delete("/api/v0/crons/noop").await.body, gone.body);
-    assert_eq!(house.get("/api/v0/crons/").await.body, r#"{"crons":[]}"#);
-    house.stop().await;
+    assert_eq!(cluster.delete("/api/v0/crons/noop").await.body, gone.body);
+    assert_eq!(cluster.get("/api/v0/crons/").await.body, r#"{"crons":[]}"#);
+    cluster.stop().await;
 }
 
 /// Waits until the cluster has raised its feature level.
-pub(crate) async fn risen(house: &House) {
-    let is_risen = async {
+pub(crate) async fn wait_for_feature_level(cluster: &TestCluster) {
+    let is_raised = async {
         let level = async || {
-            let status = house.get("/api/v0/meta/cluster_status").await.json();
+            let status = cluster.get("/api/v0/meta/cluster_status").await.json();
             status.get("featureLevel").and_then(Value::as_u64)
         };
         while level().await == Some(1) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), is_risen).await.expect("a higher level");
+    tokio::time::timeout(Duration::from_secs(30), is_raised).await.expect("a higher level");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replacing_a_cron_keeps_it_paused() {
-    let house = House::start().await;
-    risen(&house).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
     let put = async |schedule: &str, overlap: &str| {
         let cron = json!({"action": "noop", "schedule": schedule, "overlap": overlap}).to_string();
-        let answer = house.post("/api/v0/crons", &cron).await;
-        assert_eq!(answer.status, 202, "{answer:?}");
-        answer.json()
+        let response = cluster.post("/api/v0/crons", &cron).await;
+        assert_eq!(response.status, 202, "{response:?}");
+        response.json()
     };
     let id = put("@every 10h", "").await["id"].clone();
-    assert_eq!(house.post("/api/v0/crons/noop/pause", "").await.status, 202);
+    assert_eq!(cluster.post("/api/v0/crons/noop/pause", "").await.status, 202);
     for (schedule, overlap) in
         [("@every 10h", ""), ("@every 10h", "skip"), ("CRON_TZ=Asia/Tokyo 0 3 * * *", "skip")]
     {
         let cron = put(schedule, overlap).await;
         assert_eq!((&cron["id"], &cron["isPaused"]), (&id, &json!(true)), "{schedule} {overlap}");
-        assert_eq!(house.get("/api/v0/crons/noop").await.json(), cron);
+        assert_eq!(cluster.get("/api/v0/crons/noop").await.json(), cron);
     }
-    let cron = house.post("/api/v0/crons/noop/resume", "").await.json();
+    let cron = cluster.post("/api/v0/crons/noop/resume", "").await.json();
     assert_eq!((&cron["schedule"], &cron["timeZone"]), (&json!("0 3 * * *"), &json!("Asia/Tokyo")));
-    house.stop().await;
+    cluster.stop().await;
 }
 
-type IsRight = fn(DateTime<Utc>) -> bool;
+type Predicate = fn(DateTime<Utc>) -> bool;
 
 /// Schedules from real clients, each with the maximum days until its next run and a check of that time.
-const WRITTEN: [(&str, u32, IsRight); 9] = [
+const CLIENT_SCHEDULES: [(&str, u32, Predicate); 9] = [
     ("0 0 1 * * 0", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
     ("0 0 1 * * 7", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
     ("0 0 1 * * SUN", 7, |next| next.weekday() == Weekday::Sun && next.hour() == 1),
@@ -155,26 +155,26 @@ const WRITTEN: [(&str, u32, IsRight); 9] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedules_from_real_clients_parse_as_intended() {
-    let house = House::start().await;
-    for (schedule, days_max, is_right) in WRITTEN {
+    let cluster = TestCluster::start().await;
+    for (schedule, days_max, is_expected) in CLIENT_SCHEDULES {
         let before = now();
         let body = json!({"action": "noop", "schedule": schedule}).to_string();
-        let answer = house.post("/api/v0/crons", &body).await;
-        assert_eq!(answer.status, 202, "{schedule}: {answer:?}");
-        let next = next_run(&answer.json());
-        assert!(is_right(next), "{schedule}: {next}");
+        let response = cluster.post("/api/v0/crons", &body).await;
+        assert_eq!(response.status, 202, "{schedule}: {response:?}");
+        let next = next_run(&response.json());
+        assert!(is_expected(next), "{schedule}: {next}");
         assert!(next > before && next <= before + days_max * DAY, "{schedule}: {next}");
         assert_eq!((next.second(), next.nanosecond()), (0, 0), "{schedule}: {next}");
     }
-    let count = house.get("/api/v0/crons").await.json()["crons"].as_array().map(Vec::len);
+    let count = cluster.get("/api/v0/crons").await.json()["crons"].as_array().map(Vec::len);
     assert_eq!(count, Some(1), "one for each action");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schedule_errors_match_on_both_protocols() {
-    let house = House::start().await;
-    let mut crons = CronsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut crons = CronsClient::new(channel(&cluster).await);
     for (schedule, time_zone, field, problem) in [
         ("", "", "schedule", "the schedule has 0 fields: expected five"),
         ("* * *", "", "schedule", "the schedule has 3 fields: expected five"),
@@ -191,9 +191,9 @@ async fn schedule_errors_match_on_both_protocols() {
         ("@daily", &"x".repeat(100_000), "timeZone", "unknown time zone \"xxx"),
     ] {
         let body = json!({"action": "noop", "schedule": schedule, "timeZone": time_zone});
-        let answer = house.post("/api/v0/crons", &body.to_string()).await;
-        assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{schedule}");
-        let error = answer.json()["errors"][0].clone();
+        let response = cluster.post("/api/v0/crons", &body.to_string()).await;
+        assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{schedule}");
+        let error = response.json()["errors"][0].clone();
         let message = error["message"].as_str().expect("a string").to_owned();
         assert!(message.starts_with(&format!("{field}: ")), "{message}");
         assert!(message.contains(problem) && message.len() < 300, "{message}");
@@ -210,13 +210,13 @@ async fn schedule_errors_match_on_both_protocols() {
         let violations = status.get_details_bad_request().expect("a field").field_violations;
         assert_eq!(violations[0].field, field);
     }
-    assert_eq!(house.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
-    house.stop().await;
+    assert_eq!(cluster.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_crons_get_the_right_code() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let wide =
         json!({"action": "noop", "schedule": "@daily", "parameters": {"P": "x".repeat(300 << 10)}});
     let wider =
@@ -235,27 +235,27 @@ async fn invalid_crons_get_the_right_code() {
         (&wide.to_string(), 400, "INVALID_PARAMETERS"),
         (&wider.to_string(), 400, "INVALID_PARAMETERS"),
     ] {
-        let answer = house.post("/api/v0/crons", body).await;
+        let response = cluster.post("/api/v0/crons", body).await;
         let shown: String = body.chars().take(60).collect();
-        assert_eq!(answer.refusal(), (status, code.to_owned()), "{shown}: {answer:?}");
+        assert_eq!(response.refusal(), (status, code.to_owned()), "{shown}: {response:?}");
     }
     let long = "x".repeat(10_000);
     for action in ["noop", "..%2f..%2fetc%2fpasswd", "%00", "%ff", "any", &long] {
         let path = format!("/api/v0/crons/{action}");
         let missing = (404, "NO_SUCH_CRON".to_owned());
-        for answer in [house.get(&path).await, house.delete(&path).await] {
-            assert_eq!(answer.refusal(), missing, "{action}");
-            assert!(answer.body.len() < 500, "{} bytes", answer.body.len());
+        for response in [cluster.get(&path).await, cluster.delete(&path).await] {
+            assert_eq!(response.refusal(), missing, "{action}");
+            assert!(response.body.len() < 500, "{} bytes", response.body.len());
         }
     }
-    assert_eq!(house.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
-    house.stop().await;
+    assert_eq!(cluster.get("/api/v0/crons").await.body, r#"{"crons":[]}"#);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crons_match_on_both_protocols() {
-    let house = House::start().await;
-    let mut crons = CronsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut crons = CronsClient::new(channel(&cluster).await);
     let put = crons
         .put_cron(v0::PutCronRequest {
             action: "sleep".to_owned(),
@@ -275,7 +275,7 @@ async fn crons_match_on_both_protocols() {
     let list =
         crons.list_crons(v0::ListCronsRequest::default()).await.expect("a list").into_inner();
     assert_eq!(list.crons, std::slice::from_ref(&put));
-    let json = house.get("/api/v0/crons/sleep").await.json();
+    let json = cluster.get("/api/v0/crons/sleep").await.json();
     let next = put.next_run.expect("a time");
     assert_eq!(next_run(&json).timestamp(), next.seconds);
     assert_eq!((next_run(&json).hour(), next.nanos), (18, 0), "03:00 in Tokyo");
@@ -296,15 +296,15 @@ async fn crons_match_on_both_protocols() {
         assert_eq!(reason(&status), (Code::NotFound, "NO_SUCH_CRON".to_owned()));
         assert_eq!(status.message(), "action \"sleep\": it has no cron");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_cron_lists_are_paged_or_streamed() {
-    let house = House::start().await;
-    let mut crons = CronsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut crons = CronsClient::new(channel(&cluster).await);
     let actions: Vec<_> = (0..20).map(|i| format!("wide-{i:02}")).collect();
-    let worker = house.replica.id();
+    let worker = cluster.replica.id();
     let registration = stint_core::Registration {
         previous: stint_core::Previous::default(),
         worker,
@@ -317,16 +317,16 @@ async fn large_cron_lists_are_paged_or_streamed() {
         ttl: stint_core::Span::from_ms(60_000),
         profile: None,
     };
-    let registered = house.replica.propose(stint_core::Command::Register(registration)).await;
+    let registered = cluster.replica.propose(stint_core::Command::Register(registration)).await;
     registered.expect("an outcome").expect("a registration");
     for action in &actions {
         // A single parameter for a process cannot be much larger.
         let [one, other] = ["x", "y"].map(|letter| letter.repeat(125 << 10));
         let parameters = json!({"P": one, "Q": other});
         let body = json!({"action": action, "schedule": "@daily", "parameters": parameters});
-        assert_eq!(house.post("/api/v0/crons", &body.to_string()).await.status, 202);
+        assert_eq!(cluster.post("/api/v0/crons", &body.to_string()).await.status, 202);
     }
-    let list = house.get("/api/v0/crons").await;
+    let list = cluster.get("/api/v0/crons").await;
     assert_eq!(list.header("transfer-encoding"), Some("chunked"));
     let listed = list.json()["crons"].as_array().expect("a list").clone();
     let names: Vec<_> =
@@ -348,7 +348,7 @@ async fn large_cron_lists_are_paged_or_streamed() {
         after = part.next;
     }
     assert_eq!((names, messages), (actions, 2));
-    let behind = house.get("/api/v0/crons?after=wide-17").await.json();
+    let behind = cluster.get("/api/v0/crons?after=wide-17").await.json();
     assert_eq!(behind["crons"].as_array().map(Vec::len), Some(2), "wide-18 and wide-19");
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -7,9 +7,9 @@ use stint_proto::v0::actions_client::ActionsClient;
 use stint_proto::v0::crons_client::CronsClient;
 use stint_proto::v0::declarations_client::DeclarationsClient;
 
-use crate::crons::risen;
+use crate::crons::wait_for_feature_level;
 use crate::grpc::channel;
-use crate::harness::House;
+use crate::harness::TestCluster;
 
 const BACKUP: &str = r#"
 set = "shop"
@@ -32,35 +32,35 @@ parameters = { database = "customers" }
 paused = true
 "#;
 
-async fn declare(house: &House, text: &str, more: &Value) -> Value {
+async fn declare(cluster: &TestCluster, text: &str, more: &Value) -> Value {
     let mut body = json!({"text": text});
     body.as_object_mut().expect("an object").extend(more.as_object().expect("one").clone());
-    let answer = house.post("/api/v0/declarations", &body.to_string()).await;
-    assert_eq!(answer.status, 200, "{answer:?}");
-    answer.json()
+    let response = cluster.post("/api/v0/declarations", &body.to_string()).await;
+    assert_eq!(response.status, 200, "{response:?}");
+    response.json()
 }
 
 /// Summarizes each difference, as in `add action backup`.
-fn told(declared: &Value) -> Vec<String> {
+fn summaries(declared: &Value) -> Vec<String> {
     let differences = declared["differences"].as_array().expect("a list").iter();
-    let words = |difference: &Value| {
-        let words = ["change", "kind", "action", "name"].map(|field| difference[field].as_str());
-        words.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    let summarize = |difference: &Value| {
+        let fields = ["change", "kind", "action", "name"].map(|field| difference[field].as_str());
+        fields.into_iter().flatten().collect::<Vec<_>>().join(" ")
     };
-    let told: Vec<_> = differences.map(words).collect();
-    assert_eq!(declared["changed"], !told.is_empty(), "{declared}");
-    told
+    let reported: Vec<_> = differences.map(summarize).collect();
+    assert_eq!(declared["changed"], !reported.is_empty(), "{declared}");
+    reported
 }
 
-async fn text(house: &House, query: &str) -> String {
-    let answer = house.get(&format!("/api/v0/declarations{query}")).await.json();
-    answer.get("text").and_then(Value::as_str).expect("a string").to_owned()
+async fn text(cluster: &TestCluster, query: &str) -> String {
+    let response = cluster.get(&format!("/api/v0/declarations{query}")).await.json();
+    response.get("text").and_then(Value::as_str).expect("a string").to_owned()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn apply_is_atomic_and_idempotent() {
-    let house = House::start().await;
-    risen(&house).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
     let shop = [BACKUP, WEEKLY].concat();
     let all = [
         "add action backup",
@@ -68,90 +68,93 @@ async fn apply_is_atomic_and_idempotent() {
         "add schedule backup",
         "add schedule backup weekly",
     ];
-    let planned = declare(&house, &shop, &json!({"dryRun": true})).await;
+    let planned = declare(&cluster, &shop, &json!({"dryRun": true})).await;
     assert_eq!(
-        (told(&planned), &planned["set"]),
+        (summaries(&planned), &planned["set"]),
         (all.map(str::to_owned).to_vec(), &json!("shop"))
     );
-    assert!(!text(&house, "").await.contains('['), "the dry run changed something");
-    assert_eq!(told(&declare(&house, &shop, &json!({})).await), all);
+    assert!(!text(&cluster, "").await.contains('['), "the dry run changed something");
+    assert_eq!(summaries(&declare(&cluster, &shop, &json!({})).await), all);
 
-    let crons = house.get("/api/v0/crons?all=true").await.json();
+    let crons = cluster.get("/api/v0/crons?all=true").await.json();
     let [first, weekly] = crons["crons"].as_array().expect("a list").as_slice() else {
         panic!("{crons}")
     };
     assert_eq!((&first["set"], &first["timeZone"]), (&json!("shop"), &json!("Europe/Berlin")));
     assert_eq!((&weekly["name"], &weekly["isPaused"]), (&json!("weekly"), &json!(true)));
-    assert_eq!(house.get("/api/v0/actions/backup").await.json()["retries"], 2);
+    assert_eq!(cluster.get("/api/v0/actions/backup").await.json()["retries"], 2);
 
-    let again = declare(&house, &shop, &json!({"prune": true})).await;
-    assert_eq!((told(&again), &again["changed"]), (Vec::new(), &json!(false)));
-    let exported = text(&house, "").await;
-    assert_eq!(told(&declare(&house, &exported, &json!({"prune": true})).await), [""; 0]);
-    assert_eq!(text(&house, "?set=shop").await, exported);
+    let again = declare(&cluster, &shop, &json!({"prune": true})).await;
+    assert_eq!((summaries(&again), &again["changed"]), (Vec::new(), &json!(false)));
+    let exported = text(&cluster, "").await;
+    assert_eq!(summaries(&declare(&cluster, &exported, &json!({"prune": true})).await), [""; 0]);
+    assert_eq!(text(&cluster, "?set=shop").await, exported);
 
-    let audit = house.get("/api/v0/audit").await.json();
+    let audit = cluster.get("/api/v0/audit").await.json();
     let declared = audit["records"].as_array().expect("a list").iter();
     let declared: Vec<_> = declared.filter(|record| record["operation"] == "Declare").collect();
     assert_eq!(declared.len(), 1, "{audit}");
     assert_eq!(declared[0]["object"], "shop: +1 action, +2 crons, +1 action config");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prune_affects_only_its_own_set() {
-    let house = House::start().await;
-    risen(&house).await;
-    declare(&house, &[BACKUP, WEEKLY].concat(), &json!({})).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
+    declare(&cluster, &[BACKUP, WEEKLY].concat(), &json!({})).await;
     let noop = "[[actions.noop.schedules]]\nschedule = '@daily'";
-    declare(&house, noop, &json!({"set": "other"})).await;
+    declare(&cluster, noop, &json!({"set": "other"})).await;
     let mine =
         r#"{"action":"backup","name":"mine","schedule":"@yearly","parameters":{"database":"x"}}"#;
-    assert_eq!(house.post("/api/v0/crons", mine).await.status, 202);
+    assert_eq!(cluster.post("/api/v0/crons", mine).await.status, 202);
 
-    assert_eq!(told(&declare(&house, BACKUP, &json!({})).await), [""; 0], "without prune");
-    let pruned = declare(&house, BACKUP, &json!({"prune": true})).await;
-    assert_eq!(told(&pruned), ["remove schedule backup weekly"]);
+    assert_eq!(summaries(&declare(&cluster, BACKUP, &json!({})).await), [""; 0], "without prune");
+    let pruned = declare(&cluster, BACKUP, &json!({"prune": true})).await;
+    assert_eq!(summaries(&pruned), ["remove schedule backup weekly"]);
 
     let mine = "[[actions.backup.schedules]]\nname = 'mine'\nschedule = '@yearly'\nparameters.database = 'x'";
-    let taken = declare(&house, &[BACKUP, mine].concat(), &json!({"dryRun": true})).await;
-    assert_eq!(told(&taken), ["change schedule backup mine"]);
-    let words = "~ schedule mine of backup\n    + set = \"shop\"";
-    assert_eq!(taken["differences"][0]["text"], words);
+    let taken = declare(&cluster, &[BACKUP, mine].concat(), &json!({"dryRun": true})).await;
+    assert_eq!(summaries(&taken), ["change schedule backup mine"]);
+    let expected = "~ schedule mine of backup\n    + set = \"shop\"";
+    assert_eq!(taken["differences"][0]["text"], expected);
 
-    let nothing = declare(&house, "set = 'shop'", &json!({"prune": true})).await;
+    let nothing = declare(&cluster, "set = 'shop'", &json!({"prune": true})).await;
     let all = ["remove action backup", "remove action_config backup", "remove schedule backup"];
-    assert_eq!(told(&nothing), all);
-    let left = house.get("/api/v0/crons?all=true").await.json();
+    assert_eq!(summaries(&nothing), all);
+    let left = cluster.get("/api/v0/crons?all=true").await.json();
     let left = left["crons"].as_array().expect("a list").iter();
     let left: Vec<_> = left.map(|cron| (cron["action"].clone(), cron["set"].clone())).collect();
     assert_eq!(left, [(json!("backup"), Value::Null), (json!("noop"), json!("other"))]);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_action_can_be_exported_and_applied_alone() {
-    let house = House::start().await;
-    risen(&house).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
     let other =
         "[actions.other]\nshell = 'other'\n[[actions.other.schedules]]\nschedule = '@daily'";
-    declare(&house, &[BACKUP, WEEKLY, other].concat(), &json!({})).await;
+    declare(&cluster, &[BACKUP, WEEKLY, other].concat(), &json!({})).await;
     let mine =
         r#"{"action":"backup","name":"mine","schedule":"@yearly","parameters":{"database":"x"}}"#;
-    assert_eq!(house.post("/api/v0/crons", mine).await.status, 202);
+    assert_eq!(cluster.post("/api/v0/crons", mine).await.status, 202);
 
-    let alone = text(&house, "?set=shop&action=backup").await;
-    let has = |words: &str| alone.contains(words);
+    let alone = text(&cluster, "?set=shop&action=backup").await;
+    let has = |part: &str| alone.contains(part);
     assert!(has("set = \"shop\"") && has("zstd") && has("weekly"), "{alone}");
     assert!(!has("other") && !has("mine"), "{alone}");
     let backup = json!({"prune": true, "action": "backup"});
-    assert_eq!(told(&declare(&house, &alone, &backup).await), [""; 0]);
-    assert_eq!(told(&declare(&house, BACKUP, &backup).await), ["remove schedule backup weekly"]);
+    assert_eq!(summaries(&declare(&cluster, &alone, &backup).await), [""; 0]);
+    assert_eq!(
+        summaries(&declare(&cluster, BACKUP, &backup).await),
+        ["remove schedule backup weekly"]
+    );
 
-    let mut client = DeclarationsClient::new(channel(&house).await);
+    let mut client = DeclarationsClient::new(channel(&cluster).await);
     let get = v0::GetDeclarationsRequest { set: "shop".into(), action: "backup".into() };
     let by_grpc = client.get_declarations(get).await.expect("a string").into_inner().text;
-    assert_eq!(by_grpc, text(&house, "?set=shop&action=backup").await);
+    assert_eq!(by_grpc, text(&cluster, "?set=shop&action=backup").await);
     let nothing = v0::DeclareRequest {
         text: "set = 'shop'".into(),
         prune: true,
@@ -161,20 +164,20 @@ async fn one_action_can_be_exported_and_applied_alone() {
     let removed = client.declare(nothing).await.expect("an answer").into_inner().differences;
     assert_eq!(removed.len(), 3, "{removed:?}");
     assert!(removed.iter().all(|one| one.action == "backup" && one.change == "remove"));
-    assert_eq!(house.get("/api/v0/actions/other").await.json()["set"], "shop");
-    house.stop().await;
+    assert_eq!(cluster.get("/api/v0/actions/other").await.json()["set"], "shop");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn action_and_cron_lists_can_be_filtered() {
-    let house = House::start().await;
-    risen(&house).await;
-    declare(&house, &[BACKUP, WEEKLY].concat(), &json!({})).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
+    declare(&cluster, &[BACKUP, WEEKLY].concat(), &json!({})).await;
     let noop = "[[actions.noop.schedules]]\nschedule = '@daily'";
-    declare(&house, noop, &json!({"set": "other"})).await;
+    declare(&cluster, noop, &json!({"set": "other"})).await;
     let names = async |path: &str, list: &str, name: &str| {
-        let answer = house.get(path).await.json();
-        let all = answer[list].as_array().expect("a list").iter();
+        let response = cluster.get(path).await.json();
+        let all = response[list].as_array().expect("a list").iter();
         all.map(|one| one[name].as_str().unwrap_or_default().to_owned()).collect::<Vec<_>>()
     };
     for (query, expected) in [
@@ -194,7 +197,7 @@ async fn action_and_cron_lists_can_be_filtered() {
     assert_eq!(names("/api/v0/actions?limit=1", "actions", "name").await, ["backup"]);
     assert_eq!(names("/api/v0/actions?text=acku", "actions", "set").await, ["shop"]);
 
-    let mut crons = CronsClient::new(channel(&house).await);
+    let mut crons = CronsClient::new(channel(&cluster).await);
     let some = v0::ListCronsRequest {
         all: true,
         action: "backup".into(),
@@ -204,25 +207,25 @@ async fn action_and_cron_lists_can_be_filtered() {
     };
     let some = crons.list_crons(some).await.expect("a list").into_inner().crons;
     assert_eq!(some.iter().map(|cron| &*cron.name).collect::<Vec<_>>(), ["weekly"]);
-    let mut actions = ActionsClient::new(channel(&house).await);
+    let mut actions = ActionsClient::new(channel(&cluster).await);
     let some = v0::ListActionsRequest { text: "p".into(), limit: 1, ..Default::default() };
     let some = actions.list_actions(some).await.expect("a list").into_inner().actions;
     assert_eq!(some.iter().map(|action| &*action.name).collect::<Vec<_>>(), ["backup"]);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_file_reports_all_problems_and_changes_nothing() {
-    let house = House::start().await;
-    risen(&house).await;
-    let wrong =
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
+    let invalid =
         "[actions.a]\ncomand = ['a']\nshell = 'a'\n[[actions.a.schedules]]\nschedule = 'soon'\n";
     let unknown = "[actions.a]\nshell = 'a'\n[[actions.b.schedules]]\nschedule = '@daily'\n\
                    [action_configs.c]\nparameters.d = 'e'\n";
     let calendar = "[[actions.noop.schedules]]\nschedule = '@daily'\nexcept = ['feasts']\n";
     for (text, lines) in [
         (
-            wrong,
+            invalid,
             &["text:2:1: actions.a: unknown key \"comand\"", "text:5:12: actions.a.schedules"][..],
         ),
         (
@@ -232,28 +235,29 @@ async fn invalid_file_reports_all_problems_and_changes_nothing() {
         (calendar, &["text:1:1: actions.noop.schedules: there is no [calendars.feasts]"]),
         ("0 3 * * * /bin/a\n", &["text: this is a crontab, which `stint import crontab` reads"]),
     ] {
-        let answer = house.post("/api/v0/declarations", &json!({"text": text}).to_string()).await;
-        assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{answer:?}");
-        let message = answer.json()["errors"][0]["message"].as_str().expect("words").to_owned();
-        let said: Vec<_> = message.lines().collect();
-        assert_eq!(said.len(), lines.len(), "{said:#?}");
-        for (said, expected) in said.iter().zip(lines) {
-            assert!(said.starts_with(expected), "{said}, and not {expected}");
+        let response =
+            cluster.post("/api/v0/declarations", &json!({"text": text}).to_string()).await;
+        assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{response:?}");
+        let message = response.json()["errors"][0]["message"].as_str().expect("words").to_owned();
+        let received: Vec<_> = message.lines().collect();
+        assert_eq!(received.len(), lines.len(), "{received:#?}");
+        for (received, expected) in received.iter().zip(lines) {
+            assert!(received.starts_with(expected), "{received}, and not {expected}");
         }
     }
-    let none = house.post("/api/v0/declarations", "{}").await;
+    let none = cluster.post("/api/v0/declarations", "{}").await;
     assert_eq!(none.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
-    assert!(!text(&house, "").await.contains('['));
-    house.stop().await;
+    assert!(!text(&cluster, "").await.contains('['));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn declarations_have_a_higher_size_limit() {
-    let house = House::start().await;
-    risen(&house).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
     let text = format!("{BACKUP}{}", "# a remark\n".repeat(500_000));
-    declare(&house, &text, &json!({"dryRun": true})).await;
-    let mut client = DeclarationsClient::new(channel(&house).await);
+    declare(&cluster, &text, &json!({"dryRun": true})).await;
+    let mut client = DeclarationsClient::new(channel(&cluster).await);
     let request = v0::DeclareRequest { text, dry_run: true, ..Default::default() };
     let declared = client.declare(request).await.expect("an answer").into_inner();
     assert_eq!((declared.changed, declared.differences.len()), (true, 3));
@@ -264,22 +268,22 @@ async fn declarations_have_a_higher_size_limit() {
     let refused = client.declare(request).await.expect_err("the file is invalid");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused:?}");
     assert!(refused.message().contains("text:3:11: ") && refused.message().contains(" more"));
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_run_skips_excluded_calendar_days() {
-    let house = House::start().await;
-    risen(&house).await;
+    let cluster = TestCluster::start().await;
+    wait_for_feature_level(&cluster).await;
     let dates: Vec<_> = (0..5).map(|day| Utc::now().date_naive() + TimeDelta::days(day)).collect();
     let calendar = format!("set = 'house'\n[calendars.closed]\ndates = {dates:?}\n");
-    let added = declare(&house, &calendar, &json!({})).await;
-    assert_eq!(told(&added), ["add calendar  closed"]);
+    let added = declare(&cluster, &calendar, &json!({})).await;
+    assert_eq!(summaries(&added), ["add calendar  closed"]);
 
     let put = |cron: Value| {
         let cron = cron.to_string();
-        let house = &house;
-        async move { house.post("/api/v0/crons", &cron).await }
+        let cluster = &cluster;
+        async move { cluster.post("/api/v0/crons", &cron).await }
     };
     let unknown = put(json!({"action": "noop", "schedule": "@daily", "only": ["open"]})).await;
     assert_eq!(unknown.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
@@ -290,15 +294,15 @@ async fn next_run_skips_excluded_calendar_days() {
     let next = dates[4].succ_opt().expect("a day").format("%Y-%m-%dT00:00:00Z").to_string();
     assert_eq!((&cron["nextRun"], &cron["except"]), (&json!(next), &json!(["closed"])));
     assert_eq!(cron["only"], Value::Null, "{cron}");
-    let foretold = house.get("/api/v0/schedules/next?action=noop&n=1").await.json();
-    assert_eq!(foretold["ticks"], json!([next]));
+    let predicted = cluster.get("/api/v0/schedules/next?action=noop&n=1").await.json();
+    assert_eq!(predicted["ticks"], json!([next]));
     let again = put(cron.clone()).await.json();
     assert_eq!(again, cron, "posting a cron back must not change it");
 
-    let mut client = CronsClient::new(channel(&house).await);
+    let mut client = CronsClient::new(channel(&cluster).await);
     let request = v0::GetCronRequest { action: "noop".to_owned(), ..Default::default() };
-    let told_by_grpc = client.get_cron(request).await.expect("an answer").into_inner();
-    assert_eq!(told_by_grpc.next_run.expect("a time").to_string(), next);
+    let grpc_preview = client.get_cron(request).await.expect("an answer").into_inner();
+    assert_eq!(grpc_preview.next_run.expect("a time").to_string(), next);
     let request = v0::PutCronRequest {
         action: "noop".to_owned(),
         schedule: "@daily".to_owned(),
@@ -308,15 +312,15 @@ async fn next_run_skips_excluded_calendar_days() {
     let changed = client.put_cron(request).await.expect("an answer").into_inner();
     assert_eq!((changed.except.len(), changed.only), (0, vec!["closed".to_owned()]));
 
-    let exported = text(&house, "").await;
+    let exported = text(&cluster, "").await;
     assert!(exported.contains("[calendars.closed]") && exported.contains("only = [\"closed\"]"));
-    assert_eq!(told(&declare(&house, &exported, &json!({"dryRun": true})).await).len(), 1);
+    assert_eq!(summaries(&declare(&cluster, &exported, &json!({"dryRun": true})).await).len(), 1);
     let body = json!({"text": "set = 'house'", "prune": true}).to_string();
-    let refused = house.post("/api/v0/declarations", &body).await;
+    let refused = cluster.post("/api/v0/declarations", &body).await;
     assert_eq!(refused.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
     assert!(
         refused.json().to_string().contains("the cron of \\\"noop\\\" names it"),
         "{refused:?}"
     );
-    house.stop().await;
+    cluster.stop().await;
 }

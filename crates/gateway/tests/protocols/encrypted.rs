@@ -18,7 +18,7 @@ use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use crate::harness::{House, Puppet, soon, until};
+use crate::harness::{FakeWorker, TestCluster, until, with_timeout};
 
 const HEALTH: &[u8] = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
@@ -27,7 +27,7 @@ const SUBMISSION: &[u8] = b"POST /api/v0/jobs HTTP/1.1\r\nHost: x\r\nConnection:
 
 /// A cluster that serves TLS, and a connector that trusts its certificate.
 pub(crate) struct Encrypted {
-    pub(crate) house: House,
+    pub(crate) house: TestCluster,
     connector: TlsConnector,
     _dir: TempDir,
 }
@@ -43,15 +43,15 @@ impl Encrypted {
         fs::write(&files.certificate, own.pem()).expect("a file");
         write_key(&files.key, &key);
         let server = Server::load(files).expect("certificates");
-        let house = House::open(Config { is_open: true, ..config }, Some(server)).await;
+        let cluster = TestCluster::open(Config { is_open: true, ..config }, Some(server)).await;
         let connector = connector(own.der());
-        Self { house, connector, _dir: dir }
+        Self { house: cluster, connector, _dir: dir }
     }
 
     pub(crate) async fn encrypt(&self, stream: TcpStream) -> TlsStream<TcpStream> {
         let name = ServerName::try_from("localhost").expect("a name");
         let connected = self.connector.connect(name, stream);
-        soon("a handshake", connected).await.expect("a handshake")
+        with_timeout("a handshake", connected).await.expect("a handshake")
     }
 
     async fn connect(&self) -> TlsStream<TcpStream> {
@@ -62,10 +62,10 @@ impl Encrypted {
     async fn ask(&self, bytes: &[u8]) -> String {
         let mut stream = self.connect().await;
         stream.write_all(bytes).await.expect("a request");
-        let mut said = Vec::new();
+        let mut received = Vec::new();
         // The connection may end with or without an error.
-        drop(soon("an answer", stream.read_to_end(&mut said)).await);
-        String::from_utf8_lossy(&said).into_owned()
+        drop(with_timeout("an answer", stream.read_to_end(&mut received)).await);
+        String::from_utf8_lossy(&received).into_owned()
     }
 }
 
@@ -90,7 +90,7 @@ async fn stalled_handshake_holds_a_slot_until_timeout() {
     let early = tokio::time::timeout(Duration::from_millis(200), second).await;
     assert!(early.is_err(), "the second connection was served despite the limit");
     assert!(encrypted.ask(HEALTH).await.starts_with("HTTP/1.1 200"));
-    let end = soon("the end", silent.read(&mut [0; 1])).await;
+    let end = with_timeout("the end", silent.read(&mut [0; 1])).await;
     assert!(matches!(end, Ok(0)), "{end:?}");
     encrypted.house.stop().await;
 }
@@ -110,10 +110,10 @@ async fn client_that_stops_reading_is_disconnected() {
     let encrypted = Encrypted::start(config).await;
     let is_ready = async || encrypted.ask(&get("/readyz")).await.contains("200 OK");
     until("the replica to be ready", is_ready).await;
-    let worker = Puppet::register(&encrypted.house, &[]).await;
-    let said = encrypted.ask(SUBMISSION).await;
-    let id = said.split_once("\"id\":\"").and_then(|(_, rest)| rest.split_once('"'));
-    let job: JobId = id.expect(&said).0.parse().expect("an id");
+    let worker = FakeWorker::register(&encrypted.house, &[]).await;
+    let received = encrypted.ask(SUBMISSION).await;
+    let id = received.split_once("\"id\":\"").and_then(|(_, rest)| rest.split_once('"'));
+    let job: JobId = id.expect(&received).0.parse().expect("an id");
     let lease = worker.claim(job).await;
     let line = "x".repeat(10_000);
     for batch in 0..24 {

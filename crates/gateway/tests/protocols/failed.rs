@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use stint_gateway::Config;
 use stint_storage::{Disk, Tap};
 
-use crate::harness::{House, until};
+use crate::harness::{TestCluster, until};
 
 /// A disk that fails all writes once the flag is set.
 #[derive(Debug, Default, Clone)]
@@ -46,23 +46,23 @@ async fn disk_failure_fails_readiness_and_reads() {
     let breakable = Breakable::default();
     let disk = Disk { tap: Some(Arc::new(breakable.clone())), ..Disk::default() };
     let config = Config { is_open: true, ..Config::default() };
-    let house = House::open_on(config, None, &disk).await;
-    until("the replica to be ready", async || house.get("/readyz").await.status == 200).await;
-    assert_eq!(house.get("/api/v0/crons").await.status, 200);
+    let cluster = TestCluster::open_on(config, None, &disk).await;
+    until("the replica to be ready", async || cluster.get("/readyz").await.status == 200).await;
+    assert_eq!(cluster.get("/api/v0/crons").await.status, 200);
     breakable.0.store(true, Ordering::Release);
     // The next write hits the failure. Its exact error depends on timing.
     let settings = r#"{"jobHistoryToKeep":7}"#;
-    let refused = house.post("/api/v0/meta/settings", settings).await;
+    let refused = cluster.post("/api/v0/meta/settings", settings).await;
     assert!(refused.status >= 500, "{refused:?}");
     until("the replica to say that it has failed", async || {
-        let said = house.get("/readyz").await;
-        said.status == 503
-            && said.body.starts_with("this replica has failed: ")
-            && said.body.contains("/log/")
+        let received = cluster.get("/readyz").await;
+        received.status == 503
+            && received.body.starts_with("this replica has failed: ")
+            && received.body.contains("/log/")
     })
     .await;
-    let read = house.get("/api/v0/crons").await;
+    let read = cluster.get("/api/v0/crons").await;
     assert_eq!(read.status, 500, "{read:?}");
     assert!(read.body.contains("this replica has failed"), "{read:?}");
-    assert_eq!(house.get("/healthz").await.status, 200, "the process is still alive");
+    assert_eq!(cluster.get("/healthz").await.status, 200, "the process is still alive");
 }

@@ -13,10 +13,11 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_types::StatusExt as _;
 
-use crate::harness::{House, Puppet, soon};
+use crate::harness::{FakeWorker, TestCluster, with_timeout};
 
-pub(crate) async fn channel(house: &House) -> Channel {
-    let endpoint = Channel::from_shared(format!("http://{}", house.address)).expect("an endpoint");
+pub(crate) async fn channel(cluster: &TestCluster) -> Channel {
+    let endpoint =
+        Channel::from_shared(format!("http://{}", cluster.address)).expect("an endpoint");
     endpoint.connect().await.expect("a connection")
 }
 
@@ -28,9 +29,9 @@ pub(crate) fn reason(status: &Status) -> (Code, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_match_on_both_protocols() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[("scan", 1)]).await;
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[("scan", 1)]).await;
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let submitted = jobs
         .submit_job(v0::SubmitJobRequest {
             action: "say".to_owned(),
@@ -53,7 +54,7 @@ async fn jobs_match_on_both_protocols() {
     worker.run(id, &["one", "two"], 3).await;
     let job =
         jobs.get_job(v0::GetJobRequest { id: submitted.id }).await.expect("a job").into_inner();
-    let json = house.get(&format!("/api/v0/jobs/{id}")).await.json();
+    let json = cluster.get(&format!("/api/v0/jobs/{id}")).await.json();
     assert_eq!(json["scheduledAt"], "2017-02-17T01:09:47.771Z");
     assert_eq!(job.scheduled_at.map(|at| at.nanos), Some(771_000_000));
     assert_eq!(json["status"], job.status.as_str());
@@ -73,23 +74,23 @@ async fn jobs_match_on_both_protocols() {
     assert_eq!(list.jobs.len(), 2, "the job and its retry");
     let running = v0::ListJobsRequest { running: "T".to_owned(), ..Default::default() };
     assert!(jobs.list_jobs(running).await.expect("a list").into_inner().jobs.is_empty());
-    let workers = WorkersClient::new(channel(&house).await)
+    let workers = WorkersClient::new(channel(&cluster).await)
         .list_workers(v0::ListWorkersRequest::default())
         .await
         .expect("a list");
     assert_eq!(workers.into_inner().workers[0].actions, ["say"]);
-    let status = ClusterClient::new(channel(&house).await)
+    let status = ClusterClient::new(channel(&cluster).await)
         .get_cluster_status(v0::GetClusterStatusRequest {})
         .await
         .expect("a status");
     assert_eq!(status.into_inner().replica_health["000000000000"], "OK");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn errors_match_on_both_protocols() {
-    let house = House::start().await;
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let mut submit = async |request: v0::SubmitJobRequest| {
         reason(&jobs.submit_job(request).await.expect_err("a refusal"))
     };
@@ -124,17 +125,17 @@ async fn errors_match_on_both_protocols() {
     let violations = status.get_details_bad_request().expect("a BadRequest").field_violations;
     assert_eq!(violations[0].field, "running");
 
-    let job = house.submit(r#"{"action":"noop"}"#).await.to_string();
+    let job = cluster.submit(r#"{"action":"noop"}"#).await.to_string();
     jobs.cancel_job(v0::CancelJobRequest { id: job.clone() }).await.expect("canceled");
     let status = jobs.cancel_job(v0::CancelJobRequest { id: job }).await.expect_err("a refusal");
     assert_eq!(reason(&status), (Code::FailedPrecondition, "CONFLICT".to_owned()));
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn serves_exactly_the_listed_methods() {
-    let house = House::start().await;
-    let mut client = tonic::client::Grpc::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut client = tonic::client::Grpc::new(channel(&cluster).await);
     let others = [("stint.v0.Jobs", "Nothing"), ("stint.v0.Nobody", "ListJobs")];
     for (i, (service, method)) in
         Operation::ALL.into_iter().map(Operation::grpc).chain(others).enumerate()
@@ -150,56 +151,56 @@ async fn serves_exactly_the_listed_methods() {
         let is_served = code != Code::Unimplemented;
         assert_eq!(is_served, i < Operation::ALL.len(), "{service}/{method}: {code:?}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn output_is_followed_until_the_job_ends() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
-    let job = house.submit(r#"{"action":"say"}"#).await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
+    let job = cluster.submit(r#"{"action":"say"}"#).await;
     let lease = worker.claim(job).await;
     worker.print(job, lease, 0, &["one"]).await;
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let request = v0::GetJobLogsRequest { id: job.to_string(), stream: true, ..Default::default() };
     let mut pages = jobs.get_job_logs(request).await.expect("output").into_inner();
     let mut lines = Vec::new();
-    let first = soon("a page", pages.message()).await.expect("a page").expect("a page");
+    let first = with_timeout("a page", pages.message()).await.expect("a page").expect("a page");
     lines.extend(first.lines);
     worker.print(job, lease, 1, &["two", "three"]).await;
     worker.finish(job, lease, 0).await;
-    while let Some(page) = soon("a page", pages.message()).await.expect("a page") {
+    while let Some(page) = with_timeout("a page", pages.message()).await.expect("a page") {
         lines.extend(page.lines);
     }
     let lines: Vec<_> = lines.iter().map(|line| (line.line_num, line.data.as_str())).collect();
     assert_eq!(lines, [(0, "one"), (1, "two"), (2, "three")]);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn deadline_ends_a_stream() {
-    let house = House::start().await;
-    Puppet::register(&house, &[]).await;
-    let job = house.submit(r#"{"action":"say"}"#).await;
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    FakeWorker::register(&cluster, &[]).await;
+    let job = cluster.submit(r#"{"action":"say"}"#).await;
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let follow = v0::GetJobLogsRequest { id: job.to_string(), stream: true, ..Default::default() };
     let mut request = Request::new(follow);
     // Set the header directly, so that the server enforces the deadline and not the client.
     request.metadata_mut().insert("grpc-timeout", "200m".parse().expect("a value"));
-    let ended = soon("the deadline", async {
+    let ended = with_timeout("the deadline", async {
         match jobs.get_job_logs(request).await {
             Ok(pages) => pages.into_inner().message().await.expect_err("an end"),
             Err(status) => status,
         }
     });
     assert_eq!(ended.await.code(), Code::DeadlineExceeded);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn messages_can_be_compressed_and_are_size_limited() {
-    let house = House::start().await;
-    let mut jobs = JobsClient::new(channel(&house).await)
+    let cluster = TestCluster::start().await;
+    let mut jobs = JobsClient::new(channel(&cluster).await)
         .send_compressed(CompressionEncoding::Gzip)
         .accept_compressed(CompressionEncoding::Gzip);
     let noop = |bytes: usize| v0::SubmitJobRequest {
@@ -211,21 +212,21 @@ async fn messages_can_be_compressed_and_are_size_limited() {
     assert_eq!(job.parameters.expect("parameters").entries["P"].len(), 1_000);
     // Small when compressed, but over the limit when decompressed.
     assert!(jobs.submit_job(noop(64 << 20)).await.is_err());
-    let mut plain = JobsClient::new(channel(&house).await);
+    let mut plain = JobsClient::new(channel(&cluster).await);
     let status = plain.submit_job(noop(5 << 20)).await.expect_err("a refusal");
     assert_eq!(status.code(), Code::ResourceExhausted, "{status:?}");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn health_tracks_readiness_and_shutdown() {
     use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
-    let mut house = House::start().await;
-    let mut health = HealthClient::new(channel(&house).await);
+    let mut cluster = TestCluster::start().await;
+    let mut health = HealthClient::new(channel(&cluster).await);
     for service in ["", "stint.v0.Jobs", "stint.v0.Workers", "stint.v0.Cluster"] {
         crate::harness::until("the service to be serving", async || {
             let request = HealthCheckRequest { service: service.to_owned() };
-            health.check(request).await.is_ok_and(|answer| answer.into_inner().status == 1)
+            health.check(request).await.is_ok_and(|response| response.into_inner().status == 1)
         })
         .await;
     }
@@ -238,21 +239,22 @@ async fn health_tracks_readiness_and_shutdown() {
     assert_eq!(unknown.message().await.expect("a status").expect("a status").status, 3);
     let next = tokio::time::timeout(Duration::from_millis(100), unknown.message()).await;
     assert!(next.is_err(), "the watch has ended: {next:?}");
-    house.leave();
-    let news = soon("the update", watch.message()).await.expect("a status").expect("a status");
-    assert_eq!(news.status, 2, "not serving, before the gateway closes");
+    cluster.leave();
+    let updates =
+        with_timeout("the update", watch.message()).await.expect("a status").expect("a status");
+    assert_eq!(updates.status, 2, "not serving, before the gateway closes");
     let start = Instant::now();
-    let ((), last) = tokio::join!(house.shut_down(), soon("the end", watch.message()));
+    let ((), last) = tokio::join!(cluster.shut_down(), with_timeout("the end", watch.message()));
     assert!(matches!(last, Ok(None) | Err(_)), "{last:?}");
     assert!(start.elapsed() < Duration::from_secs(5), "a watch holds the gateway open");
-    house.replica.shutdown().await.expect("a clean shutdown");
+    cluster.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_reflection_versions_list_all_services() {
     use tonic_reflection::pb::{v1, v1alpha};
-    let house = House::start().await;
-    let channel = channel(&house).await;
+    let cluster = TestCluster::start().await;
+    let channel = channel(&cluster).await;
     let names = ["stint.v0.Jobs", "stint.v0.Workers", "stint.v0.Cluster", "grpc.health.v1.Health"];
 
     let request = v1::ServerReflectionRequest {
@@ -263,9 +265,10 @@ async fn both_reflection_versions_list_all_services() {
     };
     let mut client = v1::server_reflection_client::ServerReflectionClient::new(channel.clone());
     let requests = futures_util::stream::iter([request]);
-    let mut answers = client.server_reflection_info(requests).await.expect("answers").into_inner();
-    let answer = answers.message().await.expect("an answer").expect("an answer");
-    let text = format!("{answer:?}");
+    let mut responses =
+        client.server_reflection_info(requests).await.expect("answers").into_inner();
+    let response = responses.message().await.expect("an answer").expect("an answer");
+    let text = format!("{response:?}");
     assert!(names.iter().all(|name| text.contains(name)), "{text}");
 
     let request = |symbol: &str| v1alpha::ServerReflectionRequest {
@@ -279,26 +282,27 @@ async fn both_reflection_versions_list_all_services() {
     let mut client = v1alpha::server_reflection_client::ServerReflectionClient::new(channel);
     let symbols = ["stint.v0.Jobs", "google.rpc.ErrorInfo", "google.protobuf.Duration"];
     let requests = futures_util::stream::iter(symbols.map(request));
-    let mut answers = client.server_reflection_info(requests).await.expect("answers").into_inner();
+    let mut responses =
+        client.server_reflection_info(requests).await.expect("answers").into_inner();
     for symbol in symbols {
-        let answer = answers.message().await.expect("an answer").expect("an answer");
-        let text = format!("{answer:?}");
+        let response = responses.message().await.expect("an answer").expect("an answer");
+        let text = format!("{response:?}");
         assert!(text.contains("FileDescriptorResponse"), "{symbol}: {text}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn truncated_page_continues_at_its_cursor() {
-    let house = House::start().await;
-    Puppet::register(&house, &[]).await;
+    let cluster = TestCluster::start().await;
+    FakeWorker::register(&cluster, &[]).await;
     let half = "x".repeat(125 << 10);
     let body = json!({"action": "say", "parameters": {"a": half, "b": half}}).to_string();
     let mut expected = Vec::new();
     for _ in 0..20 {
-        expected.insert(0, house.submit(&body).await.to_string());
+        expected.insert(0, cluster.submit(&body).await.to_string());
     }
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let mut which = v0::ListJobsRequest { limit: Some(0), ..Default::default() };
     let (mut ids, mut messages) = (Vec::new(), 0);
     loop {
@@ -311,5 +315,5 @@ async fn truncated_page_continues_at_its_cursor() {
         which.after = page.next;
     }
     assert_eq!((ids, messages), (expected, 2));
-    house.stop().await;
+    cluster.stop().await;
 }

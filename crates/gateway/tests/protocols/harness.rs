@@ -17,10 +17,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// The timeout for every wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A single-replica cluster and its gateway.
-pub(crate) struct House {
+pub(crate) struct TestCluster {
     pub(crate) replica: Replica,
     pub(crate) address: SocketAddr,
     gateway: Option<Gateway>,
@@ -28,7 +28,7 @@ pub(crate) struct House {
     _dir: TempDir,
 }
 
-impl House {
+impl TestCluster {
     /// Starts an open cluster and waits until it is ready.
     pub(crate) async fn start() -> Self {
         Self::with(Config::default()).await
@@ -46,16 +46,16 @@ impl House {
 
     /// Like `closed`, with this configuration.
     pub(crate) async fn closed_with(config: Config) -> (Self, Secret) {
-        let house = Self::ready(config).await;
+        let cluster = Self::ready(config).await;
         let secret = Secret::draw().expect("a secret");
-        propose(&house, Command::Close { hash: secret.hash() }).await;
-        (house, secret)
+        propose(&cluster, Command::Close { hash: secret.hash() }).await;
+        (cluster, secret)
     }
 
     async fn ready(config: Config) -> Self {
-        let house = Self::open(config, None).await;
-        until("the replica to be ready", async || house.get("/readyz").await.status == 200).await;
-        house
+        let cluster = Self::open(config, None).await;
+        until("the replica to be ready", async || cluster.get("/readyz").await.status == 200).await;
+        cluster
     }
 
     /// Starts a cluster, optionally with TLS, without waiting until it is ready.
@@ -102,7 +102,7 @@ impl House {
 
     /// Simulates disk damage by deleting a job's output, except for the batches that start at the `kept`
     /// lines.
-    pub(crate) async fn lose_output_but(&self, job: JobId, kept: &[u64]) {
+    pub(crate) async fn lose_output_except(&self, job: JobId, kept: &[u64]) {
         let record = self.replica.job(job).await.expect("an answer").expect("a job");
         let (period, id) = (record.created_at.day(), job.to_bytes());
         let batches = self.output.read(period, &id, 0, usize::MAX).expect("batches");
@@ -129,23 +129,23 @@ impl House {
         self.gateway.take().expect("the gateway is running").shutdown().await;
     }
 
-    pub(crate) async fn get(&self, path: &str) -> Answer {
+    pub(crate) async fn get(&self, path: &str) -> HttpResponse {
         self.ask(&format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
     }
 
     /// Sends a GET to the gateway at `address`.
-    pub(crate) async fn get_at(address: SocketAddr, path: &str) -> Answer {
+    pub(crate) async fn get_at(address: SocketAddr, path: &str) -> HttpResponse {
         let mut stream = TcpStream::connect(address).await.expect("a connection");
         let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("a request");
-        Answer::read(&mut stream).await
+        HttpResponse::read(&mut stream).await
     }
 
-    pub(crate) async fn delete(&self, path: &str) -> Answer {
+    pub(crate) async fn delete(&self, path: &str) -> HttpResponse {
         self.ask(&format!("DELETE {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await
     }
 
-    pub(crate) async fn post(&self, path: &str, body: &str) -> Answer {
+    pub(crate) async fn post(&self, path: &str, body: &str) -> HttpResponse {
         let length = body.len();
         self.ask(&format!(
             "POST {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\
@@ -155,13 +155,13 @@ impl House {
     }
 
     /// Sends a request with this `authorization` header, unless it is empty.
-    pub(crate) async fn ask_as(
+    pub(crate) async fn request_as(
         &self,
         method: &str,
         path: &str,
         authorization: &str,
         body: &str,
-    ) -> Answer {
+    ) -> HttpResponse {
         let line = if authorization.is_empty() {
             ""
         } else {
@@ -176,11 +176,11 @@ impl House {
     }
 
     /// Sends raw bytes and reads the whole response.
-    pub(crate) async fn ask(&self, bytes: impl AsRef<[u8]>) -> Answer {
+    pub(crate) async fn ask(&self, bytes: impl AsRef<[u8]>) -> HttpResponse {
         let mut stream = self.connect().await;
         // A server that rejects early may close the connection before everything is written.
         let _refused = stream.write_all(bytes.as_ref()).await.is_err();
-        Answer::read(&mut stream).await
+        HttpResponse::read(&mut stream).await
     }
 
     pub(crate) async fn connect(&self) -> TcpStream {
@@ -189,23 +189,23 @@ impl House {
 
     /// Submits a job and returns its id.
     pub(crate) async fn submit(&self, body: &str) -> JobId {
-        let answer = self.post("/api/v0/jobs", body).await;
-        assert_eq!(answer.status, 202, "{answer:?}");
-        answer.json()["id"].as_str().expect("an id").parse().expect("an id")
+        let response = self.post("/api/v0/jobs", body).await;
+        assert_eq!(response.status, 202, "{response:?}");
+        response.json()["id"].as_str().expect("an id").parse().expect("an id")
     }
 }
 
 /// A fake worker that the test drives directly.
-pub(crate) struct Puppet<'a> {
-    house: &'a House,
+pub(crate) struct FakeWorker<'a> {
+    house: &'a TestCluster,
     pub(crate) id: WorkerId,
     epoch: Epoch,
 }
 
-impl<'a> Puppet<'a> {
+impl<'a> FakeWorker<'a> {
     /// Registers a worker with this capacity, which offers `say`.
-    pub(crate) async fn register(house: &'a House, capacity: &[(&str, u64)]) -> Self {
-        let id = house.replica.id();
+    pub(crate) async fn register(cluster: &'a TestCluster, capacity: &[(&str, u64)]) -> Self {
+        let id = cluster.replica.id();
         let registration = Registration {
             previous: stint_core::Previous::default(),
             worker: id,
@@ -215,12 +215,12 @@ impl<'a> Puppet<'a> {
             ttl: Span::from_ms(60_000),
             profile: None,
         };
-        let Reply::Registered { epoch } = propose(house, Command::Register(registration)).await
+        let Reply::Registered { epoch } = propose(cluster, Command::Register(registration)).await
         else {
             panic!("the worker is not registered");
         };
-        propose(house, Command::Confirm { worker: id, epoch }).await;
-        Self { house, id, epoch }
+        propose(cluster, Command::Confirm { worker: id, epoch }).await;
+        Self { house: cluster, id, epoch }
     }
 
     /// Claims a job and returns its lease.
@@ -264,31 +264,31 @@ impl<'a> Puppet<'a> {
     }
 }
 
-pub(crate) async fn propose(house: &House, command: Command) -> Reply {
+pub(crate) async fn propose(cluster: &TestCluster, command: Command) -> Reply {
     let shown = format!("{command:?}");
-    let outcome = house.replica.propose(command).await.expect("an outcome");
+    let outcome = cluster.replica.propose(command).await.expect("an outcome");
     outcome.unwrap_or_else(|refusal| panic!("{shown}: {refusal}"))
 }
 
 /// Waits for a condition.
-pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
     let waiting = async {
-        while !is_so().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    assert!(tokio::time::timeout(PATIENCE, waiting).await.is_ok(), "timed out waiting for {what}");
+    assert!(tokio::time::timeout(TIMEOUT, waiting).await.is_ok(), "timed out waiting for {what}");
 }
 
 /// Awaits a future, and panics on timeout.
-pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let outcome = tokio::time::timeout(PATIENCE, future).await;
+pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
+    let outcome = tokio::time::timeout(TIMEOUT, future).await;
     outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 
 /// A parsed HTTP response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     headers: Vec<(String, String)>,
     pub(crate) body: String,
@@ -296,13 +296,13 @@ pub(crate) struct Answer {
     pub(crate) is_whole: bool,
 }
 
-impl Answer {
+impl HttpResponse {
     /// Reads one response.
     pub(crate) async fn read(stream: &mut TcpStream) -> Self {
-        soon("an answer", Self::read_at_leisure(stream)).await
+        with_timeout("an answer", Self::read_slowly(stream)).await
     }
 
-    async fn read_at_leisure(stream: &mut TcpStream) -> Self {
+    async fn read_slowly(stream: &mut TcpStream) -> Self {
         let mut bytes = Vec::new();
         let end = loop {
             if let Some(end) = position(&bytes, b"\r\n\r\n") {
@@ -318,33 +318,33 @@ impl Answer {
             .filter_map(|line| line.split_once(": "))
             .map(|(name, value)| (name.to_ascii_lowercase(), value.to_owned()))
             .collect();
-        let mut answer = Self {
+        let mut response = Self {
             status: status.parse().expect("a number"),
             headers,
             body: String::new(),
             is_whole: true,
         };
         let mut rest = bytes[end + 4..].to_vec();
-        if answer.header("transfer-encoding") == Some("chunked") {
-            while position(&rest, b"0\r\n\r\n").is_none() && answer.is_whole {
-                answer.is_whole = read_some(stream, &mut rest).await;
+        if response.header("transfer-encoding") == Some("chunked") {
+            while position(&rest, b"0\r\n\r\n").is_none() && response.is_whole {
+                response.is_whole = read_some(stream, &mut rest).await;
             }
-            answer.body = dechunk(&rest);
+            response.body = dechunk(&rest);
         } else {
-            let length = answer.header("content-length").map_or(0, |text| text.parse().unwrap());
-            while rest.len() < length && answer.is_whole {
-                answer.is_whole = read_some(stream, &mut rest).await;
+            let length = response.header("content-length").map_or(0, |text| text.parse().unwrap());
+            while rest.len() < length && response.is_whole {
+                response.is_whole = read_some(stream, &mut rest).await;
             }
-            answer.body = String::from_utf8(rest).expect("UTF-8");
+            response.body = String::from_utf8(rest).expect("UTF-8");
         }
         // JSON bodies end in a newline, which the tests' literals omit.
         let is_json =
-            answer.header("content-type").is_some_and(|it| it.starts_with("application/json"));
-        if is_json && answer.is_whole {
-            let line = answer.body.strip_suffix('\n').map(str::to_owned);
-            answer.body = line.unwrap_or_else(|| panic!("no line end: {answer:?}"));
+            response.header("content-type").is_some_and(|it| it.starts_with("application/json"));
+        if is_json && response.is_whole {
+            let line = response.body.strip_suffix('\n').map(str::to_owned);
+            response.body = line.unwrap_or_else(|| panic!("no line end: {response:?}"));
         }
-        answer
+        response
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {

@@ -2,24 +2,24 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{Answer, House, Puppet};
+use crate::harness::{FakeWorker, HttpResponse, TestCluster};
 use tokio::io::AsyncWriteExt as _;
 
 const JSON: &str = "application/json; charset=utf-8";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn job_lifecycle() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[("scan", 1)]).await;
-    let answer = house
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[("scan", 1)]).await;
+    let response = cluster
         .post(
             "/api/v0/jobs/",
             r#"{"action":"say","retries":0,"capacityMap":{"scan":1},"parameters":{"A":"b"},
                 "deadline":"1h30m","stopTimeout":"1.50s","scheduledAt":"","futureField":[{}]}"#,
         )
         .await;
-    assert_eq!((answer.status, answer.header("content-type")), (202, Some(JSON)));
-    let job = answer.json();
+    assert_eq!((response.status, response.header("content-type")), (202, Some(JSON)));
+    let job = response.json();
     let id = job["id"].as_str().expect("an id").to_owned();
     assert_eq!(id.as_bytes()[14], b'7', "{id} is not a UUID of version 7");
     assert_eq!(job["retryFromID"], id.as_str());
@@ -38,40 +38,40 @@ async fn job_lifecycle() {
     let rest =
         r#""waitReason":"it is about to be claimed","lineCount":0,"waitDetail":{"kind":"soon"}"#;
     let waiting = literal("waiting", rest);
-    assert_eq!(answer.body, waiting);
-    assert_eq!(house.get(&path).await.body, waiting);
-    assert_eq!(house.get("/api/v0/jobs").await.body, format!(r#"{{"jobs":[{waiting}]}}"#));
+    assert_eq!(response.body, waiting);
+    assert_eq!(cluster.get(&path).await.body, waiting);
+    assert_eq!(cluster.get("/api/v0/jobs").await.body, format!(r#"{{"jobs":[{waiting}]}}"#));
 
     let id_parsed = id.parse().expect("an id");
     let lease = worker.claim(id_parsed).await;
-    let running = house.get(&path).await.json();
+    let running = cluster.get(&path).await.json();
     assert_eq!(running["status"], "running");
     assert_eq!(running["workerID"], worker.id.to_string());
     assert_eq!(running["attempts"][0].get("endedAt"), None);
     assert_eq!(running.get("waitReason"), None);
-    assert_eq!(house.get("/api/v0/jobs?running=false").await.json(), json!({"jobs": []}));
+    assert_eq!(cluster.get("/api/v0/jobs?running=false").await.json(), json!({"jobs": []}));
     worker.print(id_parsed, lease, 0, &["one"]).await;
     worker.finish(id_parsed, lease, 0).await;
-    let done = house.get(&path).await.json();
+    let done = cluster.get(&path).await.json();
     assert_eq!(done["status"], "done");
     assert_eq!(done["attempts"][0]["exitCode"], 0);
     assert_eq!(done["lineCount"], 1);
 
-    assert_eq!(house.post(&format!("{path}/cancel"), "").await.refusal().0, 409);
+    assert_eq!(cluster.post(&format!("{path}/cancel"), "").await.refusal().0, 409);
     for _ in 0..2 {
-        let answer = house.delete(&format!("{path}/")).await;
-        assert_eq!((answer.status, answer.body.as_str()), (204, ""));
+        let response = cluster.delete(&format!("{path}/")).await;
+        assert_eq!((response.status, response.body.as_str()), (204, ""));
     }
-    assert_eq!(house.get(&path).await.json()["status"], "deleted");
-    assert_eq!(house.get(&format!("{path}/logs")).await.body, "[]");
-    assert_eq!(house.get(&format!("{path}/logs?stream=true")).await.body, "");
-    assert_eq!(house.get("/api/v0/jobs?limit=0").await.body, r#"{"jobs":[]}"#);
-    house.stop().await;
+    assert_eq!(cluster.get(&path).await.json()["status"], "deleted");
+    assert_eq!(cluster.get(&format!("{path}/logs")).await.body, "[]");
+    assert_eq!(cluster.get(&format!("{path}/logs?stream=true")).await.body, "");
+    assert_eq!(cluster.get("/api/v0/jobs?limit=0").await.body, r#"{"jobs":[]}"#);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn omitted_and_null_fields_use_defaults() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     for body in [
         r#"{"action":"noop"}"#,
         r#"{"action":"noop","parameters":null,"retries":null,"capacityMap":null,"deadline":null,
@@ -80,9 +80,9 @@ async fn omitted_and_null_fields_use_defaults() {
         r#"{"action":"noop","parameters":null,"retries":0,"capacityMap":null,"deadline":"",
             "stopTimeout":"","scheduledAt":"0001-01-01T00:00:00Z"}"#,
     ] {
-        let answer = house.post("/api/v0/jobs", body).await;
-        assert_eq!(answer.status, 202, "{answer:?}");
-        let job = answer.json();
+        let response = cluster.post("/api/v0/jobs", body).await;
+        assert_eq!(response.status, 202, "{response:?}");
+        let job = response.json();
         assert_eq!(job["scheduledAt"], job["lastUpdated"], "now");
         for (field, expected) in [
             ("workerID", json!("")),
@@ -96,48 +96,48 @@ async fn omitted_and_null_fields_use_defaults() {
             assert_eq!(job[field], expected, "{field} of {job}");
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancel_is_immediate_only_for_waiting_jobs() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
     let later = r#"{"action":"say","scheduledAt":"2099-01-01T01:00:00.5+01:00"}"#;
-    let waiting = house.submit(later).await;
+    let waiting = cluster.submit(later).await;
     let path = format!("/api/v0/jobs/{waiting}");
-    let job = house.get(&path).await.json();
+    let job = cluster.get(&path).await.json();
     assert_eq!(job["scheduledAt"], "2099-01-01T00:00:00.5Z");
     assert_eq!(job["waitReason"], "it is scheduled for later");
-    let canceled = house.post(&format!("{path}/cancel/"), "").await;
+    let canceled = cluster.post(&format!("{path}/cancel/"), "").await;
     assert_eq!((canceled.status, canceled.body.as_str()), (204, ""));
-    assert_eq!(house.get(&path).await.json()["status"], "cancel");
-    let again = house.post(&format!("{path}/cancel"), "").await;
+    assert_eq!(cluster.get(&path).await.json()["status"], "cancel");
+    let again = cluster.post(&format!("{path}/cancel"), "").await;
     assert_eq!(again.refusal(), (409, "CONFLICT".to_owned()));
     assert!(again.body.contains("its status is cancel"), "{again:?}");
 
-    let running = house.submit(r#"{"action":"say"}"#).await;
+    let running = cluster.submit(r#"{"action":"say"}"#).await;
     worker.claim(running).await;
     let path = format!("/api/v0/jobs/{running}");
     for _ in 0..2 {
-        assert_eq!(house.post(&format!("{path}/cancel"), "").await.status, 204);
+        assert_eq!(cluster.post(&format!("{path}/cancel"), "").await.status, 204);
     }
-    assert_eq!(house.get(&path).await.json()["status"], "cancel_request");
-    house.stop().await;
+    assert_eq!(cluster.get(&path).await.json()["status"], "cancel_request");
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn page_size_defaults_to_10_and_is_capped_at_1000() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let mut ids = Vec::new();
     for minute in 0..15 {
         let body = format!(r#"{{"action":"noop","scheduledAt":"2099-01-01T00:{minute:02}:00Z"}}"#);
-        ids.push(house.submit(&body).await.to_string());
+        ids.push(cluster.submit(&body).await.to_string());
     }
-    house.submit(r#"{"action":"sleep","scheduledAt":"2098-01-01T00:00:00Z"}"#).await;
+    cluster.submit(r#"{"action":"sleep","scheduledAt":"2098-01-01T00:00:00Z"}"#).await;
     ids.reverse();
     let list = async |query: &str| -> Vec<String> {
-        let json = house.get(&format!("/api/v0/jobs?{query}")).await.json();
+        let json = cluster.get(&format!("/api/v0/jobs?{query}")).await.json();
         let jobs = json["jobs"].as_array().expect("a list").clone();
         jobs.iter().map(|job| job["id"].as_str().expect("an id").to_owned()).collect()
     };
@@ -147,18 +147,18 @@ async fn page_size_defaults_to_10_and_is_capped_at_1000() {
     assert_eq!(list("action=noop&start=3&limit=2&running=F").await, ids[3..5]);
     assert_eq!(list("limit=0").await.len(), 16);
     assert_eq!(list("running=true").await.len(), 0);
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workers_are_listed_and_capacity_can_be_set() {
-    let house = House::start().await;
-    assert_eq!(house.get("/api/v0/workers").await.body, r#"{"workers":[]}"#);
-    let worker = Puppet::register(&house, &[("scan", 1), ("scanCheck", 1)]).await;
-    let answer = house.get("/api/v0/workers/").await;
-    let heartbeat = answer.json()["workers"][0]["heartbeatExpiration"].clone();
+    let cluster = TestCluster::start().await;
+    assert_eq!(cluster.get("/api/v0/workers").await.body, r#"{"workers":[]}"#);
+    let worker = FakeWorker::register(&cluster, &[("scan", 1), ("scanCheck", 1)]).await;
+    let response = cluster.get("/api/v0/workers/").await;
+    let heartbeat = response.json()["workers"][0]["heartbeatExpiration"].clone();
     assert_eq!(
-        answer.body,
+        response.body,
         format!(
             "{{\"workers\":[{{\"id\":\"000000000000\",\"status\":\"running\",\
              \"capacityMap\":{{\"scan\":1,\"scanCheck\":1}},\"heartbeatExpiration\":{heartbeat},\
@@ -167,12 +167,12 @@ async fn workers_are_listed_and_capacity_can_be_set() {
         )
     );
     let path = "/api/v0/workers/000000000000/capacity";
-    let answer = house.post(path, r#"{"capacityMap":{"scan":2}}"#).await;
-    assert_eq!((answer.status, answer.body.as_str()), (202, ""));
+    let response = cluster.post(path, r#"{"capacityMap":{"scan":2}}"#).await;
+    assert_eq!((response.status, response.body.as_str()), (202, ""));
     assert_eq!(worker.capacity().amount("scan"), 2);
     assert_eq!(worker.capacity().amount("scanCheck"), 0);
-    assert_eq!(house.post(path, r#"{"capacityMap":{}}"#).await.status, 202);
-    let json = house.get("/api/v0/workers").await.json();
+    assert_eq!(cluster.post(path, r#"{"capacityMap":{}}"#).await.status, 202);
+    let json = cluster.get("/api/v0/workers").await.json();
     assert_eq!(json["workers"][0]["capacityMap"], json!({}));
     for (body, code) in [
         (r#"{"capacityMap":{"scan":"2"}}"#, "INVALID_PARAMETERS"),
@@ -180,42 +180,42 @@ async fn workers_are_listed_and_capacity_can_be_set() {
         (r#"{"capacityMap":[]}"#, "INVALID_PARAMETERS"),
         ("", "INVALID_JSON"),
     ] {
-        assert_eq!(house.post(path, body).await.refusal(), (400, code.to_owned()), "{body}");
+        assert_eq!(cluster.post(path, body).await.refusal(), (400, code.to_owned()), "{body}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_reports_its_version_and_status() {
-    let house = House::start().await;
-    let status = house.get("/api/v0/meta/cluster_status").await;
+    let cluster = TestCluster::start().await;
+    let status = cluster.get("/api/v0/meta/cluster_status").await;
     let json = status.json();
     assert_eq!(json["replica_health"], json!({"000000000000": "OK"}));
     assert_eq!(json["replicaID"], "000000000000");
     assert_eq!(json["leaderID"], "000000000000");
     let member = &json["members"][0];
     assert_eq!((&member["isVoter"], &member["isLeader"]), (&json!(true), &json!(true)));
-    assert_eq!(member["clientAddress"], house.address.to_string());
+    assert_eq!(member["clientAddress"], cluster.address.to_string());
     let issue = json!({"critical": false, "description": json["clusterWarnings"][0]});
     assert_eq!(json["current_issues"], json!([issue]), "the single-replica warning");
     assert!(json["appliedIndex"].as_u64() <= json["lastLogIndex"].as_u64(), "{json}");
 
-    assert_eq!(house.get("/healthz").await.body, "ok\n");
-    assert_eq!(house.get("/readyz/").await.body, "ready\n");
+    assert_eq!(cluster.get("/healthz").await.body, "ok\n");
+    assert_eq!(cluster.get("/readyz/").await.body, "ready\n");
     for path in ["/health", "/_ping/"] {
-        assert_eq!(house.get(path).await.body, r#"{"Error":"","Healthy":true}"#, "{path}");
+        assert_eq!(cluster.get(path).await.body, r#"{"Error":"","Healthy":true}"#, "{path}");
     }
-    let version = house.get("/version").await.json();
+    let version = cluster.get("/version").await.json();
     assert_eq!(version, json!({"version": env!("CARGO_PKG_VERSION"), "apiVersion": "2.6.0"}));
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn head_is_get_without_a_body() {
-    let house = House::start().await;
-    let mut stream = house.connect().await;
+    let cluster = TestCluster::start().await;
+    let mut stream = cluster.connect().await;
     for path in ["/api/v0/jobs", "/api/v0/workers/", "/healthz"] {
-        let get = house.get(path).await;
+        let get = cluster.get(path).await;
         stream
             .write_all(format!("HEAD {path} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes())
             .await
@@ -229,16 +229,16 @@ async fn head_is_get_without_a_body() {
         let length = get.header("content-length").expect("a length");
         assert!(head.contains(&format!("content-length: {length}\r\n")), "{head}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn request_id_is_echoed_or_generated() {
-    let house = House::start().await;
-    let ask = async |header: &str| -> Answer {
+    let cluster = TestCluster::start().await;
+    let ask = async |header: &str| -> HttpResponse {
         let head =
             format!("GET /api/v0/jobs HTTP/1.1\r\nHost: x\r\n{header}Connection: close\r\n\r\n");
-        house.ask(head).await
+        cluster.ask(head).await
     };
     let own = ask("X-Request-Id: build-42\r\n").await;
     assert_eq!(own.header("x-request-id"), Some("build-42"));
@@ -246,33 +246,33 @@ async fn request_id_is_echoed_or_generated() {
     let second =
         ask("X-Request-Id: not a token\r\n").await.header("x-request-id").map(str::to_owned);
     assert!(first.is_some() && second.is_some() && first != second, "{first:?} {second:?}");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pages_of_large_jobs_are_streamed_completely() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
     let half = "x".repeat(100_000);
     let large = format!(r#"{{"action":"say","parameters":{{"P":"{half}","Q":"{half}"}}}}"#);
     let mut newest_first = Vec::new();
     for number in 0..24 {
-        let job = house.submit(&large).await;
+        let job = cluster.submit(&large).await;
         // Finish half of the jobs, so that they move to history.
         if number < 12 {
             worker.run(job, &[], 0).await;
         }
         newest_first.insert(0, job.to_string());
     }
-    let page = house.get("/api/v0/jobs?limit=0").await.json();
+    let page = cluster.get("/api/v0/jobs?limit=0").await.json();
     let ids: Vec<_> = page["jobs"].as_array().expect("jobs").iter().map(|job| &job["id"]).collect();
     assert_eq!(ids, newest_first.iter().collect::<Vec<_>>());
-    let empty = house.get("/api/v0/jobs?action=noop").await;
+    let empty = cluster.get("/api/v0/jobs?action=noop").await;
     assert_eq!(empty.body, r#"{"jobs":[]}"#);
     assert!(empty.header("content-length").is_some(), "a small page is not chunked: {empty:?}");
 
     let all = stint_consensus::List { limit: 1_000, ..Default::default() };
-    let mut page = house.replica.page_jobs(&all).await.expect("a page");
+    let mut page = cluster.replica.page_jobs(&all).await.expect("a page");
     let (mut steps, mut count) = (0, 0);
     while !page.is_at_end() {
         let step = page.next().await.expect("jobs");
@@ -280,5 +280,5 @@ async fn pages_of_large_jobs_are_streamed_completely() {
         (steps, count) = (steps + 1, count + step.len());
     }
     assert!(count == 24 && steps >= 12, "{count} jobs in {steps} steps");
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -10,7 +10,7 @@ use stint_proto::v0::queues_client::QueuesClient;
 use stint_proto::v0::workers_client::WorkersClient;
 
 use crate::grpc::channel;
-use crate::harness::{House, propose};
+use crate::harness::{TestCluster, propose};
 
 /// With 250 kB of action names each, this many workers exceed the 4 MiB of one message.
 const WORKERS: u64 = 18;
@@ -18,7 +18,7 @@ const WORKERS: u64 = 18;
 /// The number of actions per worker.
 const ACTIONS: usize = 2_000;
 
-async fn register(house: &House, worker: u64) {
+async fn register(cluster: &TestCluster, worker: u64) {
     let name = |n: usize| format!("{worker:02}-{n:04}-{}", "x".repeat(112));
     let registration = Registration {
         previous: stint_core::Previous::default(),
@@ -29,28 +29,27 @@ async fn register(house: &House, worker: u64) {
         ttl: Span::from_ms(600_000),
         profile: None,
     };
-    propose(house, Command::Register(registration)).await;
+    propose(cluster, Command::Register(registration)).await;
 }
 
 /// Returns the field `name` of each item in a JSON list.
-async fn names(house: &House, path: &str, list: &str, name: &str) -> Vec<String> {
-    let answer = house.get(path).await;
-    assert_eq!(answer.status, 200);
-    let json = answer.json();
-    let things = json.get(list).and_then(serde_json::Value::as_array).expect("a list");
-    let text = |thing: &serde_json::Value| {
-        thing.get(name).and_then(|name| name.as_str()).map(str::to_owned)
-    };
-    things.iter().map(|thing| text(thing).expect("a name")).collect()
+async fn names(cluster: &TestCluster, path: &str, list: &str, name: &str) -> Vec<String> {
+    let response = cluster.get(path).await;
+    assert_eq!(response.status, 200);
+    let json = response.json();
+    let items = json.get(list).and_then(serde_json::Value::as_array).expect("a list");
+    let text =
+        |item: &serde_json::Value| item.get(name).and_then(|name| name.as_str()).map(str::to_owned);
+    items.iter().map(|item| text(item).expect("a name")).collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_worker_and_queue_lists_are_paged_over_grpc() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     for worker in 1..=WORKERS {
-        register(&house, worker).await;
+        register(&cluster, worker).await;
     }
-    let mut client = WorkersClient::new(channel(&house).await);
+    let mut client = WorkersClient::new(channel(&cluster).await);
     let (mut after, mut workers, mut messages) = (String::new(), Vec::new(), 0);
     loop {
         let part = client
@@ -67,11 +66,11 @@ async fn large_worker_and_queue_lists_are_paged_over_grpc() {
         }
     }
     assert_eq!((workers.len(), messages), (18, 2));
-    assert_eq!(names(&house, "/api/v0/workers", "workers", "id").await, workers);
+    assert_eq!(names(&cluster, "/api/v0/workers", "workers", "id").await, workers);
     let behind = format!("/api/v0/workers/?after={}", workers[15]);
-    assert_eq!(names(&house, &behind, "workers", "id").await, workers[16..]);
+    assert_eq!(names(&cluster, &behind, "workers", "id").await, workers[16..]);
 
-    let mut client = QueuesClient::new(channel(&house).await);
+    let mut client = QueuesClient::new(channel(&cluster).await);
     let (mut after, mut queues, mut messages) = (String::new(), Vec::new(), 0);
     loop {
         let part = client.list_queues(v0::ListQueuesRequest { after }).await.expect("a list");
@@ -86,15 +85,15 @@ async fn large_worker_and_queue_lists_are_paged_over_grpc() {
     }
     assert!(queues.is_sorted(), "in the order of their names");
     assert!(queues.len() >= 18 * ACTIONS && messages == 2, "{} in {messages}", queues.len());
-    assert_eq!(names(&house, "/api/v0/queues", "queues", "action").await, queues);
+    assert_eq!(names(&cluster, "/api/v0/queues", "queues", "action").await, queues);
     let behind = format!("/api/v0/queues?after={}", queues[7]);
-    assert_eq!(names(&house, &behind, "queues", "action").await, queues[8..]);
-    house.stop().await;
+    assert_eq!(names(&cluster, &behind, "queues", "action").await, queues[8..]);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_audit_log_is_paged_without_gaps() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     // These jobs do not exist, but the audit log still records the command with all its ids.
     let jobs: Vec<_> = (0..256_u16).map(|n| [n.to_be_bytes(); 8].concat()).collect();
     let jobs = jobs.iter().map(|id| JobId::from_bytes(id.as_slice().try_into().expect("16")));
@@ -102,12 +101,12 @@ async fn large_audit_log_is_paged_without_gaps() {
     for n in 0..450 {
         let origin = Origin { request_id: format!("request-{n}"), ..Origin::default() };
         let command = Command::Bulk(Box::new(Bulk::Cancel(jobs.clone())));
-        let outcome = house.replica.propose_for(&origin, command).await;
+        let outcome = cluster.replica.propose_for(&origin, command).await;
         outcome.expect("an outcome").expect("an answer for each job");
     }
     let expected: Vec<_> = (0..450).rev().map(|n| format!("request-{n}")).collect();
 
-    let mut client = AuditClient::new(channel(&house).await);
+    let mut client = AuditClient::new(channel(&cluster).await);
     let mut request = v0::ListAuditRequest { limit: Some(0), ..Default::default() };
     let (mut by_grpc, mut messages) = (Vec::new(), 0);
     loop {
@@ -124,9 +123,9 @@ async fn large_audit_log_is_paged_without_gaps() {
     let (mut after, mut by_http) = (String::new(), Vec::new());
     loop {
         let path = format!("/api/v0/audit?limit=90&start=1&after={after}");
-        let answer = house.get(&path).await;
-        assert_eq!(answer.status, 200, "{answer:?}");
-        let page = answer.json();
+        let response = cluster.get(&path).await;
+        assert_eq!(response.status, 200, "{response:?}");
+        let page = response.json();
         let records = page["records"].as_array().expect("records");
         let id = |record: &serde_json::Value| record["requestID"].as_str().map(str::to_owned);
         by_http.extend(records.iter().map(|record| id(record).expect("an id")));
@@ -139,8 +138,8 @@ async fn large_audit_log_is_paged_without_gaps() {
     let left = expected.chunks(91).flat_map(|chunk| chunk[1..].to_vec()).collect::<Vec<_>>();
     assert_eq!(by_http, left);
     for after in ["x", "-1", "1.5"] {
-        let answer = house.get(&format!("/api/v0/audit?after={after}")).await;
-        assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{after}");
+        let response = cluster.get(&format!("/api/v0/audit?after={after}")).await;
+        assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{after}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -5,7 +5,7 @@ use stint_proto::v0::settings_client::SettingsClient;
 use tonic::Code;
 
 use crate::grpc::{channel, reason};
-use crate::harness::House;
+use crate::harness::TestCluster;
 
 const PATH: &str = "/api/v0/meta/settings";
 
@@ -19,9 +19,9 @@ fn literal(is_enabled: bool, to_keep: u64, max_age: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_the_given_settings_change() {
-    let house = House::start().await;
-    crate::crons::risen(&house).await;
-    assert_eq!(house.get(PATH).await.body, literal(false, 0, ""));
+    let cluster = TestCluster::start().await;
+    crate::crons::wait_for_feature_level(&cluster).await;
+    assert_eq!(cluster.get(PATH).await.body, literal(false, 0, ""));
     for (body, expected) in [
         ("{}", literal(false, 0, "")),
         (r#"{"jobHistoryToKeep":1000}"#, literal(false, 1000, "")),
@@ -42,17 +42,17 @@ async fn only_the_given_settings_change() {
         (r#"{"forgetWorkersAfter":"2d"}"#, literal(false, 5, "").replace("168h", "48h")),
         (r#"{"forgetWorkersAfter":""}"#, literal(false, 5, "")),
     ] {
-        let answer = house.post(PATH, body).await;
-        assert_eq!((answer.status, answer.body), (202, expected.clone()), "{body}");
-        let read = house.get(&format!("{PATH}/")).await.body;
+        let response = cluster.post(PATH, body).await;
+        assert_eq!((response.status, response.body), (202, expected.clone()), "{body}");
+        let read = cluster.get(&format!("{PATH}/")).await.body;
         assert!(expected.starts_with(read.trim_end_matches('}')), "{body}: {read}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_settings_change_nothing() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     for (body, code, message) in [
         (
             r#"{"jobHistoryToKeep":-1}"#,
@@ -82,18 +82,18 @@ async fn invalid_settings_change_nothing() {
         ),
         ("", "INVALID_JSON", "the body is empty; a JSON object is needed"),
     ] {
-        let answer = house.post(PATH, body).await;
-        assert_eq!(answer.refusal(), (400, code.to_owned()), "{body}");
-        assert_eq!(answer.json()["errors"][0]["message"], message, "{body}");
+        let response = cluster.post(PATH, body).await;
+        assert_eq!(response.refusal(), (400, code.to_owned()), "{body}");
+        assert_eq!(response.json()["errors"][0]["message"], message, "{body}");
     }
-    assert_eq!(house.get(PATH).await.body, literal(false, 0, ""));
-    house.stop().await;
+    assert_eq!(cluster.get(PATH).await.body, literal(false, 0, ""));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn settings_match_on_both_protocols() {
-    let house = House::start().await;
-    let mut settings = SettingsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut settings = SettingsClient::new(channel(&cluster).await);
     let change = |to_keep, max_age: Option<&str>| v0::ChangeSettingsRequest {
         job_history_compaction_enabled: None,
         job_history_to_keep: to_keep,
@@ -119,7 +119,7 @@ async fn settings_match_on_both_protocols() {
         let seen =
             literal(job_history_compaction_enabled, job_history_to_keep, &job_history_max_age);
         assert_eq!(seen, expected);
-        assert_eq!(house.get(PATH).await.body, expected);
+        assert_eq!(cluster.get(PATH).await.body, expected);
     }
     for (request, field) in [
         (change(Some(u64::MAX), None), "jobHistoryToKeep: expected an integer from 0 to"),
@@ -129,5 +129,5 @@ async fn settings_match_on_both_protocols() {
         assert_eq!(reason(&status), (Code::InvalidArgument, "INVALID_PARAMETERS".to_owned()));
         assert!(status.message().starts_with(field), "{status:?}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -15,32 +15,32 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::grpc::{channel, reason};
-use crate::harness::{House, soon, until};
+use crate::harness::{TestCluster, until, with_timeout};
 
 async fn watch(channel: &Channel) -> Result<Streaming<v0::WatchResponse>, Status> {
     let mut events = EventsClient::new(channel.clone());
-    Ok(soon("an answer", events.watch(v0::WatchRequest::default())).await?.into_inner())
+    Ok(with_timeout("an answer", events.watch(v0::WatchRequest::default())).await?.into_inner())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_ends_as_unavailable_when_its_replica_stops() {
-    let mut house = House::start().await;
-    let mut watch = watch(&channel(&house).await).await.expect("a watch");
-    house.shut_down().await;
+    let mut cluster = TestCluster::start().await;
+    let mut watch = watch(&channel(&cluster).await).await.expect("a watch");
+    cluster.shut_down().await;
     let end = loop {
-        match soon("the end", watch.message()).await {
+        match with_timeout("the end", watch.message()).await {
             Ok(Some(_)) => {}
             other => break other.expect_err("a watch never ends with OK"),
         }
     };
     assert_eq!(reason(&end), (Code::Unavailable, "NO_LEADER".to_owned()));
-    house.replica.shutdown().await.expect("a clean shutdown");
+    cluster.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_limit_does_not_block_other_calls() {
-    let house = House::start().await;
-    let full = channel(&house).await;
+    let cluster = TestCluster::start().await;
+    let full = channel(&cluster).await;
     let mut held = Vec::new();
     for _ in 0..128 {
         held.push(watch(&full).await.expect("a watch"));
@@ -49,19 +49,19 @@ async fn stream_limit_does_not_block_other_calls() {
     assert_eq!(refused.code(), Code::ResourceExhausted);
     assert!(refused.message().contains("open another connection"), "{refused:?}");
     let mut jobs = JobsClient::new(full.clone());
-    soon("a list", jobs.list_jobs(v0::ListJobsRequest::default())).await.expect("a list");
-    watch(&channel(&house).await).await.expect("a watch on another connection");
+    with_timeout("a list", jobs.list_jobs(v0::ListJobsRequest::default())).await.expect("a list");
+    watch(&channel(&cluster).await).await.expect("a watch on another connection");
     held.pop();
     until("the released permit", async || watch(&full).await.is_ok()).await;
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_connections_get_goaway_but_keep_their_streams() {
     let connection_age = Duration::from_millis(200);
-    let house = House::with(Config { connection_age, ..Config::default() }).await;
+    let cluster = TestCluster::with(Config { connection_age, ..Config::default() }).await;
     let made = Arc::new(AtomicUsize::new(0));
-    let (address, counted) = (house.address, Arc::clone(&made));
+    let (address, counted) = (cluster.address, Arc::clone(&made));
     let connector = tower::service_fn(move |_| {
         counted.fetch_add(1, Ordering::Relaxed);
         TcpStream::connect(address).map_ok(TokioIo::new)
@@ -78,22 +78,24 @@ async fn old_connections_get_goaway_but_keep_their_streams() {
         watch(&channel).await.is_ok() && made.load(Ordering::Relaxed) > before
     })
     .await;
-    let job = house.submit(r#"{"action":"noop"}"#).await.to_string();
-    while soon("the job", first.message()).await.expect("no error").expect("no end").name != job {}
-    house.stop().await;
+    let job = cluster.submit(r#"{"action":"noop"}"#).await.to_string();
+    while with_timeout("the job", first.message()).await.expect("no error").expect("no end").name
+        != job
+    {}
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn responses_name_the_replica_and_the_leader() {
-    let house = House::start().await;
-    let mut jobs = JobsClient::new(channel(&house).await);
+    let cluster = TestCluster::start().await;
+    let mut jobs = JobsClient::new(channel(&cluster).await);
     let listed = jobs.list_jobs(v0::ListJobsRequest::default()).await.expect("a list");
     let refused = jobs.get_job(v0::GetJobRequest::default()).await.expect_err("a refusal");
     for name in ["stint-replica", "stint-leader"] {
-        assert_eq!(house.get("/api/v0/jobs").await.header(name), Some("000000000000"));
+        assert_eq!(cluster.get("/api/v0/jobs").await.header(name), Some("000000000000"));
         for headers in [listed.metadata(), refused.metadata()] {
             assert_eq!(headers.get(name).expect("a header"), "000000000000");
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }

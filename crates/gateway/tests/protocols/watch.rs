@@ -10,7 +10,7 @@ use tonic::Code;
 use tonic_types::StatusExt as _;
 
 use crate::grpc::channel;
-use crate::harness::{Answer, House, Puppet, read_some, soon, until};
+use crate::harness::{FakeWorker, HttpResponse, TestCluster, read_some, until, with_timeout};
 
 const SAY: &str = r#"{"action":"say"}"#;
 
@@ -21,8 +21,8 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    pub(crate) async fn ask(house: &House, query: &str, headers: &str) -> Self {
-        let mut stream = house.connect().await;
+    pub(crate) async fn ask(cluster: &TestCluster, query: &str, headers: &str) -> Self {
+        let mut stream = cluster.connect().await;
         // HTTP/1.0 responses are not chunked, so the lines can be read directly.
         let head = format!("GET /api/v0/watch{query} HTTP/1.0\r\nHost: x\r\n{headers}\r\n");
         stream.write_all(head.as_bytes()).await.expect("a request");
@@ -35,7 +35,7 @@ impl Lines {
 
     /// Returns the next line, or `None` at the end of the response.
     async fn next(&mut self) -> Option<String> {
-        soon("a line", async {
+        with_timeout("a line", async {
             loop {
                 if let Some(end) = self.bytes.iter().position(|byte| *byte == b'\n') {
                     let line: Vec<u8> = self.bytes.drain(..=end).collect();
@@ -72,16 +72,16 @@ fn kinds(messages: &[Value]) -> Vec<&str> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_resumes_from_any_next_index() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
-    let mut live = Lines::ask(&house, "?from=0", "").await;
-    let job = house.submit(SAY).await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
+    let mut live = Lines::ask(&cluster, "?from=0", "").await;
+    let job = cluster.submit(SAY).await;
     worker.run(job, &["one"], 0).await;
     let seen = live.until("job_ended").await;
     // The worker registers, then confirms that it has no old runs.
-    let of_worker = ["worker_changed", "worker_changed"];
-    let of_job = ["job_submitted", "job_due", "job_claimed", "job_ended"];
-    assert_eq!(kinds(&seen), [&of_worker[..], &of_job].concat());
+    let worker_event = ["worker_changed", "worker_changed"];
+    let job_event = ["job_submitted", "job_due", "job_claimed", "job_ended"];
+    assert_eq!(kinds(&seen), [&worker_event[..], &job_event].concat());
     let [_, _, submitted, due, _, ended] = &seen[..] else { panic!("{seen:?}") };
     assert_eq!(submitted["name"], job.to_string());
     assert_eq!(submitted["job"]["status"], "waiting");
@@ -93,23 +93,23 @@ async fn watch_resumes_from_any_next_index() {
         let next = message["next"].as_u64().expect("a number");
         let rest: Vec<_> = seen.iter().filter(|m| m["index"].as_u64() >= Some(next)).collect();
         if place + 1 < seen.len() {
-            let mut again = Lines::ask(&house, &format!("?from={next}"), "").await;
+            let mut again = Lines::ask(&cluster, &format!("?from={next}"), "").await;
             assert_eq!(again.until("job_ended").await.iter().collect::<Vec<_>>(), rest);
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_without_an_index_starts_with_a_bookmark() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
-    house.submit(SAY).await;
-    let mut live = Lines::ask(&house, "?kinds=jobs", "").await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
+    cluster.submit(SAY).await;
+    let mut live = Lines::ask(&cluster, "?kinds=jobs", "").await;
     let bookmark = live.json().await;
     assert_eq!(bookmark["kind"], "bookmark");
     assert_eq!(bookmark["next"].as_u64(), bookmark["index"].as_u64().map(|index| index + 1));
-    let job = house.submit(SAY).await;
+    let job = cluster.submit(SAY).await;
     let first = live.json().await;
     assert_eq!(
         (&first["kind"], &first["name"]),
@@ -117,45 +117,45 @@ async fn watch_without_an_index_starts_with_a_bookmark() {
     );
     assert!(first["index"].as_u64() >= bookmark["next"].as_u64(), "{bookmark} {first}");
 
-    let mut workers = Lines::ask(&house, "?kinds=workers,crons", "").await;
+    let mut workers = Lines::ask(&cluster, "?kinds=workers,crons", "").await;
     workers.json().await;
     let path = format!("/api/v0/workers/{}/capacity", worker.id);
-    assert_eq!(house.post(&path, r#"{"capacityMap":{"scan":3}}"#).await.status, 202);
+    assert_eq!(cluster.post(&path, r#"{"capacityMap":{"scan":3}}"#).await.status, 202);
     let changed = workers.json().await;
     assert_eq!(changed["kind"], "worker_changed");
     assert_eq!(changed["worker"]["capacityMap"], json!({"scan": 3}));
     let body = r#"{"action":"say","schedule":"@yearly","retries":2}"#;
-    let put = house.post("/api/v0/crons", body).await.json();
-    assert_eq!(house.delete("/api/v0/crons/say").await.status, 204);
+    let put = cluster.post("/api/v0/crons", body).await.json();
+    assert_eq!(cluster.delete("/api/v0/crons/say").await.status, 204);
     for kind in ["cron_changed", "cron_deleted"] {
         let event = workers.json().await;
         assert_eq!((&event["kind"], &event["name"]), (&json!(kind), &json!("say")));
         assert_eq!(event["cron"], put, "the same cron as in the POST response");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_waits_for_a_future_index() {
-    let house = House::start().await;
-    Puppet::register(&house, &[]).await;
-    let now = Lines::ask(&house, "", "").await.json().await["next"].as_u64().expect("a number");
-    let mut live = Lines::ask(&house, &format!("?from={}", now + 2), "").await;
+    let cluster = TestCluster::start().await;
+    FakeWorker::register(&cluster, &[]).await;
+    let now = Lines::ask(&cluster, "", "").await.json().await["next"].as_u64().expect("a number");
+    let mut live = Lines::ask(&cluster, &format!("?from={}", now + 2), "").await;
     for _ in 0..4 {
-        house.submit(SAY).await;
+        cluster.submit(SAY).await;
     }
     let first = live.json().await;
     assert!(first["index"].as_u64() >= Some(now + 2), "{first} before {now} + 2");
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_have_ids_for_resuming() {
-    let house = House::start().await;
-    Puppet::register(&house, &[]).await;
-    let job = house.submit(SAY).await;
+    let cluster = TestCluster::start().await;
+    FakeWorker::register(&cluster, &[]).await;
+    let job = cluster.submit(SAY).await;
     let accept = "Accept: text/event-stream\r\n";
-    let mut live = Lines::ask(&house, "?from=0&kinds=jobs", accept).await;
+    let mut live = Lines::ask(&cluster, "?from=0&kinds=jobs", accept).await;
     let mut events = Vec::new();
     for _ in 0..2 {
         let mut event = Vec::new();
@@ -171,39 +171,40 @@ async fn events_have_ids_for_resuming() {
     let id = events[0][0].strip_prefix("id: ").expect("an id");
     // A browser reconnects to the same URL.
     let headers = format!("{accept}Last-Event-ID: {id}\r\n");
-    let mut again = Lines::ask(&house, "?from=0&kinds=jobs", &headers).await;
+    let mut again = Lines::ask(&cluster, "?from=0&kinds=jobs", &headers).await;
     for line in &events[1] {
         assert_eq!(again.next().await.as_ref(), Some(line), "the rest of the entry for {job}");
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_watch_requests_are_rejected() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     for query in ["?from=x", "?from=-1", "?kinds=dogs", "?kinds=jobs,Workers"] {
-        let answer = house.get(&format!("/api/v0/watch{query}")).await;
-        assert_eq!(answer.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{query}");
+        let response = cluster.get(&format!("/api/v0/watch{query}")).await;
+        assert_eq!(response.refusal(), (400, "INVALID_PARAMETERS".to_owned()), "{query}");
     }
     let ask = "GET /api/v0/watch HTTP/1.1\r\nHost: x\r\nConnection: close\r\n";
-    let answer = house.ask(format!("{ask}Accept: text/event-stream\r\nLast-Event-ID: x\r\n\r\n"));
-    assert_eq!(answer.await.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
-    let answer = house.ask(format!("{ask}Accept: text/html\r\n\r\n")).await;
-    assert_eq!(answer.refusal(), (406, "NOT_ACCEPTABLE".to_owned()));
-    house.stop().await;
+    let response =
+        cluster.ask(format!("{ask}Accept: text/event-stream\r\nLast-Event-ID: x\r\n\r\n"));
+    assert_eq!(response.await.refusal(), (400, "INVALID_PARAMETERS".to_owned()));
+    let response = cluster.ask(format!("{ask}Accept: text/html\r\n\r\n")).await;
+    assert_eq!(response.refusal(), (406, "NOT_ACCEPTABLE".to_owned()));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watches_are_limited_and_end_at_shutdown() {
-    let mut house = House::with(Config { followers_max: 1, ..Config::default() }).await;
-    let mut first = Lines::ask(&house, "", "").await;
+    let mut cluster = TestCluster::with(Config { followers_max: 1, ..Config::default() }).await;
+    let mut first = Lines::ask(&cluster, "", "").await;
     assert_eq!(first.json().await["kind"], "bookmark");
-    let second = house.get("/api/v0/watch").await;
+    let second = cluster.get("/api/v0/watch").await;
     assert_eq!(second.refusal(), (429, "TOO_MANY_REQUESTS".to_owned()));
     drop(first);
-    let mut stream = house.connect().await;
+    let mut stream = cluster.connect().await;
     until("the permit to be released", async || {
-        stream = house.connect().await;
+        stream = cluster.connect().await;
         let head = "GET /api/v0/watch HTTP/1.1\r\nHost: x\r\n\r\n";
         stream.write_all(head.as_bytes()).await.expect("a request");
         let mut head = Vec::new();
@@ -211,34 +212,34 @@ async fn watches_are_limited_and_end_at_shutdown() {
     })
     .await;
     let mut rest = Vec::new();
-    tokio::join!(house.shut_down(), async {
-        soon("the end", async { while read_some(&mut stream, &mut rest).await {} }).await;
+    tokio::join!(cluster.shut_down(), async {
+        with_timeout("the end", async { while read_some(&mut stream, &mut rest).await {} }).await;
     });
     assert!(rest.ends_with(b"0\r\n\r\n"), "{}", String::from_utf8_lossy(&rest));
-    house.replica.shutdown().await.expect("a clean shutdown");
+    cluster.replica.shutdown().await.expect("a clean shutdown");
 }
 
 /// Submits `count` jobs of nearly the maximum size.
-async fn submit_large(house: &House, count: usize) {
+async fn submit_large(cluster: &TestCluster, count: usize) {
     let half = "x".repeat(125 * 1024);
     let body = json!({"action": "say", "parameters": {"a": half, "b": half}}).to_string();
     for _ in 0..count {
-        house.submit(&body).await;
+        cluster.submit(&body).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compacted_error_includes_the_oldest_index() {
-    let house = House::start().await;
-    Puppet::register(&house, &[]).await;
-    let mut slow = Lines::ask(&house, "?from=0", "").await;
+    let cluster = TestCluster::start().await;
+    FakeWorker::register(&cluster, &[]).await;
+    let mut slow = Lines::ask(&cluster, "?from=0", "").await;
     // More than the event ring and all socket buffers can hold.
-    submit_large(&house, 120).await;
-    let answer = house.get("/api/v0/watch?from=1").await;
-    assert_eq!(answer.refusal(), (410, "COMPACTED".to_owned()));
-    let oldest = answer.json()["errors"][0]["detail"]["oldest"].clone();
+    submit_large(&cluster, 120).await;
+    let response = cluster.get("/api/v0/watch?from=1").await;
+    assert_eq!(response.refusal(), (410, "COMPACTED".to_owned()));
+    let oldest = response.json()["errors"][0]["detail"]["oldest"].clone();
     let oldest = oldest.as_str().expect("a string").to_owned();
-    let mut rest = Lines::ask(&house, &format!("?from={oldest}"), "").await;
+    let mut rest = Lines::ask(&cluster, &format!("?from={oldest}"), "").await;
     assert_eq!(rest.json().await["kind"], "job_submitted");
 
     // A slow reader gets what was already sent, followed by the same error.
@@ -248,28 +249,29 @@ async fn compacted_error_includes_the_oldest_index() {
     }
     assert_eq!(last["errors"][0]["code"], "COMPACTED", "{last}");
 
-    let mut events = EventsClient::new(channel(&house).await);
+    let mut events = EventsClient::new(channel(&cluster).await);
     let request = v0::WatchRequest { from: Some(1), ..Default::default() };
     let status = events.watch(request).await.expect_err("the index is compacted");
     let info = status.get_details_error_info().expect("an ErrorInfo");
     assert_eq!((status.code(), info.reason.as_str()), (Code::OutOfRange, "COMPACTED"));
     assert_eq!(info.metadata.get("oldest"), Some(&oldest));
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn events_match_on_both_protocols() {
-    let house = House::start().await;
-    let worker = Puppet::register(&house, &[]).await;
-    let job = house.submit(SAY).await;
+    let cluster = TestCluster::start().await;
+    let worker = FakeWorker::register(&cluster, &[]).await;
+    let job = cluster.submit(SAY).await;
     worker.run(job, &[], 3).await;
-    assert_eq!(house.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
-    let seen = Lines::ask(&house, "?from=0", "").await.until("job_deleted").await;
-    let mut events = EventsClient::new(channel(&house).await);
+    assert_eq!(cluster.delete(&format!("/api/v0/jobs/{job}")).await.status, 204);
+    let seen = Lines::ask(&cluster, "?from=0", "").await.until("job_deleted").await;
+    let mut events = EventsClient::new(channel(&cluster).await);
     let request = v0::WatchRequest { from: Some(0), ..Default::default() };
     let mut stream = events.watch(request).await.expect("a stream").into_inner();
     for json in seen {
-        let message = soon("a message", stream.message()).await.expect("no error").expect("more");
+        let message =
+            with_timeout("a message", stream.message()).await.expect("no error").expect("more");
         assert_eq!(json["index"], message.index);
         assert_eq!(json["number"], message.number);
         assert_eq!(json["next"], message.next);
@@ -280,17 +282,17 @@ async fn events_match_on_both_protocols() {
         let worker = message.worker.as_ref().map(|worker| json!(worker.status));
         assert_eq!(json["worker"]["status"], worker.unwrap_or_default());
     }
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watch_rejects_post() {
-    let house = House::start().await;
-    let mut stream = house.connect().await;
+    let cluster = TestCluster::start().await;
+    let mut stream = cluster.connect().await;
     let head = "POST /api/v0/watch HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
     stream.write_all(head.as_bytes()).await.expect("a request");
-    assert_eq!(Answer::read(&mut stream).await.refusal(), (405, "NOT_ALLOWED".to_owned()));
-    house.stop().await;
+    assert_eq!(HttpResponse::read(&mut stream).await.refusal(), (405, "NOT_ALLOWED".to_owned()));
+    cluster.stop().await;
 }
 
 /// Parses a timestamp as Unix seconds.
@@ -301,25 +303,25 @@ fn second(text: &Value) -> i64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ticks_dropped_with_their_cron_are_reported() {
-    let house = House::start().await;
+    let cluster = TestCluster::start().await;
     let every_second = r#"{"action":"noop","schedule":"* * * * * *"}"#;
-    let put = house.post("/api/v0/crons", every_second).await;
+    let put = cluster.post("/api/v0/crons", every_second).await;
     assert_eq!(put.status, 202, "{put:?}");
-    assert_eq!(house.post("/api/v0/crons/noop/pause", "").await.status, 202);
-    let mut watch = Lines::ask(&house, "?kinds=crons", "").await;
+    assert_eq!(cluster.post("/api/v0/crons/noop/pause", "").await.status, 202);
+    let mut watch = Lines::ask(&cluster, "?kinds=crons", "").await;
     for replaced in [true, false] {
         // A paused cron produces no events, so wait for the clock.
-        let begun = house.replica.now();
-        until("three ticks", async || house.replica.now().as_ms() > begun.as_ms() + 3_000).await;
-        let (answer, reason) = if replaced {
+        let begun = cluster.replica.now();
+        until("three ticks", async || cluster.replica.now().as_ms() > begun.as_ms() + 3_000).await;
+        let (response, reason) = if replaced {
             let other = every_second.replace("* * * * * *", "*/1 * * * * *");
-            (house.post("/api/v0/crons", &other).await, "replaced")
+            (cluster.post("/api/v0/crons", &other).await, "replaced")
         } else {
-            (house.delete("/api/v0/crons/noop").await, "deleted")
+            (cluster.delete("/api/v0/crons/noop").await, "deleted")
         };
-        assert!(answer.status < 300, "{answer:?}");
-        let told = watch.until("cron_skipped").await;
-        let tick = &told.last().expect("a cron_skipped event")["tick"];
+        assert!(response.status < 300, "{response:?}");
+        let reported = watch.until("cron_skipped").await;
+        let tick = &reported.last().expect("a cron_skipped event")["tick"];
         assert_eq!(tick["skipReason"], reason, "{tick}");
         let (first, last) = (second(&tick["first"]), second(&tick["last"]));
         let at = second(&tick["decidedAt"]);
@@ -327,8 +329,8 @@ async fn ticks_dropped_with_their_cron_are_reported() {
         assert!(last - first >= 2, "{tick}");
         assert!(last == at, "each second has a tick, and this was decided at {at}: {tick}");
         if replaced {
-            assert_eq!(house.post("/api/v0/crons/noop/pause", "").await.status, 202);
+            assert_eq!(cluster.post("/api/v0/crons/noop/pause", "").await.status, 202);
         }
     }
-    house.stop().await;
+    cluster.stop().await;
 }

@@ -18,7 +18,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::encrypted::write_key;
 use crate::grpc::channel;
-use crate::harness::{House, read_some, soon};
+use crate::harness::{TestCluster, read_some, with_timeout};
 
 fn echoing() -> Config {
     let echo = async |request: http::Request<Body>| {
@@ -39,18 +39,19 @@ struct Worker {
 
 impl Worker {
     async fn attach(channel: Channel, token: &str) -> Result<Self, Status> {
-        let (up, mut said) = mpsc::channel(1);
+        let (up, mut received) = mpsc::channel(1);
         let mut request =
-            tonic::Request::new(futures_util::stream::poll_fn(move |cx| said.poll_recv(cx)));
+            tonic::Request::new(futures_util::stream::poll_fn(move |cx| received.poll_recv(cx)));
         request.metadata_mut().insert("authorization", token.parse().expect("a word"));
-        let down = soon("an answer", WorkClient::new(channel).attach(request)).await?.into_inner();
+        let down =
+            with_timeout("an answer", WorkClient::new(channel).attach(request)).await?.into_inner();
         Ok(Self { up, down })
     }
 
-    async fn hears_itself(&mut self) {
+    async fn assert_echoes(&mut self) {
         let kind = Some(from_worker::Kind::Propose(std::iter::repeat_n(0, 100_000).collect()));
         self.up.send(FromWorker { call: 7, kind }).await.expect("a stream");
-        let echo = soon("the echo", self.down.message()).await;
+        let echo = with_timeout("the echo", self.down.message()).await;
         assert_eq!(echo.expect("no error").expect("no end").call, 7);
     }
 }
@@ -66,37 +67,37 @@ async fn worker_streams_bypass_client_limits() {
         shutdown_grace: Duration::from_hours(1),
         ..echoing()
     };
-    let mut house = House::open(config, None).await;
+    let mut cluster = TestCluster::open(config, None).await;
     let mut workers = Vec::new();
     // More than the per-client limit on large bodies.
     for _ in 0..20 {
-        workers.push(Worker::attach(channel(&house).await, "known").await.expect("a stream"));
+        workers.push(Worker::attach(channel(&cluster).await, "known").await.expect("a stream"));
     }
     // Once an idle client has been disconnected, all timeouts have expired.
-    soon("the end", read_some(&mut house.connect().await, &mut Vec::new())).await;
+    with_timeout("the end", read_some(&mut cluster.connect().await, &mut Vec::new())).await;
     for worker in &mut workers {
-        worker.hears_itself().await;
+        worker.assert_echoes().await;
     }
-    soon("the gateway to close", house.shut_down()).await;
+    with_timeout("the gateway to close", cluster.shut_down()).await;
     for worker in &mut workers {
-        soon("the end", worker.down.message()).await.expect_err("the stream is aborted");
+        with_timeout("the end", worker.down.message()).await.expect_err("the stream is aborted");
     }
-    house.replica.shutdown().await.expect("a clean shutdown");
+    cluster.replica.shutdown().await.expect("a clean shutdown");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_workers_stay_under_client_limits() {
     let config = Config { connections_per_address: NonZeroU32::MIN, ..echoing() };
-    let house = House::open(config, None).await;
-    let held = channel(&house).await;
+    let cluster = TestCluster::open(config, None).await;
+    let held = channel(&cluster).await;
     let refused = Worker::attach(held.clone(), "unknown").await.expect_err("a refusal");
     assert_eq!(refused.code(), Code::Unauthenticated);
-    soon(
+    with_timeout(
         "another connection to be refused",
-        read_some(&mut house.connect().await, &mut Vec::new()),
+        read_some(&mut cluster.connect().await, &mut Vec::new()),
     )
     .await;
-    house.stop().await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -113,13 +114,13 @@ async fn workers_ca_requires_a_valid_client_certificate() {
     write_key(&key, &own.1);
     let server = Server::load_with_workers(Files { certificate, key }, Some(ca.clone()));
     let server = server.expect("certificates");
-    let house = House::open(echoing(), Some(server.clone())).await;
+    let cluster = TestCluster::open(echoing(), Some(server.clone())).await;
     let attach = |shown: Option<&(String, KeyPair)>| {
         let mut tls = ClientTlsConfig::new().ca_certificate(Certificate::from_pem(&own.0));
         if let Some((certificate, key)) = shown {
             tls = tls.identity(Identity::from_pem(certificate, key.serialize_pem()));
         }
-        let endpoint = Channel::from_shared(format!("https://{}", house.address)).expect("a URL");
+        let endpoint = Channel::from_shared(format!("https://{}", cluster.address)).expect("a URL");
         Worker::attach(endpoint.tls_config(tls).expect("TLS").connect_lazy(), "known")
     };
     let refused = attach(None).await.expect_err("a refusal");
@@ -127,11 +128,11 @@ async fn workers_ca_requires_a_valid_client_certificate() {
     assert!(refused.message().contains("tls.certificate"), "{refused:?}");
     attach(Some(&foreign)).await.expect_err("no handshake");
     let mut worker = attach(Some(&signed)).await.expect("a stream");
-    worker.hears_itself().await;
+    worker.assert_echoes().await;
 
     fs::write(&ca, &foreign.0).expect("a file");
     server.reload(true);
-    soon("the end", worker.down.message()).await.expect_err("the stream is aborted");
-    attach(Some(&foreign)).await.expect("a stream").hears_itself().await;
-    house.stop().await;
+    with_timeout("the end", worker.down.message()).await.expect_err("the stream is aborted");
+    attach(Some(&foreign)).await.expect("a stream").assert_echoes().await;
+    cluster.stop().await;
 }

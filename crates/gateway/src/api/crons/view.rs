@@ -26,16 +26,16 @@ pub(crate) struct CronRuns {
 /// The result of creating or updating a cron.
 pub(crate) enum CronPut {
     /// The cron's current state.
-    Here(CronRuns),
+    Active(CronRuns),
     /// The cron as written, because another client has deleted it since.
-    Gone(Box<NewCron>),
+    Finished(Box<NewCron>),
 }
 
 impl CronPut {
     pub(crate) fn view(&self) -> CronView<'_> {
         match self {
-            Self::Here(runs) => runs.into(),
-            Self::Gone(new) => (&**new).into(),
+            Self::Active(runs) => runs.into(),
+            Self::Finished(new) => (&**new).into(),
         }
     }
 }

@@ -8,7 +8,7 @@ use stint_core::{
 
 use super::*;
 
-const NOTHING: [&str; 0] = [];
+const NO_WARNINGS: [&str; 0] = [];
 
 pub(in crate::api) fn id(number: u64) -> WorkerId {
     WorkerId::new(number).unwrap()
@@ -59,30 +59,30 @@ fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
 }
 
 /// Returns the warnings for a cluster without workers or jobs.
-fn said(of_what: &ClusterStatus) -> Vec<String> {
-    of(of_what, &State::default())
+fn warnings_for(status: &ClusterStatus) -> Vec<String> {
+    of(status, &State::default())
 }
 
 /// Applies a change to a cluster of three and returns the single resulting warning.
-fn once(change: impl FnOnce(&mut ClusterStatus)) -> String {
+fn single_warning(change: impl FnOnce(&mut ClusterStatus)) -> String {
     let mut cluster = cluster(3);
     change(&mut cluster);
-    let mut all = said(&cluster);
+    let mut all = warnings_for(&cluster);
     assert_eq!(all.len(), 1, "{all:?}");
     all.remove(0)
 }
 
 #[test]
 fn healthy_cluster_has_no_warnings() {
-    assert_eq!(said(&cluster(3)), NOTHING);
-    assert_eq!(said(&cluster(5)), NOTHING);
+    assert_eq!(warnings_for(&cluster(3)), NO_WARNINGS);
+    assert_eq!(warnings_for(&cluster(5)), NO_WARNINGS);
     // A follower does not know which members are reachable.
     let mut follower = ClusterStatus { id: id(2), ..cluster(3) };
     for member in &mut follower.members {
         (member.lag, member.heard_ago) = (None, None);
         member.is_reachable = (member.id == id(2)).then_some(true);
     }
-    assert_eq!(said(&follower), NOTHING);
+    assert_eq!(warnings_for(&follower), NO_WARNINGS);
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn warns_about_an_unreachable_member() {
     let mut cluster = cluster(3);
     cluster.members[2].is_reachable = Some(false);
     cluster.members[2].heard_ago = Some(Duration::from_mins(5));
-    let all = said(&cluster);
+    let all = warnings_for(&cluster);
     assert_eq!(
         all[0],
         "only 2 of 3 voters are reachable and 2 are needed: one more loss stops all writes"
@@ -99,45 +99,57 @@ fn warns_about_an_unreachable_member() {
     cluster.members[2].heard_ago = None;
     let never =
         "replica 000000000003 has been unreachable since replica 000000000001 became leader";
-    assert_eq!(said(&cluster)[1], never);
+    assert_eq!(warnings_for(&cluster)[1], never);
 }
 
 #[test]
 fn one_lost_voter_of_five_leaves_a_margin() {
     let mut cluster = cluster(5);
     cluster.members[4].is_reachable = Some(false);
-    assert_eq!(said(&cluster).len(), 1, "{:?}", said(&cluster));
+    assert_eq!(warnings_for(&cluster).len(), 1, "{:?}", warnings_for(&cluster));
     cluster.members[3].is_reachable = Some(false);
-    assert!(said(&cluster)[0].contains("one more loss stops"), "{:?}", said(&cluster));
+    assert!(
+        warnings_for(&cluster)[0].contains("one more loss stops"),
+        "{:?}",
+        warnings_for(&cluster)
+    );
 }
 
 #[test]
 fn includes_warnings_reported_by_members() {
-    let words = once(|cluster| cluster.leader = None);
-    assert!(words.starts_with("no leader is known"), "{words}");
-    let words = once(|cluster| cluster.members[1].lag = Some(10_001));
-    assert_eq!(words, "replica 000000000002 lags: it is 10001 entries behind");
-    let words = once(|cluster| cluster.members[1].clock_ahead_ms = Some(-3_600_000 * 25));
-    assert!(words.contains("000000000002 is 25 h behind cluster time"), "{words}");
-    let words = once(|cluster| cluster.members[1].clock_ahead_ms = Some(1_500));
-    assert!(words.contains("is 1 s ahead of cluster time"), "{words}");
-    let words = once(|cluster| cluster.members[2].build = Some(build("0.2.0")));
-    assert!(words.contains("000000000003 runs 0.2.0"), "{words}");
+    let warning = single_warning(|cluster| cluster.leader = None);
+    assert!(warning.starts_with("no leader is known"), "{warning}");
+    let warning = single_warning(|cluster| cluster.members[1].lag = Some(10_001));
+    assert_eq!(warning, "replica 000000000002 lags: it is 10001 entries behind");
+    let warning =
+        single_warning(|cluster| cluster.members[1].clock_ahead_ms = Some(-3_600_000 * 25));
+    assert!(warning.contains("000000000002 is 25 h behind cluster time"), "{warning}");
+    let warning = single_warning(|cluster| cluster.members[1].clock_ahead_ms = Some(1_500));
+    assert!(warning.contains("is 1 s ahead of cluster time"), "{warning}");
+    let warning = single_warning(|cluster| cluster.members[2].build = Some(build("0.2.0")));
+    assert!(warning.contains("000000000003 runs 0.2.0"), "{warning}");
 }
 
 #[test]
 fn warns_when_cluster_time_is_frozen() {
-    let words = once(|cluster| cluster.standstill = Some(Duration::from_mins(59)));
-    assert!(words.contains("set back") && words.contains("stand still for 59 min"), "{words}");
+    let warning = single_warning(|cluster| cluster.standstill = Some(Duration::from_mins(59)));
+    assert!(
+        warning.contains("set back") && warning.contains("stand still for 59 min"),
+        "{warning}"
+    );
 }
 
 #[test]
 fn warns_about_an_even_or_single_voter_count() {
-    assert!(said(&cluster(4))[0].starts_with("4 replicas vote"), "{:?}", said(&cluster(4)));
     assert!(
-        said(&cluster(1))[0].starts_with("the cluster has only one voter"),
+        warnings_for(&cluster(4))[0].starts_with("4 replicas vote"),
         "{:?}",
-        said(&cluster(1))
+        warnings_for(&cluster(4))
+    );
+    assert!(
+        warnings_for(&cluster(1))[0].starts_with("the cluster has only one voter"),
+        "{:?}",
+        warnings_for(&cluster(1))
     );
 }
 
@@ -151,16 +163,16 @@ fn warns_about_a_learner_after_a_minute() {
         learner_for: since(59),
         ..member(4)
     });
-    assert_eq!(said(&cluster), NOTHING);
+    assert_eq!(warnings_for(&cluster), NO_WARNINGS);
     cluster.members[3].learner_for = since(180);
-    let all = said(&cluster);
-    let words = "replica 000000000004 has been a learner for 3 min and has not caught up: it is \
+    let all = warnings_for(&cluster);
+    let expected = "replica 000000000004 has been a learner for 3 min and has not caught up: it is \
                  1000000 entries behind";
-    assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
+    assert!(all.len() == 1 && all[0].starts_with(expected), "{all:?}");
 }
 
 /// Returns a state with worker 1, which offers the action `scan` and has one unit of `scan` capacity.
-fn work() -> State {
+fn state_with_worker() -> State {
     let mut state = State::default();
     let registration = Registration {
         previous: stint_core::Previous::default(),
@@ -205,18 +217,18 @@ fn submit(state: &mut State, number: u8, need: (&str, u64)) {
 
 #[test]
 fn warns_only_about_jobs_no_worker_can_run() {
-    let mut state = work();
+    let mut state = state_with_worker();
     for number in 1..4 {
         submit(&mut state, number, ("scan", 1));
     }
-    assert_eq!(of(&cluster(3), &state), NOTHING);
+    assert_eq!(of(&cluster(3), &state), NO_WARNINGS);
     submit(&mut state, 4, ("gpu", 1));
     submit(&mut state, 5, ("gpu", 1));
     submit(&mut state, 6, ("gpu", 2));
-    let words =
+    let expected =
         "3 jobs of the action \"scan\" cannot run on any worker: no live worker has the capacity";
     let all = of(&cluster(3), &state);
-    assert!(all.len() == 1 && all[0].starts_with(words), "{all:?}");
+    assert!(all.len() == 1 && all[0].starts_with(expected), "{all:?}");
     // The pause warning replaces the one about stuck jobs.
     let pause = |reason: &str| Command::PauseQueue {
         action: "scan".to_owned(),
@@ -224,13 +236,13 @@ fn warns_only_about_jobs_no_worker_can_run() {
         reason: reason.to_owned(),
     };
     apply(&mut state, pause("disk"));
-    let words = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
-    assert_eq!(of(&cluster(3), &state), [words]);
+    let expected = "the queue of the action \"scan\" is paused by ann (disk): no new jobs start";
+    assert_eq!(of(&cluster(3), &state), [expected]);
 }
 
 #[test]
 fn warns_about_workers_that_take_no_jobs() {
-    let mut state = work();
+    let mut state = state_with_worker();
     apply(&mut state, Command::Drain { worker: id(1), limit: None });
     let all = of(&cluster(3), &state);
     assert!(all[0].starts_with("worker 000000000001 is draining"), "{all:?}");
@@ -241,7 +253,7 @@ fn warns_about_workers_that_take_no_jobs() {
     // There is no warning for the worker of a removed replica.
     let others = ClusterStatus { members: (2..=4).map(member).collect(), ..cluster(3) };
     let others = ClusterStatus { id: id(2), leader: Some(id(2)), ..others };
-    assert_eq!(of(&others, &state), NOTHING);
+    assert_eq!(of(&others, &state), NO_WARNINGS);
 }
 
 #[test]
@@ -250,14 +262,14 @@ fn many_similar_warnings_are_summarized() {
     for member in &mut cluster.members {
         member.clock_ahead_ms = Some(2_000);
     }
-    let all = said(&cluster);
+    let all = warnings_for(&cluster);
     assert_eq!((all.len(), all[8].as_str()), (9, "and 13 more like this"));
 }
 
 #[test]
 fn warns_about_different_time_zone_rules() {
     let rules = |text: &str| Condition { time_zone_rules: text.to_owned(), ..Condition::default() };
-    let text = once(|cluster| {
+    let text = single_warning(|cluster| {
         for (member, text) in cluster.members.iter_mut().zip(["2026a", "2025b", ""]) {
             member.condition = Some(rules(text));
         }
@@ -267,5 +279,5 @@ fn warns_about_different_time_zone_rules() {
     for member in &mut cluster.members {
         member.condition = Some(rules("2026a"));
     }
-    assert_eq!(said(&cluster), NOTHING);
+    assert_eq!(warnings_for(&cluster), NO_WARNINGS);
 }

@@ -10,30 +10,38 @@ use crate::limits::WORKERS_WARNED_MAX;
 
 /// Returns warnings for workers that are dead, are draining, or report warnings of their own.
 pub(super) fn of(status: &ClusterStatus, state: &State) -> Vec<String> {
-    let dead = each(state, "are dead", |worker| {
-        let says = "is dead: its lease has expired and it runs no jobs";
-        disconnected(state, worker).or_else(|| is_missed(status, worker).then(|| says.to_owned()))
+    let dead = warn_each(state, "are dead", |worker| {
+        let description = "is dead: its lease has expired and it runs no jobs";
+        disconnected(state, worker)
+            .or_else(|| is_missed(status, worker).then(|| description.to_owned()))
     });
-    let draining = each(state, "are draining", |worker| {
+    let draining = warn_each(state, "are draining", |worker| {
         (worker.status == WorkerStatus::Running && worker.draining.is_some()).then(|| {
-            let (id, left) = (worker.id, worker.runs.len());
+            let (id, remaining) = (worker.id, worker.runs.len());
             format!(
-                "is draining and takes no jobs; it has {left} left. To undo, run `stint worker resume {id}`"
+                "is draining and takes no jobs; it has {remaining} left. To undo, run `stint worker resume {id}`"
             )
         })
     });
-    [dead, draining, each(state, "have warnings", complaint)].concat()
+    [dead, draining, warn_each(state, "have warnings", complaint)].concat()
 }
 
 /// Returns one warning per affected worker, or a single summary if there are many.
-fn each(state: &State, of_many: &str, says: impl Fn(&Worker) -> Option<String>) -> Vec<String> {
-    let all: Vec<_> = state.workers().filter_map(|one| Some((one, says(one)?))).collect();
+fn warn_each(
+    state: &State,
+    summary: &str,
+    description: impl Fn(&Worker) -> Option<String>,
+) -> Vec<String> {
+    let all: Vec<_> = state.workers().filter_map(|one| Some((one, description(one)?))).collect();
     if all.len() <= WORKERS_WARNED_MAX {
-        return all.iter().map(|(one, says)| format!("worker {} {says}", name(one))).collect();
+        return all
+            .iter()
+            .map(|(one, description)| format!("worker {} {description}", name(one)))
+            .collect();
     }
     let names: Vec<_> = all.iter().take(WORKERS_WARNED_MAX).map(|(one, _)| name(one)).collect();
     let (count, names) = (all.len(), names.join(", "));
-    vec![format!("{count} workers {of_many}, such as {names}: see `stint worker list`")]
+    vec![format!("{count} workers {summary}, such as {names}: see `stint worker list`")]
 }
 
 /// Returns whether a worker is dead and expected to return. The worker of a removed replica is not.

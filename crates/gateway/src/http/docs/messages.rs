@@ -11,7 +11,7 @@ use prost_types::{
 use stint_proto::v0;
 
 /// Pairs of messages. An uncommented field of the first inherits the comment of the same field in the second.
-const LIKE: &[(&str, &str)] = &[
+const SHARED_COMMENTS: &[(&str, &str)] = &[
     ("SubmitJobRequest", "Job"),
     ("JobFilter", "ListJobsRequest"),
     ("BulkJobsResponse", "BulkJobsRequest"),
@@ -59,15 +59,15 @@ impl Package {
         const FIELDS: i32 = 2;
         const SERVICES: i32 = 6;
         const METHODS: i32 = 2;
-        let said = Comments::of(file);
-        let of_messages = said.under(&[MESSAGES], file.message_type.len(), 0);
-        for ((i, message), comment) in (0..).zip(&file.message_type).zip(of_messages) {
-            let comments = said.under(&[MESSAGES, i, FIELDS], message.field.len(), 0);
+        let source = Comments::of(file);
+        let message_comments = source.children(&[MESSAGES], file.message_type.len(), 0);
+        for ((i, message), comment) in (0..).zip(&file.message_type).zip(message_comments) {
+            let comments = source.children(&[MESSAGES, i, FIELDS], message.field.len(), 0);
             let described = Message { descriptor: message.clone(), comment, comments };
             self.messages.insert(message.name().to_owned(), described);
         }
         for (i, service) in (0..).zip(&file.service) {
-            let comments = said.under(&[SERVICES, i, METHODS], service.method.len(), 1);
+            let comments = source.children(&[SERVICES, i, METHODS], service.method.len(), 1);
             for (method, comment) in service.method.iter().zip(comments) {
                 let described = Method { descriptor: method.clone(), comment };
                 self.methods.insert(method.name().to_owned(), described);
@@ -89,13 +89,13 @@ impl Package {
         message: &'a Message,
     ) -> impl Iterator<Item = (&'a FieldDescriptorProto, &'a str)> {
         let fields = message.descriptor.field.iter().zip(&message.comments);
-        let like = LIKE.iter().find(|(name, _)| *name == message.descriptor.name());
+        let similar = SHARED_COMMENTS.iter().find(|(name, _)| *name == message.descriptor.name());
         fields.map(move |(field, comment)| {
-            let namesake = like.filter(|_| comment.is_empty()).and_then(|(_, like)| {
-                let mut fields = self.fields(self.message(like));
-                fields.find(|(namesake, _)| namesake.name() == field.name())
+            let inherited = similar.filter(|_| comment.is_empty()).and_then(|(_, similar)| {
+                let mut fields = self.fields(self.message(similar));
+                fields.find(|(inherited, _)| inherited.name() == field.name())
             });
-            (field, namesake.map_or(comment.as_str(), |(_, comment)| comment))
+            (field, inherited.map_or(comment.as_str(), |(_, comment)| comment))
         })
     }
 }
@@ -109,19 +109,19 @@ impl<'a> Comments<'a> {
         Self(all.map(|location| (location.path.as_slice(), location)).collect())
     }
 
-    /// Returns the comments of the first `count` children of a path, each without its last `lines_left_out`
+    /// Returns the comments of the first `count` children of a path, each without its last `skipped_lines`
     /// lines. After a detached comment that starts with "Beyond v0", each gets that phrase appended.
-    fn under(&self, place: &[i32], count: usize, lines_left_out: usize) -> Vec<String> {
-        let mut is_beyond = false;
+    fn children(&self, path: &[i32], count: usize, skipped_lines: usize) -> Vec<String> {
+        let mut is_extension = false;
         let comments = (0..).take(count).map(|i| {
-            let place: Vec<i32> = place.iter().copied().chain([i]).collect();
-            let Some(location) = self.0.get(place.as_slice()) else { return String::new() };
-            let apart = &location.leading_detached_comments;
-            is_beyond |= apart.iter().any(|text| text.trim_start().starts_with("Beyond v0"));
+            let path: Vec<i32> = path.iter().copied().chain([i]).collect();
+            let Some(location) = self.0.get(path.as_slice()) else { return String::new() };
+            let detached = &location.leading_detached_comments;
+            is_extension |= detached.iter().any(|text| text.trim_start().starts_with("Beyond v0"));
             let lines: Vec<_> = location.leading_comments().lines().map(str::trim).collect();
-            let kept = lines.len().saturating_sub(lines_left_out);
+            let kept = lines.len().saturating_sub(skipped_lines);
             let text = lines.into_iter().take(kept).collect::<Vec<_>>().join(" ");
-            if is_beyond && !text.is_empty() { text + " Beyond v0." } else { text }
+            if is_extension && !text.is_empty() { text + " Beyond v0." } else { text }
         });
         comments.collect()
     }

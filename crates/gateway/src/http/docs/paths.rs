@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::schema::{Definitions, Usage, describe, said};
+use super::schema::{Definitions, Usage, describe, describe_field};
 use crate::limits::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::operation::Operation;
 
@@ -14,7 +14,7 @@ const KEY: &str = "idempotency_key";
 
 /// Returns an operation's success status, its description, and any error statuses beyond the common ones.
 #[rustfmt::skip]
-const fn answer(operation: Operation) -> (u16, &'static str, &'static [u16]) {
+const fn response_spec(operation: Operation) -> (u16, &'static str, &'static [u16]) {
     match operation {
         Operation::ListJobs => (200, "A page of jobs.", &[]),
         Operation::SubmitJob => (202, "The job, accepted and durable.", &[404, 409]),
@@ -140,28 +140,29 @@ pub(super) fn describe_operation(operation: Operation, definitions: &mut Definit
     let (tag, _) = topic(operation);
     let parameters = parameters(operation, definitions);
     let has_body = parameters.iter().any(|parameter| parameter["in"] == "body");
-    let (status, description, more) = answer(operation);
+    let (status, description, more) = response_spec(operation);
     let mut refusals: BTreeSet<_> = ALWAYS.iter().chain(more).copied().collect();
     refusals.extend(ABOUT.iter().filter(|_| path.contains("{id}")));
     refusals.extend(WITH_BODY.iter().filter(|_| has_body));
     refusals.extend(CHANGE.iter().filter(|_| http_method != http::Method::GET));
-    let no = |status: u16| {
+    let error_response = |status: u16| {
         (status.to_string(), json!({"$ref": format!("#/responses/{}", refusal(status))}))
     };
-    let mut responses: Map<_, _> = refusals.into_iter().map(no).collect();
+    let mut responses: Map<_, _> = refusals.into_iter().map(error_response).collect();
     let mut described = json!({
         "operationId": operation.grpc().1,
         "tags": [tag],
         "summary": method.comment,
         "x-stint-role": operation.role().name(),
     });
-    let mut yes = json!({"description": description});
-    if let Some(schema) = definitions.answer(operation, of_package(method.descriptor.output_type()))
+    let mut success = json!({"description": description});
+    if let Some(schema) =
+        definitions.answer(operation, strip_package(method.descriptor.output_type()))
     {
-        yes["schema"] = schema;
+        success["schema"] = schema;
         described["produces"] = json!(kinds(operation));
     }
-    responses.insert(status.to_string(), yes);
+    responses.insert(status.to_string(), success);
     described["responses"] = responses.into();
     if !parameters.is_empty() {
         described["parameters"] = parameters.into();
@@ -173,7 +174,7 @@ pub(super) fn describe_operation(operation: Operation, definitions: &mut Definit
 fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Value> {
     let package = definitions.package;
     let (http_method, path) = operation.http();
-    let name = of_package(package.method(operation.grpc().1).descriptor.input_type());
+    let name = strip_package(package.method(operation.grpc().1).descriptor.input_type());
     let message = package.message(name);
     let (mut all, mut elsewhere) = (Vec::new(), Vec::new());
     for (field, comment) in package.fields(message) {
@@ -198,7 +199,7 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
                 "maxLength": IDEMPOTENCY_KEY_BYTES_MAX,
                 "pattern": "^[!-~]+$",
             }));
-        } else if http_method == http::Method::GET || is_of_id(path, field.name()) {
+        } else if http_method == http::Method::GET || is_id_field(path, field.name()) {
             elsewhere.push(field.name());
             let mut query = definitions.field(message, field, Usage::Query);
             query["name"] = field.json_name().into();
@@ -207,12 +208,12 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
             if query["type"] == "array" {
                 query["collectionFormat"] = "csv".into();
             }
-            describe(&mut query, &said(message, field, comment, Usage::Query));
+            describe(&mut query, &describe_field(message, field, comment, Usage::Query));
             all.push(query);
         }
     }
     if http_method != http::Method::GET && message.descriptor.field.len() > elsewhere.len() {
-        let may_lack = matches!(
+        let is_optional = matches!(
             operation,
             Operation::InviteReplica
                 | Operation::InviteWorker
@@ -221,18 +222,18 @@ fn parameters(operation: Operation, definitions: &mut Definitions<'_>) -> Vec<Va
                 | Operation::ReportCheck
         );
         let schema = definitions.reference(name, Usage::Body, &elsewhere);
-        all.push(json!({"name": "body", "in": "body", "required": !may_lack, "schema": schema}));
+        all.push(json!({"name": "body", "in": "body", "required": !is_optional, "schema": schema}));
     }
     all
 }
 
 /// Returns whether a field is a query parameter that completes the path's id. An action can have several
 /// crons.
-fn is_of_id(path: &str, field: &str) -> bool {
+fn is_id_field(path: &str, field: &str) -> bool {
     path.starts_with("/crons/{id}") && field == "name"
 }
 
 /// Strips the package from a qualified message name.
-fn of_package(name: &str) -> &str {
+fn strip_package(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or_default()
 }

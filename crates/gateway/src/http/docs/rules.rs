@@ -24,7 +24,7 @@ pub(super) fn time() -> Value {
 }
 
 /// Returns whether a request body must have this field. Null counts as missing.
-pub(super) fn is_needed(message: &str, field: &str) -> bool {
+pub(super) fn is_required(message: &str, field: &str) -> bool {
     matches!(
         (message, field),
         ("SubmitJobRequest" | "PutCronRequest" | "PutActionConfigRequest", "action")
@@ -56,10 +56,10 @@ pub(super) fn is_duration(message: &str, field: &str) -> bool {
 
 /// Returns the constraints on each element of a field, and those on the field as a whole.
 pub(super) fn of(message: &str, field: &str) -> (Value, Value) {
-    (of_one(message, field), of_all(message, field))
+    (value_rules(message, field), field_rules(message, field))
 }
 
-fn of_one(message: &str, field: &str) -> Value {
+fn value_rules(message: &str, field: &str) -> Value {
     match (message, field) {
         _ if is_duration(message, field) => json!({"maxLength": TIMEOUT_BYTES_MAX}),
         ("Token", "id") => json!({"format": "uuid", "pattern": UUID}),
@@ -100,8 +100,8 @@ fn of_one(message: &str, field: &str) -> Value {
         (_, "where") => json!({"maxLength": SELECTOR_BYTES_MAX}),
         ("SubmitJobsRequest", "jobs") => json!({"additionalProperties": false}),
         ("ListAuditRequest", "after") => json!({"pattern": "^[0-9]*$"}),
-        _ if names(message, field).is_empty() => number(message, field),
-        _ => json!({"enum": names(message, field)}),
+        _ if enum_values(message, field).is_empty() => number(message, field),
+        _ => json!({"enum": enum_values(message, field)}),
     }
 }
 
@@ -111,7 +111,7 @@ fn cron_name() -> Value {
 }
 
 /// Returns the allowed values of an enum-like string field, or nothing for other fields.
-fn names(message: &str, field: &str) -> Vec<&'static str> {
+fn enum_values(message: &str, field: &str) -> Vec<&'static str> {
     match (message, field) {
         // Deleted jobs never appear in lists.
         ("ListJobsRequest", "status") => {
@@ -167,7 +167,7 @@ fn number(message: &str, field: &str) -> Value {
     }
 }
 
-fn of_all(message: &str, field: &str) -> Value {
+fn field_rules(message: &str, field: &str) -> Value {
     match (message, field) {
         ("ListJobAttemptsResponse", "attempts") => json!({"maxItems": ATTEMPTS_MAX}),
         ("SubmitJobsRequest", "jobs") => json!({"minItems": 1, "maxItems": BATCH_MAX}),
@@ -179,7 +179,7 @@ fn of_all(message: &str, field: &str) -> Value {
         ("JobFilter", "running") => json!({"type": null}),
         // A comma-separated list.
         ("ListJobsRequest", "status") => {
-            let items = json!({"type": "string", "enum": names(message, field)});
+            let items = json!({"type": "string", "enum": enum_values(message, field)});
             json!({"type": "array", "items": items, "enum": null})
         }
         ("BulkJobsRequest", "filter") => json!({"additionalProperties": false}),

@@ -41,7 +41,7 @@ const NAMES: &[(&str, &str)] = &[
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
     /// In a response. No value counts as absent.
-    Answer,
+    Response,
     /// In a request body. Null and the empty string count as absent.
     Body,
     /// In a query string. The empty string counts as absent.
@@ -65,12 +65,12 @@ impl<'a> Definitions<'a> {
             return Some(json!({"type": "file"}));
         }
         let is_empty = self.package.message(message).descriptor.field.is_empty();
-        (!is_empty).then(|| self.reference(message, Usage::Answer, &[]))
+        (!is_empty).then(|| self.reference(message, Usage::Response, &[]))
     }
 
     /// Returns a `$ref` to a message, and creates its definition if necessary. Fields that the request
     /// carries outside its body are omitted.
-    pub(super) fn reference(&mut self, message: &str, place: Usage, elsewhere: &[&str]) -> Value {
+    pub(super) fn reference(&mut self, message: &str, usage: Usage, elsewhere: &[&str]) -> Value {
         let name = NAMES.iter().find(|(of, _)| *of == message).map_or_else(
             || {
                 let name = message.trim_start_matches("List").trim_start_matches("Get");
@@ -82,34 +82,34 @@ impl<'a> Definitions<'a> {
             let message = self.package.message(message);
             let schema = match message.descriptor.field.as_slice() {
                 // The gRPC stream of pages is a single array over HTTP.
-                [lines] if name == "LogLines" => self.field(message, lines, place),
-                _ => self.object(message, place, elsewhere),
+                [lines] if name == "LogLines" => self.field(message, lines, usage),
+                _ => self.object(message, usage, elsewhere),
             };
             self.made.insert(name.to_owned(), schema);
         }
         json!({"$ref": format!("#/definitions/{name}")})
     }
 
-    fn object(&mut self, message: &'a Message, place: Usage, elsewhere: &[&str]) -> Value {
+    fn object(&mut self, message: &'a Message, usage: Usage, elsewhere: &[&str]) -> Value {
         let (mut required, mut properties) = (Vec::new(), Map::new());
         for (field, comment) in self.package.fields(message) {
             if elsewhere.contains(&field.name()) {
                 continue;
             }
-            let (is_there, may_be_null) = if place == Usage::Answer {
+            let (is_present, may_be_null) = if usage == Usage::Response {
                 let presence = Presence::of(&message.descriptor, field);
                 (presence != Presence::IfAny, presence == Presence::OrNull)
             } else {
-                let is_needed = rules::is_needed(message.descriptor.name(), field.name());
-                (is_needed, !is_needed)
+                let is_required = rules::is_required(message.descriptor.name(), field.name());
+                (is_required, !is_required)
             };
-            if is_there {
+            if is_present {
                 required.push(field.json_name());
             }
-            let mut schema = self.field(message, field, place);
+            let mut schema = self.field(message, field, usage);
             // Swagger ignores the siblings of `$ref`.
             if schema.get("$ref").is_none() {
-                describe(&mut schema, &said(message, field, comment, place));
+                describe(&mut schema, &describe_field(message, field, comment, usage));
                 if may_be_null {
                     schema["x-nullable"] = true.into();
                 }
@@ -129,16 +129,17 @@ impl<'a> Definitions<'a> {
         &mut self,
         message: &'a Message,
         field: &'a FieldDescriptorProto,
-        place: Usage,
+        usage: Usage,
     ) -> Value {
         let name = message.descriptor.name();
-        let entry = message.descriptor.nested_type.iter().find(|it| it.name() == type_of(field));
-        let of_one = entry.and_then(|entry| entry.field.last()).unwrap_or(field);
-        let mut value = self.value(of_one, place);
-        let (of_value, of_all) = rules::of(name, field.name());
-        put(&mut value, of_value);
-        if entry.is_some() && place == Usage::Body {
-            put(&mut value, json!({"x-nullable": true}));
+        let entry =
+            message.descriptor.nested_type.iter().find(|item| item.name() == type_of(field));
+        let element = entry.and_then(|entry| entry.field.last()).unwrap_or(field);
+        let mut value = self.value(element, usage);
+        let (value_rules, field_rules) = rules::of(name, field.name());
+        merge(&mut value, value_rules);
+        if entry.is_some() && usage == Usage::Body {
+            merge(&mut value, json!({"x-nullable": true}));
         }
         let mut all = if entry.is_some() {
             json!({"type": "object", "additionalProperties": value})
@@ -147,24 +148,24 @@ impl<'a> Definitions<'a> {
         } else {
             value
         };
-        put(&mut all, of_all);
+        merge(&mut all, field_rules);
         all
     }
 
     /// Returns the schema of one element of a field.
-    fn value(&mut self, field: &'a FieldDescriptorProto, place: Usage) -> Value {
+    fn value(&mut self, field: &'a FieldDescriptorProto, usage: Usage) -> Value {
         match (field.r#type(), type_of(field)) {
             (Type::String, _) => json!({"type": "string"}),
             (Type::Bool, _) => json!({"type": "boolean"}),
             // A query accepts any number, and a format would declare some of them too large.
-            (Type::Uint32 | Type::Uint64, _) if place == Usage::Query => {
+            (Type::Uint32 | Type::Uint64, _) if usage == Usage::Query => {
                 json!({"type": "integer", "minimum": 0})
             }
             (Type::Uint32 | Type::Uint64, _) => {
                 json!({"type": "integer", "format": "int64", "minimum": 0})
             }
-            (Type::Message, "Timestamp") => match place {
-                Usage::Answer => rules::time(),
+            (Type::Message, "Timestamp") => match usage {
+                Usage::Response => rules::time(),
                 // The empty string means absent, which the `date-time` format does not allow.
                 Usage::Body => json!({"type": "string"}),
                 Usage::Query => json!({"type": "string", "format": "date-time"}),
@@ -173,17 +174,17 @@ impl<'a> Definitions<'a> {
                 let message = self.package.message(map);
                 let entries =
                     message.descriptor.field.first().expect("a map wrapper has one field");
-                self.field(message, entries, place)
+                self.field(message, entries, usage)
             }
-            (Type::Message, inner) if place == Usage::Answer => self.reference(inner, place, &[]),
-            (Type::Message, inner) => self.object(self.package.message(inner), place, &[]),
+            (Type::Message, inner) if usage == Usage::Response => self.reference(inner, usage, &[]),
+            (Type::Message, inner) => self.object(self.package.message(inner), usage, &[]),
             _ => json!({"type": "integer", "format": "int64"}),
         }
     }
 }
 
 /// Merges constraints into a schema. A null value removes the key.
-fn put(schema: &mut Value, more: Value) {
+fn merge(schema: &mut Value, more: Value) {
     if let (Some(schema), Value::Object(more)) = (schema.as_object_mut(), more) {
         schema.extend(more);
         schema.retain(|_, value| !value.is_null());
@@ -198,15 +199,15 @@ pub(super) fn describe(schema: &mut Value, text: &str) {
 }
 
 /// Returns a field's description: its comment, plus the syntax of durations and times.
-pub(super) fn said(
+pub(super) fn describe_field(
     message: &Message,
     field: &FieldDescriptorProto,
     comment: &str,
-    place: Usage,
+    usage: Usage,
 ) -> String {
     let grammar = if rules::is_duration(message.descriptor.name(), field.name()) {
         "A duration in Go's syntax, plus d for days and w for weeks (30s, 1h30m, 7d)."
-    } else if type_of(field) == "Timestamp" && place == Usage::Body {
+    } else if type_of(field) == "Timestamp" && usage == Usage::Body {
         "An RFC 3339 time. An empty string counts as absent."
     } else {
         ""

@@ -29,14 +29,14 @@ fn documents_exactly_the_served_operations() {
             })
         })
         .collect();
-    let there: BTreeSet<_> = Operation::ALL
+    let actual: BTreeSet<_> = Operation::ALL
         .into_iter()
         .map(|operation| {
             let (method, path) = operation.http();
             (path.to_owned(), method.to_string(), operation.grpc().1.to_owned())
         })
         .collect();
-    assert_eq!(described, there);
+    assert_eq!(described, actual);
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn full(message: &MessageDescriptor) -> DynamicMessage {
         Kind::Message(inner) => Field::Message(full(&inner)),
         other => panic!("unsupported field kind {other:?}"),
     };
-    let mut made = DynamicMessage::new(message.clone());
+    let mut instance = DynamicMessage::new(message.clone());
     for field in message.fields() {
         let value = match field.kind() {
             Kind::Message(entry) if field.is_map() => {
@@ -83,17 +83,17 @@ fn full(message: &MessageDescriptor) -> DynamicMessage {
             kind if field.is_list() => Field::List(vec![one(kind)]),
             kind => one(kind),
         };
-        made.set_field(&field, value);
+        instance.set_field(&field, value);
     }
-    made
+    instance
 }
 
 /// Decodes the named response message and serializes it as JSON.
 fn json_of(name: &str, bytes: &[u8]) -> Value {
     macro_rules! one_of {
-        ($($answer:ident)*) => {
+        ($($response:ident)*) => {
             match name {
-                $(stringify!($answer) => json!(v0::$answer::decode(bytes).unwrap()),)*
+                $(stringify!($response) => json!(v0::$response::decode(bytes).unwrap()),)*
                 _ => panic!("add the response {name} to this list"),
             }
         };
@@ -137,15 +137,16 @@ fn compare(document: &Value, schema: &Value, json: &Value, message: &MessageDesc
             }
         }
         Value::Object(fields) => {
-            let there: BTreeSet<_> = message.fields().map(|it| it.json_name().to_owned()).collect();
+            let actual: BTreeSet<_> =
+                message.fields().map(|it| it.json_name().to_owned()).collect();
             let described = schema["properties"].as_object().unwrap().keys().cloned();
             let described = described.filter(|name| name != "ignored").collect::<BTreeSet<_>>();
             assert_eq!(
                 fields.keys().cloned().collect::<BTreeSet<_>>(),
-                there,
+                actual,
                 "the JSON of {name}"
             );
-            assert_eq!(described, there, "the schema of {name}");
+            assert_eq!(described, actual, "the schema of {name}");
             for field in message.fields() {
                 let kind = field.kind();
                 let inner = kind.as_message().filter(|_| !field.is_map()).unwrap_or(message);
@@ -163,20 +164,20 @@ fn response_schemas_match_the_json() {
     for operation in Operation::ALL {
         let (service, name) = operation.grpc();
         let service = pool.get_service_by_name(service).unwrap();
-        let answer = service.methods().find(|method| method.name() == name).unwrap().output();
+        let response = service.methods().find(|method| method.name() == name).unwrap().output();
         let (method, path) = operation.http();
         let described = &document["paths"][path][method.as_str().to_lowercase()];
         let responses = described["responses"].as_object().unwrap();
-        let (_, yes) = responses.iter().find(|(status, _)| status.starts_with('2')).unwrap();
-        let schema = match &yes["schema"] {
+        let (_, success) = responses.iter().find(|(status, _)| status.starts_with('2')).unwrap();
+        let schema = match &success["schema"] {
             Value::Null => {
-                assert_eq!(answer.fields().len(), 0, "{name}");
+                assert_eq!(response.fields().len(), 0, "{name}");
                 continue;
             }
             file if file["type"] == "file" => continue,
             schema => schema,
         };
-        let json = json_of(answer.name(), &full(&answer).encode_to_vec());
+        let json = json_of(response.name(), &full(&response).encode_to_vec());
         if operation == Operation::GetJobLogs {
             compare(
                 &document,
@@ -186,23 +187,23 @@ fn response_schemas_match_the_json() {
             );
             continue;
         }
-        compare(&document, schema, &json, &answer);
+        compare(&document, schema, &json, &response);
         // A field must be `required` exactly if it is present even in an empty message.
-        let empty = json_of(answer.name(), &[]);
+        let empty = json_of(response.name(), &[]);
         let reference = schema["$ref"].as_str().unwrap().trim_start_matches('#');
         let required = document.pointer(reference).unwrap()["required"].as_array().unwrap();
         for always in empty.as_object().unwrap().keys() {
             assert!(
                 required.contains(&json!(always)),
                 "{}.{always} is always present but not required",
-                answer.name()
+                response.name()
             );
         }
-        for always in required.iter().map(|it| it.as_str().unwrap()) {
-            let field = answer.get_field_by_json_name(always).unwrap();
+        for always in required.iter().map(|item| item.as_str().unwrap()) {
+            let field = response.get_field_by_json_name(always).unwrap();
             // A required timestamp has no default value, so it is missing from an empty message.
-            let is_there = empty.get(always).is_some() || field.kind().as_message().is_some();
-            assert!(is_there, "{}.{always} may be absent", answer.name());
+            let is_present = empty.get(always).is_some() || field.kind().as_message().is_some();
+            assert!(is_present, "{}.{always} may be absent", response.name());
         }
     }
 }

@@ -18,15 +18,16 @@ use crate::shape;
 pub(in crate::http) fn batch(body: Json<'_>) -> Result<Batch, ApiError> {
     let text = body.text()?;
     let not_json = |error: serde_json::Error| {
-        let why = if error.is_data() { "expected an object".to_owned() } else { error.to_string() };
-        ApiError::InvalidJson(format!("the body is not JSON like {{\"jobs\":[...]}}: {why}"))
+        let reason =
+            if error.is_data() { "expected an object".to_owned() } else { error.to_string() };
+        ApiError::InvalidJson(format!("the body is not JSON like {{\"jobs\":[...]}}: {reason}"))
     };
     let fields: BTreeMap<String, &RawValue> = serde_json::from_str(&text).map_err(not_json)?;
     let mut jobs: Option<Vec<&RawValue>> = None;
     for (name, value) in fields {
         if !name.eq_ignore_ascii_case("jobs") {
-            let why = "a batch has only `jobs`; send a key for the whole batch as the Idempotency-Key header";
-            return Err(ApiError::meaningless(shown(&name), why));
+            let reason = "a batch has only `jobs`; send a key for the whole batch as the Idempotency-Key header";
+            return Err(ApiError::meaningless(shown(&name), reason));
         }
         if !value.get().starts_with(['[', '{'])
             && let Some(other) = serde_json::from_str(value.get()).map_err(not_json)?
@@ -53,12 +54,13 @@ pub fn job_of_json(text: &str) -> Result<v0::SubmitJobRequest, String> {
 
 fn fields_of(text: &str) -> Result<Fields, ApiError> {
     if !text.starts_with('{') {
-        let why = format!("expected an object like {{\"action\":\"noop\"}}, got {}", quoted(text));
-        return Err(ApiError::InvalidParameters(why));
+        let reason =
+            format!("expected an object like {{\"action\":\"noop\"}}, got {}", quoted(text));
+        return Err(ApiError::InvalidParameters(reason));
     }
     if text.len() > BODY_BYTES_MAX {
-        let why = format!("the job has more than {BODY_BYTES_MAX} bytes");
-        return Err(ApiError::InvalidParameters(why));
+        let reason = format!("the job has more than {BODY_BYTES_MAX} bytes");
+        return Err(ApiError::InvalidParameters(reason));
     }
     let fields = Json(text.as_bytes()).fields(JOB)?;
     let Some(name) = fields.others.first() else { return Ok(fields) };

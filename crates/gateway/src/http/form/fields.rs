@@ -62,7 +62,7 @@ impl<'a> Json<'a> {
         };
         match read {
             Ok(Ok(fields)) => {
-                fields.none_is_misspelled("")?;
+                fields.check_misspellings("")?;
                 Ok(fields)
             }
             Ok(Err(other)) => {
@@ -83,12 +83,12 @@ impl Fields {
     ) -> Result<Self, ApiError> {
         let mut fields = Self::none(names);
         for (name, value) in object {
-            match known(names, &name) {
+            match find_name(names, &name) {
                 Some(known) => drop(fields.found.insert(known.to_owned(), value)),
-                None => fields.note(&name),
+                None => fields.record_unknown(&name),
             }
         }
-        fields.none_is_misspelled(&format!("{name}."))?;
+        fields.check_misspellings(&format!("{name}."))?;
         Ok(fields)
     }
 
@@ -97,18 +97,19 @@ impl Fields {
     }
 
     /// Records an unknown field name.
-    fn note(&mut self, name: &str) {
+    fn record_unknown(&mut self, name: &str) {
         if self.others.len() < limits::OTHER_NAMES_MAX {
             self.others.push(shown(name).to_owned());
         }
     }
 
-    fn none_is_misspelled(&self, place: &str) -> Result<(), ApiError> {
-        let misspelled = self.others.iter().find_map(|sent| Some((sent, meant(self.names, sent)?)));
-        misspelled.map_or(Ok(()), |(sent, meant)| {
+    fn check_misspellings(&self, place: &str) -> Result<(), ApiError> {
+        let misspelled =
+            self.others.iter().find_map(|sent| Some((sent, closest_name(self.names, sent)?)));
+        misspelled.map_or(Ok(()), |(sent, suggestion)| {
             Err(ApiError::MeaninglessField {
                 field: format!("{place}{sent}"),
-                problem: format!("there is no such field; do you mean {place}{meant}?"),
+                problem: format!("there is no such field; do you mean {place}{suggestion}?"),
             })
         })
     }
@@ -225,12 +226,12 @@ impl Fields {
 }
 
 /// Looks up a field name case-insensitively. If an object repeats a name in any case, the last value wins.
-fn known(names: Names, sent: &str) -> Option<&'static str> {
+fn find_name(names: Names, sent: &str) -> Option<&'static str> {
     names.iter().copied().find(|name| name.eq_ignore_ascii_case(sent))
 }
 
 /// Returns the field that an unknown name is probably a misspelling of.
-fn meant(names: Names, sent: &str) -> Option<&'static str> {
+fn closest_name(names: Names, sent: &str) -> Option<&'static str> {
     let letters = |name: &str| {
         let letters = name.chars().filter(char::is_ascii_alphanumeric);
         letters.map(|letter| letter.to_ascii_lowercase()).collect::<String>()
@@ -239,12 +240,12 @@ fn meant(names: Names, sent: &str) -> Option<&'static str> {
     names.iter().copied().find(|name| {
         let name = letters(name);
         // Short names tolerate fewer edits, or they would match unrelated words.
-        let slips = match name.len() {
+        let max_edits = match name.len() {
             0..4 => 0,
             4..8 => 1,
             _ => 2,
         };
-        strsim::osa_distance(&name, &sent) <= slips
+        strsim::osa_distance(&name, &sent) <= max_edits
     })
 }
 
@@ -263,11 +264,11 @@ fn read_known(text: &str, names: Names) -> serde_json::Result<Result<Fields, Val
         fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
             let mut fields = Fields::none(self.0);
             while let Some(name) = map.next_key::<String>()? {
-                if let Some(known) = known(self.0, &name) {
+                if let Some(known) = find_name(self.0, &name) {
                     fields.found.insert(known.to_owned(), map.next_value()?);
                 } else {
                     map.next_value::<IgnoredAny>()?;
-                    fields.note(&name);
+                    fields.record_unknown(&name);
                 }
             }
             Ok(Ok(fields))

@@ -144,13 +144,15 @@ pub(in crate::http) fn cron(body: Json<'_>) -> Result<CronForm, ApiError> {
         retries: cron_retries(&mut fields)?,
         schedule: fields.text("schedule")?,
         time_zone: fields.text("timeZone")?,
-        policy: parse::cron_policy(
-            (&fields.text("missed")?, &fields.text("missedWindow")?),
-            &fields.text("overlap")?,
-            &fields.text("jitter")?,
-            (fields.names("except")?, fields.names("only")?),
-            fields.if_given("everywhere", boolean)?.unwrap_or(false),
-        )?,
+        policy: parse::cron_policy(parse::CronPolicyFields {
+            missed: &fields.text("missed")?,
+            window: &fields.text("missedWindow")?,
+            overlap: &fields.text("overlap")?,
+            jitter: &fields.text("jitter")?,
+            except: fields.names("except")?,
+            only: fields.names("only")?,
+            everywhere: fields.if_given("everywhere", boolean)?.unwrap_or(false),
+        })?,
     })
 }
 

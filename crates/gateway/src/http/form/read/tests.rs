@@ -127,10 +127,10 @@ fn rejects_bodies_that_are_not_objects() {
         assert_eq!(error.code(), "INVALID_JSON", "{error}");
         assert!(error.to_string().starts_with("the body is not JSON: "), "{error}");
     }
-    for (bytes, wrong) in [(&b"{\"action\":\"\xff\"}"[..], "not UTF-8"), (b"\0", "NUL")] {
+    for (bytes, invalid) in [(&b"{\"action\":\"\xff\"}"[..], "not UTF-8"), (b"\0", "NUL")] {
         let error = code(bytes);
         assert_eq!(error.code(), "INVALID_JSON", "{error}");
-        assert!(error.to_string().contains(wrong), "{error}");
+        assert!(error.to_string().contains(invalid), "{error}");
     }
     let by_windows = "\u{feff}{\r\n\u{a0}\"action\": \"noop\"}\r\n";
     assert_eq!(read(by_windows).unwrap().spec.action, "noop");
@@ -212,17 +212,17 @@ fn misspelled_names_are_rejected_with_a_suggestion() {
 #[test]
 fn responses_are_valid_request_bodies() {
     let document = document();
-    let answer = |name: &str| {
+    let response = |name: &str| {
         let fields = document["definitions"][name]["properties"].as_object().unwrap().keys();
         let fields: serde_json::Map<_, _> = fields.map(|it| (it.clone(), Value::Null)).collect();
         serde_json::to_vec(&fields).unwrap()
     };
     for name in ["Job", "Cron"] {
-        submission(Json(&answer(name))).unwrap();
+        submission(Json(&response(name))).unwrap();
     }
-    cron(Json(&answer("Cron"))).unwrap();
-    capacity(Json(&answer("Worker"))).unwrap();
-    action_config(Json(&answer("ActionConfig"))).unwrap();
+    cron(Json(&response("Cron"))).unwrap();
+    capacity(Json(&response("Worker"))).unwrap();
+    action_config(Json(&response("ActionConfig"))).unwrap();
     // `ignored` appears only in the response to a change, and only if it is not empty.
-    assert_eq!(settings(Json(&answer("Settings"))).unwrap().1, ["ignored"]);
+    assert_eq!(settings(Json(&response("Settings"))).unwrap().1, ["ignored"]);
 }
