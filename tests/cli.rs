@@ -131,7 +131,7 @@ fn crons_action_configs_and_settings_by_the_command_line() {
     assert!(run(&["action-config", "get", "say"]).contains("N=3"));
     run(&["action-config", "delete", "say"]);
 
-    assert_eq!(run(&["settings", "get"]).matches("no bound").count(), 2);
+    assert_eq!(run(&["settings", "get"]).matches("no limit").count(), 2);
     let settings = json(&["settings", "set", "--job-history-to-keep", "7"]);
     assert_eq!(settings["jobHistoryToKeep"], 7, "{settings}");
     let settings = json(&["settings", "set", "--job-history-max-age", "24h"]);
@@ -275,7 +275,9 @@ fn dev_is_a_cluster_in_one_command_and_leaves_nothing_behind() {
     let (found, is_open) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         let mut lines = said.lines().map_while(Result::ok);
-        if lines.any(|line| line.starts_with("It is open: ") && line.contains("without a token")) {
+        if lines.any(|line| {
+            line.starts_with("The cluster is open: ") && line.contains("without a token")
+        }) {
             found.send(()).ok();
         }
         // It goes on to say things, and must not fail of that.

@@ -141,7 +141,7 @@ fn a_terminal_is_asked_again_if_more_would_change_than_it_was_shown() {
     let mut child = Command::new(STINT).args(args).spawn(pts).expect("it starts");
     let mut lines = BufReader::new(&pty).lines().map_while(Result::ok);
     let mut shown =
-        || lines.by_ref().take_while(|line| !line.contains("Write yes")).collect::<String>();
+        || lines.by_ref().take_while(|line| !line.contains("Type yes")).collect::<String>();
     assert!(shown().contains("- check old"));
 
     changed(&cluster, "set = 'shop'\n[checks.new]", &[]);

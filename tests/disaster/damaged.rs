@@ -90,6 +90,6 @@ fn a_backup_never_takes_the_place_of_a_file() {
     let (addresses, token) = (cluster.addresses(), cluster.admin.clone().expect("a token"));
     let run = stint(&["--address", &addresses, "--token", &token, "backup", text(&file)]);
     assert_eq!(run.code, Some(1), "{run:?}");
-    assert!(run.err.contains("it is there already"), "{run:?}");
+    assert!(run.err.contains("file already exists"), "{run:?}");
     assert_eq!(fs::read(&file).expect("the backup"), before);
 }

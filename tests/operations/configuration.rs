@@ -96,7 +96,7 @@ fn a_check_sees_what_a_start_would_fail_of() {
     assert!(err.contains(&other.id) && err.contains(&ours.id), "{err}");
     let (code, _, err) = check("replica.data_dir=not-there");
     assert_eq!(code, Some(0), "{err}");
-    assert!(err.contains("not prepared") && err.contains("stint init"), "{err}");
+    assert!(err.contains("not initialized") && err.contains("stint init"), "{err}");
     // Without members it is one that joins, and founds nothing.
     let sets = [
         "replica.data_dir=not-there".to_owned(),

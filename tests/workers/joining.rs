@@ -78,7 +78,7 @@ fn a_bad_invitation_or_id_is_told_on_the_machine_and_in_the_list() {
     second.is_refused(&cluster, "the invitation is for cluster ffff");
 
     for (dir, words) in [
-        (first.file("data"), "another worker runs"),
+        (first.file("data"), "another worker is using"),
         (cluster.replicas[0].data_dir.clone(), "data directory of a replica"),
     ] {
         Machine::told(&["--data-dir", path(&dir)]).is_refused(&cluster, words);

@@ -1,4 +1,4 @@
-//! The calls on what needs somebody, on checks and on notifiers.
+//! Calls for attention items, checks and notifiers.
 
 use stint_proto::v0;
 
@@ -7,7 +7,7 @@ use crate::error::Error;
 use crate::retry::Repeat;
 
 impl Client {
-    /// What needs somebody, the worst first.
+    /// Returns the items that need attention, most severe first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -24,11 +24,11 @@ impl Client {
         .await
     }
 
-    /// All checks, in the order of their names.
+    /// Lists all checks, sorted by name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
-    /// let are_well = client.list_checks().await?.iter().all(|check| check.status == "ok");
+    /// let all_ok = client.list_checks().await?.iter().all(|check| check.status == "ok");
     /// # Ok(())
     /// # }
     /// ```
@@ -46,10 +46,10 @@ impl Client {
         }
     }
 
-    /// Reports that the job of a check has started, succeeded or failed.
+    /// Reports that a check's job has started, succeeded or failed.
     ///
-    /// A report without an answer is sent again, so it may count twice: that is better than a failure of
-    /// which nobody hears.
+    /// A report that gets no response is retried, so it may count twice. That is better than losing the
+    /// report of a failure.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -60,7 +60,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::NoSuchCheck`] if it is not declared.
+    /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
         let ask = |line| async { client::checks(line).report_check(report.clone()).await };
         self.change(Repeat::Harmless, ask).await
@@ -93,8 +93,8 @@ impl Client {
         self.change(Repeat::Harmless, ask).await
     }
 
-    /// Creates the URL at which a check reports without a token; its former one stops working. It has the
-    /// address of the replica that answered last, and works with that of any other.
+    /// Creates a URL for reporting to a check without a token. Any previous URL stops working. The URL has
+    /// the address of the replica that responded last, but its path works on every replica.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -104,7 +104,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::NoSuchCheck`] if it is not declared.
+    /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn create_check_url(&self, name: &str) -> Result<String, Error> {
         let ask = |line| async {
             let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
@@ -115,7 +115,7 @@ impl Client {
         Ok(format!("{}{path}", replica.trim_end_matches('/')))
     }
 
-    /// All notifiers, in the order of their names.
+    /// Lists all notifiers, sorted by name.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -130,7 +130,7 @@ impl Client {
         Ok(self.call(Repeat::Harmless, ask).await?.notifiers)
     }
 
-    /// Creates a job that sends a test message by a notifier.
+    /// Creates a job that sends a test message through a notifier.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
@@ -141,7 +141,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::NoSuchNotifier`] if it is not declared.
+    /// [`crate::Code::NoSuchNotifier`] if the notifier is not declared.
     pub async fn test_notifier(&self, name: &str) -> Result<v0::Job, Error> {
         let ask = |line| async {
             let request = v0::TestNotifierRequest { name: name.to_owned() };
@@ -150,17 +150,17 @@ impl Client {
         self.change(Repeat::Harmful, ask).await
     }
 
-    /// The jobs that tell people of a job, oldest first.
+    /// Lists the notification jobs about a job, oldest first.
     ///
     /// ```no_run
     /// # async fn example(client: stint_client::Client) -> Result<(), stint_client::Error> {
-    /// let told = client.list_job_notifications("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b").await?;
+    /// let sent = client.list_job_notifications("1fcf4c0f-ff3b-471a-8839-5dcb631b2f7b").await?;
     /// # Ok(())
     /// # }
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::NoSuchJob`] if there is none.
+    /// [`crate::Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_notifications(&self, id: &str) -> Result<Vec<v0::Job>, Error> {
         let ask = |line| async {
             let request = v0::ListJobNotificationsRequest { id: id.to_owned() };

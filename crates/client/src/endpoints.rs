@@ -156,7 +156,7 @@ mod tests {
         }
         assert_eq!(url("[::1]:7400").unwrap(), "http://[::1]:7400");
         for text in ["", "localhost", ":7400", "host:", "host:seventy", "https://host:7400"] {
-            assert!(url(text).unwrap_err().contains("no endpoint"), "{text}");
+            assert!(url(text).unwrap_err().contains("not a valid endpoint"), "{text}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! What can go wrong with a call, one variant per thing that a caller may do differently.
+//! Client errors, with one variant for each case that a caller may handle differently.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -6,90 +6,89 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-/// A call did not give what it was asked for.
+/// An error from a call or from building a client.
 #[derive(Debug, Clone, Error)]
 pub enum Error {
-    /// A replica answered with a "no". Asking again gives the same answer, unless something
-    /// changes.
+    /// A replica rejected the call. Retrying gives the same result unless something changes.
     #[error("{message}")]
     Refused {
-        /// The v0 code.
+        /// The v0 error code.
         code: Code,
-        /// What the replica said.
+        /// The replica's error message.
         message: String,
-        /// Which replica.
+        /// The replica that responded.
         endpoint: String,
-        /// Whether an earlier attempt of this call may have been carried out: this may be the
-        /// answer to its repetition.
+        /// Whether an earlier attempt of this call may have taken effect, in which case that may be the cause
+        /// of this error.
         is_repetition: bool,
     },
-    /// No replica could carry out the call in time. It was not carried out, or can be repeated
-    /// without harm.
+    /// No replica completed the call in time. Either it had no effect, or it is safe to repeat.
     #[error("no replica answered{}{}", within(*waited), shown(failures))]
     Unreachable {
-        /// How long was tried.
+        /// How long the client kept trying.
         waited: Duration,
-        /// Of each endpoint that was asked the failure that tells most, in the order of the endpoints.
+        /// The most informative failure of each endpoint that was tried, in endpoint order.
         failures: Vec<Failure>,
     },
-    /// The call was sent, and there is no answer. It may or may not have been carried out.
+    /// The request was sent but no response arrived. It may or may not have taken effect.
     #[error(
-        "outcome unknown: {reason} ({endpoint}); it may or may not have been carried out: look before you repeat it"
+        "outcome unknown: {reason} ({endpoint}); the request may or may not have taken effect, \
+         so check before repeating it"
     )]
     OutcomeUnknown {
-        /// The replica that was asked.
+        /// The replica that the request was sent to.
         endpoint: String,
-        /// Why there is no answer.
+        /// Why there was no response.
         reason: String,
     },
-    /// What was being sent broke off. What has come so far is of no use; it may be asked for again.
-    #[error("the answer broke off: {reason}")]
+    /// A streamed response broke off. The partial data is unusable, but the call can be repeated.
+    #[error("the response was interrupted: {reason}")]
     Interrupted {
-        /// Why no more came.
+        /// Why the stream ended.
         reason: String,
     },
-    /// The job was not over in time.
+    /// The job did not finish in time.
     #[error("job {id}: still {status} after {:.1} s", waited.as_secs_f32())]
     StillWaiting {
-        /// The job.
+        /// The job's ID.
         id: String,
-        /// Its status when it was last seen.
+        /// The job's last known status.
         status: String,
-        /// How long was waited.
+        /// How long the client waited.
         waited: Duration,
     },
-    /// The client was built with something that is no endpoint.
-    #[error("\"{endpoint}\" is no endpoint: {reason}")]
+    /// An endpoint passed to the builder is invalid.
+    #[error("\"{endpoint}\" is not a valid endpoint: {reason}")]
     BadEndpoint {
-        /// What was given.
+        /// The invalid endpoint.
         endpoint: String,
-        /// What is wrong with it.
+        /// Why it is invalid.
         reason: String,
     },
-    /// The file of the authorities is of no use.
+    /// The CA certificate file is unusable.
     #[error("{}: {reason}", file.display())]
     BadCertificate {
-        /// The file.
+        /// The file's path.
         file: PathBuf,
-        /// What is wrong with it.
+        /// Why it is unusable.
         reason: String,
     },
-    /// The client was built with a token that cannot be sent. It is not shown.
-    #[error("what was given as a token is none: it has characters that cannot be sent")]
+    /// The token passed to the builder cannot be sent in a header. The message does not include it.
+    #[error("the token contains invalid characters")]
     BadToken,
 }
 
-/// Why one endpoint gave no answer.
+/// The failure of one endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The endpoint.
+    /// The endpoint's URL.
     pub endpoint: String,
-    /// Why it gave no answer.
+    /// Why the attempt failed.
     pub reason: String,
 }
 
 impl Error {
-    /// The v0 code of the answer, if there was one.
+    /// Returns the v0 error code, if a replica responded with one.
     pub fn code(&self) -> Option<&Code> {
         match self {
             Self::Refused { code, .. } => Some(code),
@@ -103,7 +102,7 @@ impl Error {
         }
     }
 
-    /// The endpoint that the error is about, if it is about one.
+    /// Returns the endpoint that the error concerns, if it concerns exactly one.
     pub fn endpoint(&self) -> Option<&str> {
         match self {
             Self::Refused { endpoint, .. }
@@ -118,13 +117,13 @@ impl Error {
     }
 }
 
-/// How long was waited, unless waiting was no use.
+/// Formats the time waited, or nothing if the call failed immediately.
 fn within(waited: Duration) -> String {
     let seconds = waited.as_secs_f32();
     if seconds < 0.05 { String::new() } else { format!(" within {seconds:.1} s") }
 }
 
-/// The failures as the end of a sentence.
+/// Formats the failures as a suffix of the error message.
 fn shown(failures: &[Failure]) -> String {
     failures.iter().enumerate().fold(String::new(), |text, (i, failure)| {
         let before = if i == 0 { ": " } else { "; " };
@@ -136,45 +135,45 @@ fn shown(failures: &[Failure]) -> String {
 /// [`Code::Other`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Code {
-    /// `INVALID_PARAMETERS`: the request is wrong.
+    /// `INVALID_PARAMETERS`: the request is invalid.
     InvalidParameters,
-    /// `NOT_AUTHENTICATED`: nobody knows who asks.
+    /// `NOT_AUTHENTICATED`: the token is missing or invalid.
     NotAuthenticated,
-    /// `NOT_AUTHORIZED`: who asks may not.
+    /// `NOT_AUTHORIZED`: the token does not allow this call.
     NotAuthorized,
     /// `NO_SUCH_JOB`.
     NoSuchJob,
     /// `NO_SUCH_WORKER`.
     NoSuchWorker,
-    /// `NO_SUCH_ACTION`: no worker offers it.
+    /// `NO_SUCH_ACTION`: no worker offers the action.
     NoSuchAction,
     /// `NO_SUCH_TOKEN`.
     NoSuchToken,
     /// `NO_SUCH_MEMBER`.
     NoSuchMember,
-    /// `NO_SUCH_CRON`: the action has none.
+    /// `NO_SUCH_CRON`: the action has no such cron.
     NoSuchCron,
-    /// `NO_SUCH_ACTION_CONFIG`: the action has none.
+    /// `NO_SUCH_ACTION_CONFIG`: the action has no config.
     NoSuchActionConfig,
-    /// `NO_SUCH_CHECK`: it is not declared.
+    /// `NO_SUCH_CHECK`: the check is not declared.
     NoSuchCheck,
-    /// `NO_SUCH_NOTIFIER`: it is not declared.
+    /// `NO_SUCH_NOTIFIER`: the notifier is not declared.
     NoSuchNotifier,
-    /// `NOT_FOUND`: something else is not there.
+    /// `NOT_FOUND`: some other resource does not exist.
     NotFound,
-    /// `CONFLICT`: it cannot be done to what is there, such as canceling a job that is over.
+    /// `CONFLICT`: the current state does not allow the call, such as canceling a finished job.
     Conflict,
-    /// `COMPACTED`: what is wanted is not kept any more.
+    /// `COMPACTED`: the requested data is no longer retained.
     Compacted,
     /// `TOO_LARGE`.
     TooLarge,
-    /// `TOO_MANY_REQUESTS`: more than the replica takes.
+    /// `TOO_MANY_REQUESTS`: a rate or load limit was exceeded.
     TooManyRequests,
-    /// `INTERNAL_ERROR`: the replica is at fault.
+    /// `INTERNAL_ERROR`: the replica failed.
     InternalError,
-    /// `NO_LEADER`: the cluster cannot agree now.
+    /// `NO_LEADER`: the cluster has no leader at the moment.
     NoLeader,
-    /// Any other, as it came.
+    /// Any other code, as received.
     Other(String),
 }
 
@@ -202,7 +201,7 @@ const NAMES: [(&str, Code); 19] = [
 ];
 
 impl Code {
-    /// The name in the v0 API.
+    /// Returns the code's name in the v0 API.
     pub fn as_str(&self) -> &str {
         if let Self::Other(name) = self {
             return name;

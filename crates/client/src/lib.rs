@@ -1,10 +1,10 @@
-//! Talks to a stint cluster: finds a replica that answers, retries what is safe to retry.
+//! A client for a stint cluster, with automatic failover and safe retries.
 //!
-//! It speaks gRPC to any replica. A read starts at the one that answered last, a change at the leader
-//! once that is known. Each goes on to the next one when there is no answer, for as long as the deadline
-//! of the [`Builder`]. What may be asked twice is decided in one place, by what a repetition could
-//! do: reads and calls that can be repeated are, a submission only where it is known not to have
-//! been carried out. Otherwise the answer is [`Error::OutcomeUnknown`], and never a second job.
+//! It uses gRPC and works with any replica. Reads start at the replica that responded last, and writes at the
+//! leader once that is known. A call that gets no response moves on to the next replica until the
+//! [`Builder`]'s deadline. Reads and idempotent calls are always retried. Other calls, such as a submission
+//! without an idempotency key, are only retried if they certainly had no effect. Otherwise they fail with
+//! [`Error::OutcomeUnknown`], so a retry never creates a second job.
 //!
 //! ```no_run
 //! use stint_client::{Client, v0};
@@ -19,7 +19,7 @@
 //! # }
 //! ```
 //!
-//! Start at [`Client`]; the messages are those of [`v0`].
+//! Start at [`Client`]. The request and response types are in [`v0`].
 //!
 //! # Compatibility
 //!
@@ -70,9 +70,9 @@ pub use cluster::Backup;
 pub use crons::OneCron;
 pub use error::{Code, Error, Failure};
 pub use logs::{LogRange, Logs};
-/// An instant as the messages have it; it prints and parses as RFC 3339.
+/// The timestamp type of the API messages. It prints and parses as RFC 3339.
 pub use prost_types::Timestamp;
-/// The messages of the API, whose names and meanings are those of the v0 JSON.
+/// The API messages, which have the same names and meanings as the v0 JSON API.
 pub use stint_proto::v0;
 pub use wait::is_over;
 pub use watch::{Watch, WatchRange};

@@ -1,4 +1,4 @@
-//! The command line: what can be asked of the program, and with which words.
+//! Command line definition. The doc comments here and in the submodules are the `--help` text.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ pub(crate) mod settings;
 pub(crate) mod token;
 pub(crate) mod worker;
 
-/// Where a cluster is looked for if nobody says: one replica, and those of `stint dev`.
+/// Default addresses: one local replica, and the three of `stint dev`.
 pub(crate) const ADDRESSES: [&str; 4] =
     ["127.0.0.1:7400", "127.0.0.1:7401", "127.0.0.1:7402", "127.0.0.1:7403"];
 
@@ -39,7 +39,7 @@ pub(crate) const ADDRESSES: [&str; 4] =
 pub(crate) static LONG_VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{} ({})", stint_consensus::VERSION, env!("STINT_ORIGIN")));
 
-/// A distributed job scheduler: a cluster of replicas that keeps a queue of jobs and runs them.
+/// A distributed job scheduler with a replicated queue.
 #[derive(Debug, Parser)]
 #[command(name = "stint", version = stint_consensus::VERSION, after_help = exit::HELP, max_term_width = 100)]
 #[command(long_version = LONG_VERSION.as_str())]
@@ -50,11 +50,11 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// What every call to a cluster needs.
+/// Options shared by all commands that call a cluster.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Options of all calls to a cluster")]
+#[command(next_help_heading = "Cluster options")]
 pub(crate) struct Global {
-    /// Replicas of the cluster, as host:port or https://host:port; the first that answers is used.
+    /// Replica addresses, as host:port or https://host:port. The first that responds is used.
     #[arg(
         long,
         global = true,
@@ -64,28 +64,28 @@ pub(crate) struct Global {
         default_values = ADDRESSES
     )]
     pub(crate) address: Vec<String>,
-    /// The file of the CA certificate that the replicas' certificates are signed by, in PEM. With it
-    /// connections are encrypted, but for addresses that begin with http://.
+    /// CA certificate (PEM) that signed the replicas' certificates. Enables TLS, except for addresses that
+    /// start with http://.
     #[arg(long, global = true, env = "STINT_CA", value_name = "FILE", value_parser = file())]
     pub(crate) ca: Option<PathBuf>,
-    /// How results are printed. JSON has the names of the v0 API.
+    /// Output format. JSON uses the field names of the v0 API.
     #[arg(long, global = true, value_enum, value_name = "FORMAT", default_value = "table")]
     pub(crate) output: Output,
-    /// How long to look for a replica that answers [default: 15s], or to wait for a job that is
-    /// waited for or followed [default: until it is over].
+    /// How long to try to reach a replica [default: 15s], or to wait for or follow a job [default: until it
+    /// finishes].
     #[arg(long, global = true, value_name = "DURATION", value_parser = stint_declare::length)]
     pub(crate) timeout: Option<Duration>,
-    /// The token that says who calls. Other users of this machine can see it where it is given as
-    /// an argument: set the variable, or name a file.
+    /// API token. Arguments are visible to other users of this machine, so prefer the environment variable or
+    /// --token-file.
     #[arg(long, global = true, env = "STINT_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub(crate) token: Option<String>,
-    /// A file that has the token, in place of the variable.
+    /// Read the API token from this file.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
 }
 
 impl Global {
-    /// The token, wherever it is. A file that is named wins over a variable that is just set.
+    /// Returns the API token. `--token-file` takes precedence over `--token` and its variable.
     pub(crate) fn token(&self) -> Result<Option<String>, exit::Usage> {
         let Some(file) = &self.token_file else { return Ok(self.token.clone()) };
         let unreadable = |error| exit::Usage(format!("--token-file {}: {error}", file.display()));
@@ -95,7 +95,7 @@ impl Global {
 }
 
 impl Cli {
-    /// Reads the arguments of this process.
+    /// Parses this process's arguments.
     pub(crate) fn read() -> Result<Self, clap::Error> {
         Self::of(std::env::args_os())
     }
@@ -106,7 +106,7 @@ impl Cli {
         let mut command = Self::command();
         let matches = command.try_get_matches_from_mut(args)?;
         let cli = Self::from_arg_matches(&matches)?;
-        // They stand anywhere in the line, so that clap itself cannot know which verbs have them.
+        // Global options are accepted anywhere, so clap cannot reject them for subcommands that ignore them.
         let is_worker = matches!(cli.command, Command::Worker(worker::Command::Run(_)));
         let is_call = !is_worker
             && !matches!(
@@ -133,7 +133,8 @@ impl Cli {
             let is_its_own = is_worker && option == "ca";
             if !is_its_own && matches.value_source(option) == Some(ValueSource::CommandLine) {
                 let message = format!(
-                    "--{} is of calls to a cluster; `stint {verb}` is none",
+                    "--{} only applies to commands that call a cluster, and `stint {verb}` does \
+                     not",
                     option.replace('_', "-")
                 );
                 return Err(command.error(ErrorKind::ArgumentConflict, message));
@@ -143,23 +144,23 @@ impl Cli {
     }
 }
 
-/// How results are printed.
+/// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Human-readable tables.
     Table,
-    /// For programs.
+    /// JSON for scripts.
     Json,
 }
 
-/// What can be asked of the program.
+/// Top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run one replica of a cluster, until SIGTERM or SIGINT.
+    /// Run a replica until SIGTERM or SIGINT.
     ///
-    /// A stop is graceful: running jobs get the time of `drain_limit`, leadership is handed over.
-    /// A second signal ends the process at once. The environment variable `STINT_LOG` chooses what is
-    /// logged, as in `STINT_LOG=info,stint_consensus=debug`; it has precedence over `log.level`.
+    /// Shutdown is graceful: running jobs get `drain_limit` to finish, and leadership is transferred. A
+    /// second signal exits immediately. `STINT_LOG` sets the log filter and overrides `log.level`, for
+    /// example `STINT_LOG=info,stint_consensus=debug`.
     Serve(Serve),
     /// Switch a running replica or worker to the installed version without killing its jobs.
     ///
@@ -167,143 +168,144 @@ pub(crate) enum Command {
     /// keeps its process ID. If the check fails, the old program keeps running and the exit code is 1.
     /// Run this on the same machine, as root or as the user of the process.
     Upgrade(crate::upgrade::Upgrade),
-    /// Prepare the data directory of a NEW replica of a NEW cluster.
+    /// Initialize the data directory of a NEW replica in a NEW cluster.
     ///
-    /// It is done once in the life of a replica. One that has lost its disk must not be prepared
-    /// again under its old id: the others would take it for the one that still has its log.
+    /// Run this once per replica. Never initialize a replica that lost its disk under its old ID: the other
+    /// replicas would assume that it still has its log.
     Init(Init),
-    /// Look at the configuration of a replica or a worker, without starting it.
+    /// Validate or print the configuration of a replica or worker without starting it.
     #[command(subcommand)]
     Config(Config),
-    /// Say whether the replica on this machine can serve: the exit code is 0 if so.
+    /// Check whether the local replica is ready. Exits with 0 if it is.
     ///
-    /// It asks `/readyz`, by TLS or in plain text, whichever the replica speaks, and takes at most 4 s.
+    /// Requests `/readyz` over TLS or plain HTTP, whichever the replica uses. Takes at most 4 s.
     Health(Health),
-    /// Run a cluster of three replicas on this machine, to try things out.
+    /// Run a local three-replica cluster for development.
     Dev(Dev),
-    /// Print what needs you, and the commands to go on. The exit code is 1 if there is something.
+    /// Show what needs attention, with suggested commands. Exits with 1 if anything does.
     ///
-    /// That is what fails, is missing, late, slow, stuck or paused, dead workers, and the cluster's warnings.
+    /// Reports failing, missing, late, slow, stuck and paused work, dead workers, and cluster warnings.
     Status,
-    /// Submit jobs, look at them, cancel and delete them.
+    /// Submit, inspect, retry, cancel and delete jobs.
     #[command(subcommand)]
     Job(job::Command),
-    /// Look at the queues of actions, and pause and resume them.
+    /// List, pause and resume action queues.
     #[command(subcommand)]
     Queue(queue::Command),
-    /// Look at workers, invite, drain and revoke them, or run one on this machine.
+    /// List, invite, drain and revoke workers, or run one on this machine.
     #[command(subcommand)]
     Worker(worker::Command),
-    /// Run actions by schedules.
+    /// Run actions on a schedule.
     #[command(subcommand)]
     Cron(cron::Command),
-    /// Report for a job that runs elsewhere, so that it is missed; without a name, list the checks.
+    /// Report the status of a job that runs outside stint. Without a name, list all checks.
     ///
-    /// In a crontab: `30 2 * * * stint check old-backup -- /usr/local/bin/backup`.
+    /// Example crontab entry: `30 2 * * * stint check old-backup -- /usr/local/bin/backup`.
     Check(check::Check),
-    /// Look at the notifiers, and try them.
+    /// List and test notifiers.
     #[command(subcommand)]
     Notifier(notifier::Command),
-    /// Look at the actions that jobs can have.
+    /// List and inspect the actions that jobs can run.
     #[command(subcommand)]
     Action(action::Command),
-    /// Make the cluster as a file says: actions, their schedules, action configs. All of it or nothing.
+    /// Apply a file of actions, schedules and action configs to the cluster, atomically.
     ///
-    /// It prints what changes, and asks on a terminal. What is so already stays as it is. It takes an
-    /// administrator's token.
+    /// Prints the changes and, on a terminal, asks for confirmation. Requires an admin token.
     Apply(declarations::Apply),
     /// Print the cluster's actions, schedules and action configs as a file for `stint apply`.
     ///
-    /// It takes an administrator's token.
+    /// Requires an admin token.
     Export(declarations::Export),
-    /// Print what another scheduler was told as a file of actions with their schedules.
+    /// Convert a crontab, systemd timer, Kubernetes cron job or Dkron job to a stint file.
     ///
-    /// It changes nothing, there or here. What has no equal stands in the file as a comment that says why.
+    /// Prints the file and changes nothing. Anything that cannot be converted becomes a comment that explains
+    /// why.
     #[command(subcommand)]
     Import(import::Command),
-    /// Set what every job of an action is told.
+    /// Manage the default parameters of an action's jobs.
     #[command(subcommand)]
     ActionConfig(action_config::Command),
-    /// Look at the settings of the cluster, and change them.
+    /// Show and change cluster settings.
     #[command(subcommand)]
     Settings(settings::Command),
-    /// Look at the cluster, and change who is a member of it.
+    /// Show cluster status and manage replicas.
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Find out what is wrong with a cluster.
+    /// Collect diagnostics.
     #[command(subcommand)]
     Debug(debug::Command),
-    /// Print what happens to jobs, workers and crons, as it happens.
+    /// Stream job, worker and cron events.
     ///
-    /// A line for each event: the index of the log, the time, what happened, and to what. With
-    /// `--output json` each line is one JSON object, whose `next` is where to go on with `--from`.
+    /// Prints one line per event: log index, time, event type and subject. With `--output json` each line is
+    /// a JSON object; pass its `next` field to `--from` to resume.
     Watch(Watch),
-    /// See the cluster in this terminal, live: jobs, workers, queues, crons, replicas.
+    /// Show a live view of jobs, workers, queues, crons and replicas.
     ///
-    /// Keys do the rest: `?` lists them, q ends it. Changes are asked about first; what the token may not
-    /// do is not offered. `NO_COLOR` is honoured.
+    /// Press ? for the key bindings and q to quit. Changes ask for confirmation, and operations that the
+    /// token does not allow are hidden. Respects `NO_COLOR`.
     Top(Top),
-    /// Say who may call the cluster.
+    /// Manage API tokens.
     #[command(subcommand)]
     Token(token::Command),
-    /// Print who changed what, the newest first. It takes an administrator's token.
+    /// Show the audit log, newest first. Requires an admin token.
     Audit(audit::Audit),
-    /// Write all that the cluster keeps into a file, while it works. It takes an administrator's token.
+    /// Back up a running cluster to a file. Requires an admin token.
     ///
-    /// Jobs, history, audit log and output as of one entry of the log; tokens only as hashes. The file
-    /// is checked to its end before it gets its name. `stint restore` makes a new cluster of it.
+    /// The backup is a consistent snapshot of jobs, history, the audit log and job output. Tokens are stored
+    /// only as hashes. The file is verified before it gets its final name. Use `stint restore` to create a
+    /// new cluster from it.
     Backup(disaster::Backup),
-    /// Prepare the data directory of a replica of a NEW cluster from a backup, in place of `stint init`.
+    /// Initialize a replica of a NEW cluster from a backup, instead of `stint init`.
     ///
-    /// Done on each of the founders, with the same file and the same configuration, which needs a new
-    /// cluster id. Jobs that ran when the backup was taken have lost their workers, and run again.
+    /// Run this on every initial member, with the same backup and the same cluster configuration, which must
+    /// have a new cluster ID. Jobs that were running at the time of the backup run again.
     Restore(disaster::Restore),
-    /// After the loss of a majority for good: let one replica that is left go on alone.
+    /// Recover from the permanent loss of a majority by making one surviving replica the only member.
     ///
-    /// It says what there is, and what may be lost, and asks before it changes anything. It works on
-    /// the data directory of a replica that does not run, and keeps a copy of it.
+    /// Shows what the replica has and what may be lost, then asks for confirmation. The replica must be
+    /// stopped. A copy of its data directory is kept.
     Repair(disaster::Repair),
-    /// Measure a cluster that runs. It makes many jobs there.
+    /// Benchmark a running cluster. This creates many jobs.
     ///
-    /// Beside times and rates it says what that cost: processor time of each replica and of the load
-    /// itself, and bytes that the replicas gave to their disks. It takes an administrator's token.
+    /// Reports latency and throughput, the CPU time of each replica and of the load generator, and the bytes
+    /// that the replicas wrote to disk. Requires an admin token.
     Bench(bench::Bench),
-    /// Print what makes a shell complete these words, as in
-    /// `stint completion bash > /etc/bash_completion.d/stint`.
+    /// Print a shell completion script.
+    ///
+    /// Example: `stint completion bash > /etc/bash_completion.d/stint`.
     Completion {
-        /// Which shell.
+        /// The shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// Print this manual as a page for `man`, as in `stint man | man -l -`.
+    /// Print the man page, for example `stint man | man -l -`.
     Man(Man),
 }
 
 /// `stint man`.
 #[derive(Debug, Args)]
 pub(crate) struct Man {
-    /// Write the pages of all subcommands into this directory instead, such as
-    /// /usr/local/share/man/man1.
+    /// Write the pages of all subcommands to this directory instead, such as /usr/local/share/man/man1.
     #[arg(value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
 }
 
-/// Where the configuration of a replica comes from.
+/// Options that select a configuration file and override its keys.
 #[derive(Debug, Args)]
 pub(crate) struct Layered {
-    /// The configuration; deploy/stint.example.toml describes all of it.
+    /// Configuration file. deploy/stint.example.toml describes every key.
     ///
-    /// Over the file stands the environment, where `STINT_RAFT__HEARTBEAT=50ms` sets
-    /// `heartbeat` in [raft]; over both stands --set.
+    /// Environment variables override the file (`STINT_RAFT__HEARTBEAT=50ms` sets `heartbeat` in [raft]), and
+    /// --set overrides both.
     #[arg(long, env = "STINT_CONFIG", value_name = "FILE", value_parser = file())]
     pub(crate) config: PathBuf,
-    /// Set one key of the configuration, as in `--set raft.heartbeat=50ms` or
-    /// `--set worker.capacity.scan=2`. What is no TOML is taken as a text.
+    /// Override one configuration key, such as `--set raft.heartbeat=50ms` or `--set worker.capacity.scan=2`.
+    /// A value that is not valid TOML is treated as a string.
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub(crate) set: Vec<(String, String)>,
 }
 
 impl Layered {
-    /// All layers, to be read.
+    /// Combines the file, the environment and `--set`.
     pub(crate) fn layers(&self) -> Result<Layers, config::Error> {
         Layers::new(&self.config, &self.set)
     }
@@ -312,17 +314,17 @@ impl Layered {
 /// `stint config ...`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Say whether a replica or a worker could start with it, and if not, what is wrong and where.
+    /// Validate the configuration of a replica or worker and report errors with their location.
     ///
-    /// Certificates and the data directory are looked at; nothing is opened or changed.
+    /// Also checks the certificates and the data directory. Changes nothing.
     Check(Layered),
-    /// Print all of it as it holds, defaults included, and where each value comes from.
+    /// Print the effective configuration, including defaults and the source of each value.
     ///
-    /// The environments of actions, and what is called a secret or a password, are left out.
+    /// Action environments and keys with "secret" or "password" in their name are hidden.
     Show {
         #[command(flatten)]
         layered: Layered,
-        /// Print what is left out otherwise.
+        /// Also print the hidden values.
         #[arg(long)]
         secrets: bool,
     },
@@ -333,7 +335,7 @@ pub(crate) enum Config {
 pub(crate) struct Serve {
     #[command(flatten)]
     pub(crate) layered: Layered,
-    /// Stop gracefully when standard input ends: the replica does not outlive whoever started it.
+    /// Shut down gracefully when standard input closes, so that the replica exits with its parent.
     #[arg(long, hide = true)]
     pub(crate) stop_on_stdin_eof: bool,
     /// Only check that this program can take over from the running one. `stint upgrade` uses it.
@@ -346,9 +348,8 @@ pub(crate) struct Serve {
 pub(crate) struct Init {
     #[command(flatten)]
     pub(crate) layered: Layered,
-    /// Draw the cluster's first token, an administrator's, and write it to this new file, or to
-    /// standard output if it is `-`. For one replica of a cluster only; it brings the token's hash
-    /// to the others.
+    /// Generate the cluster's first admin token and write it to this new file, or to standard output with
+    /// `-`. Use this on one replica only; it replicates the token's hash to the others.
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_token_file: Option<PathBuf>,
 }
@@ -356,7 +357,7 @@ pub(crate) struct Init {
 /// `stint health`.
 #[derive(Debug, Args)]
 pub(crate) struct Health {
-    /// Where it listens to clients.
+    /// The replica's client address.
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:7400")]
     pub(crate) replica: String,
 }
@@ -364,27 +365,27 @@ pub(crate) struct Health {
 /// `stint dev`.
 #[derive(Debug, Args)]
 pub(crate) struct Dev {
-    /// Keep the cluster in this directory, and go on with the one that is there. Without it the
-    /// cluster lives in a temporary directory that is removed at the end.
+    /// Store the cluster in this directory, or resume the one already there. By default, a temporary
+    /// directory is used and removed on exit.
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
     /// The first of three consecutive ports for clients.
     #[arg(long, value_name = "PORT", default_value_t = 7401)]
     pub(crate) client_port: u16,
-    /// The first of three consecutive ports for the replicas themselves.
+    /// The first of three consecutive ports for traffic between replicas.
     #[arg(long, value_name = "PORT", default_value_t = 7501)]
     pub(crate) peer_port: u16,
-    /// Listen to clients on all addresses, as `docker run -p` needs it. Whoever reaches the ports can
-    /// run any command here, without a token.
+    /// Listen for clients on all addresses, as `docker run -p` requires. Anyone who can reach the ports can
+    /// then run any command on this machine without a token.
     #[arg(long)]
     pub(crate) expose: bool,
-    /// A TOML file of [actions.NAME] tables, in place of the actions for demonstration.
+    /// A TOML file of [actions.NAME] tables to use instead of the demo actions.
     #[arg(long, value_name = "FILE")]
     pub(crate) actions: Option<PathBuf>,
-    /// A directory with a file for each secret that actions and notifiers name.
+    /// A directory with one file for each secret that actions and notifiers refer to.
     #[arg(long, value_name = "DIR")]
     pub(crate) secrets_dir: Option<PathBuf>,
-    /// What each of the three workers has.
+    /// The capacity of each of the three workers.
     #[arg(
         long,
         value_name = "NAME=AMOUNT",
@@ -393,7 +394,7 @@ pub(crate) struct Dev {
         default_values = ["scan=1", "scanCheck=1"]
     )]
     pub(crate) capacity: Vec<(String, u64)>,
-    /// How long a worker's lease lasts: how soon the jobs of one that was killed run elsewhere.
+    /// Worker lease duration, which determines how soon a killed worker's jobs run elsewhere.
     #[arg(long, value_name = "DURATION", value_parser = stint_declare::length, default_value = "5s")]
     pub(crate) lease_ttl: Duration,
 }
@@ -401,7 +402,7 @@ pub(crate) struct Dev {
 /// `stint top`.
 #[derive(Debug, Args)]
 pub(crate) struct Top {
-    /// Print one picture as text and end, in a file or a pipe too.
+    /// Print one snapshot as plain text and exit. Works in files and pipes.
     #[arg(long)]
     pub(crate) once: bool,
 }
@@ -409,15 +410,15 @@ pub(crate) struct Top {
 /// `stint watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
-    /// From the entry of this index of the log on, as far as it is kept [default: from now on].
+    /// Start at this log index, if it is still retained [default: now].
     #[arg(long, value_name = "INDEX")]
     pub(crate) from: Option<u64>,
-    /// Of these only: jobs, workers, crons.
+    /// Only show these kinds of events: jobs, workers, crons.
     #[arg(long, value_name = "KIND", value_delimiter = ',')]
     pub(crate) kinds: Vec<String>,
 }
 
-/// Reads a path that may come from a variable, and with it the line end of the file that has set it.
+/// Parses a path, dropping a trailing line ending left by an environment file.
 pub(crate) fn file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().map(|path| match path.to_str() {
         Some(text) => PathBuf::from(stint_text::line(text)),
@@ -425,29 +426,30 @@ pub(crate) fn file() -> impl TypedValueParser<Value = PathBuf> {
     })
 }
 
-/// A `where` goes to the cluster as it was written, if it is one.
+/// Validates a `where` condition and returns it unchanged for the cluster.
 fn selector(text: &str) -> Result<String, stint_core::ParseSelectorError> {
     text.parse::<stint_core::Selector>().map(|_| text.to_owned())
 }
 
-/// Reads `NAME=AMOUNT`.
+/// Parses `NAME=AMOUNT`.
 pub(crate) fn amount(text: &str) -> Result<(String, u64), String> {
     let (name, amount) = pair(text)?;
-    let amount =
-        amount.parse().map_err(|_| format!("\"{amount}\" is no amount: write {name}=1"))?;
+    let amount = amount.parse().map_err(|_| {
+        format!("invalid amount \"{amount}\": expected a whole number, as in {name}=1")
+    })?;
     Ok((name, amount))
 }
 
-/// Reads `NAME=VALUE`.
+/// Parses `NAME=VALUE`.
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("write it as NAME=VALUE".to_owned()),
+        _ => Err("expected NAME=VALUE".to_owned()),
     }
 }
 
-/// A duration goes to the cluster as it was written, if it is one; days and weeks go in hours, which
-/// an earlier version reads too.
+/// Validates a duration and returns its text. Days and weeks are converted to hours, which older replicas
+/// also accept.
 pub(crate) fn duration_text(text: &str) -> Result<String, String> {
     stint_declare::duration(text).map(|duration| duration.text().to_owned())
 }

@@ -1,4 +1,4 @@
-//! `stint backup`: all that the cluster keeps, in one file that is whole or not there.
+//! `stint backup`: writes the cluster's data to one file, atomically.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
@@ -15,30 +15,30 @@ use crate::command::Caller;
 use crate::exit::Exit;
 use crate::{init, print};
 
-/// Takes a backup into a file beside its own name, checks what is on the disk, and then names it.
+/// Downloads a backup to a temporary file, verifies it, and renames it into place.
 pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> {
     let file = args.file.as_path();
     if file.exists() {
-        bail!("{}: it is there already, and stays as it is; name another file", file.display());
+        bail!("{}: file already exists; choose another name", file.display());
     }
     let partial = partial(file);
     let taken = take(caller, &partial).await;
     let info = match taken.and_then(|()| Ok(stint_consensus::read_backup(&partial)?)) {
         Ok(info) => info,
         Err(error) => {
-            // What is there is no backup. That it cannot be removed changes nothing about that.
+            // The partial file is useless, and failing to remove it must not hide the real error.
             drop(fs::remove_file(&partial));
             return Err(error);
         }
     };
     fs::rename(&partial, file)
         .and_then(|()| File::open(directory(file))?.sync_all())
-        .with_context(|| format!("{}: the backup cannot get its name", file.display()))?;
+        .with_context(|| format!("{}: cannot rename the backup into place", file.display()))?;
     say(&info, caller.printer.0)?;
     Ok(Exit::Done)
 }
 
-/// Reads a backup to its end, and says what is in it.
+/// Verifies a backup file and prints a summary.
 pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
     let info = stint_consensus::read_backup(&args.file)
         .with_context(|| args.file.display().to_string())?;
@@ -48,7 +48,7 @@ pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
 
 async fn take(caller: &Caller, file: &Path) -> anyhow::Result<()> {
     let mut backup = caller.client.backup().await?;
-    let written = || format!("{}: the backup cannot be written", file.display());
+    let written = || format!("{}: cannot write the backup", file.display());
     // It has the parameters and output of all jobs. A leftover file would keep its mode and its readers.
     drop(fs::remove_file(file));
     let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
@@ -70,7 +70,7 @@ fn directory(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// What is in a backup, for programs.
+/// The JSON summary of a backup.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Shape<'a> {
@@ -107,18 +107,18 @@ fn say(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
     }
 }
 
-/// What is in a backup, for people.
+/// Formats the human-readable summary of a backup.
 pub(crate) fn text(info: &BackupInfo) -> String {
     let missing = match info.lines_missing {
         0 => String::new(),
-        1 => "1 line of output is missing: no replica that answered had it\n".to_owned(),
+        1 => "1 line of output is missing: no reachable replica had it\n".to_owned(),
         lines => {
-            format!("{lines} lines of output are missing: no replica that answered had them\n")
+            format!("{lines} lines of output are missing: no reachable replica had them\n")
         }
     };
     format!(
-        "cluster {} at {}, as of entry {} of the log, by replica {:012x} with stint {}\n\
-         {} not over, {} of the history, {} of output, {} bytes; all checksums match\n{}",
+        "cluster {} at {}, log index {}, from replica {:012x} with stint {}\n\
+         {} unfinished, {} finished, {} of output, {} bytes; all checksums match\n{}",
         init::hex(info.cluster),
         time(info),
         info.index,
@@ -136,7 +136,7 @@ fn time(info: &BackupInfo) -> String {
     rfc3339(info.at)
 }
 
-/// An instant as people and programs read it.
+/// Formats a log timestamp as RFC 3339.
 pub(crate) fn rfc3339(at: stint_core::Timestamp) -> String {
     let (seconds, ms) = (at.as_ms() / 1_000, at.as_ms() % 1_000);
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);

@@ -1,4 +1,4 @@
-//! `stint config`: what a replica or a machine would be told, and whether it could work by that.
+//! `stint config`: validates or prints the configuration of a replica or remote worker.
 
 use crate::args::{Config as Command, Layered};
 use crate::certificates::Certificates;
@@ -20,7 +20,7 @@ pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
     }
 }
 
-/// All that `serve` looks at before it opens anything. What only looks unfinished is said, too.
+/// Runs the checks that `serve` makes at startup, and notes if the data directory is not initialized.
 fn check(layered: &Layered) -> anyhow::Result<Exit> {
     let layers = layered.layers()?;
     let config = Config::load(&layers)?;
@@ -31,15 +31,16 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
     let dir = config.data_dir.display();
     match init::owner(&config.data_dir)? {
         None if config.founders.is_empty() => print::note(&format!(
-            "{dir}: it is not prepared; for a NEW replica of a cluster that runs: stint cluster join \
-             --config {file} --invitation-file FILE"
+            "{dir}: not initialized; to add a NEW replica to a running cluster: stint cluster \
+             join --config {file} --invitation-file FILE"
         )),
         None => print::note(&format!(
-            "{dir}: it is not prepared; for a NEW replica of a NEW cluster: stint init --config {file}"
+            "{dir}: not initialized; for a NEW replica of a NEW cluster: stint init --config \
+             {file}"
         )),
         Some(owner) if owner != config.identity() => anyhow::bail!(
-            "{dir}: it belongs to replica {:012x} of cluster {}, and the configuration is for \
-             replica {} of cluster {}",
+            "{dir}: the directory belongs to replica {:012x} of cluster {}, but the \
+             configuration is for replica {} of cluster {}",
             owner.replica,
             init::hex(owner.cluster),
             config.id,
@@ -47,11 +48,11 @@ fn check(layered: &Layered) -> anyhow::Result<Exit> {
         ),
         Some(_) => {}
     }
-    print::text(&format!("{file}: replica {} can start with it\n", config.id))?;
+    print::text(&format!("{file}: replica {} can start with this configuration\n", config.id))?;
     Ok(Exit::Done)
 }
 
-/// The same for `worker run`.
+/// Runs the checks that `worker run` makes at startup.
 fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
     let layers = layered.layers()?;
     let config = Machine::load(&layers)?;
@@ -60,7 +61,10 @@ fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
     if let Some(note) = machine::check(&config)? {
         print::note(&note);
     }
-    print::text(&format!("{}: a worker can start with it\n", layered.config.display()))?;
+    print::text(&format!(
+        "{}: a worker can start with this configuration\n",
+        layered.config.display()
+    ))?;
     Ok(Exit::Done)
 }
 
@@ -78,7 +82,7 @@ fn check_actions(layers: &Layers) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Refuses actions of which no job could ever start here, and names all that is missing.
+/// Fails if an action cannot run on this host, listing everything that is missing.
 pub(crate) fn nothing_is_missing(layers: &Layers) -> anyhow::Result<()> {
     let config::Found { mut missing, doubts } = config::look(layers)?;
     for doubt in doubts {

@@ -1,14 +1,16 @@
-//! The stint command: one binary, a replica with `serve`, a client otherwise.
+//! The `stint` program: a replica (`serve`), a remote worker (`worker run`) and the command line client.
 //!
-//! Only this crate knows the whole. It reads the command line and the configuration, puts the parts
-//! together, and prints. Start at [`main`], then `serve`, which is the whole program on one screen.
+//! This is the only crate that depends on all the parts. It parses the command line and the configuration,
+//! wires the parts together, and prints results. Start at [`main`], then read `serve`.
 #![deny(missing_docs)]
 
 #[cfg(all(feature = "next-level", not(debug_assertions)))]
-compile_error!("next-level is for tests of upgrades: a build that is used must not have it");
+compile_error!(
+    "the next-level feature is only for upgrade tests and must not be in a release build"
+);
 
 #[cfg(all(feature = "failpoints", not(debug_assertions)))]
-compile_error!("failpoints are for tests: a build that is used must not have them");
+compile_error!("the failpoints feature is only for tests and must not be in a release build");
 
 mod args;
 mod backup;
@@ -49,22 +51,21 @@ use args::{Cli, Command, token};
 use exit::Exit;
 use tikv_jemallocator::Jemalloc;
 
-/// A replica allocates on many threads for months: this one gives freed pages back to the system
-/// while it is idle, so that memory follows what is in use and not the busiest minute. How soon, and
-/// how many arenas it has, says `allocator.c`.
+/// jemalloc returns freed pages to the system, so a long-running replica's memory follows current use instead
+/// of its peak. `allocator.c` sets the decay time and the number of arenas.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// Runs the program on the arguments of this process.
+/// Runs the program with this process's arguments.
 pub fn main() -> ExitCode {
-    // A worker starts this program for each run, often: that takes the shortest way.
+    // A worker starts this program for every run, so handle that before parsing arguments.
     if let Some(code) = stint_worker::role() {
         return code;
     }
     let cli = match Cli::read() {
         Ok(cli) => cli,
         Err(error) => {
-            // Help and version come this way too; that nobody reads them is no failure.
+            // `--help` and `--version` also end up here. A closed output is not a failure.
             drop(error.print());
             return if error.exit_code() == 0 { Exit::Done } else { Exit::Usage }.into();
         }
@@ -140,7 +141,7 @@ fn run(cli: Cli) -> anyhow::Result<Exit> {
     }
 }
 
-/// Whoever read the output has seen enough.
+/// Returns whether the error only means that the reader closed standard output.
 fn is_closed(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(print::Error::Closed))
 }

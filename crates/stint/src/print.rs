@@ -22,14 +22,14 @@ pub(crate) use attention::shell_word;
 pub(crate) use load::{Better, Compared, Row, Unit};
 pub(crate) use table::plain;
 
-/// Standard output takes no more.
+/// A failure to write to standard output.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
-    /// Whoever read it has gone, as `head` does. That is no failure.
+    /// The reader closed the pipe, as `head` does. This is not a failure.
     #[error("standard output was closed")]
     Closed,
-    /// It cannot be written.
-    #[error("standard output cannot be written: {0}")]
+    /// Any other I/O error.
+    #[error("cannot write to standard output: {0}")]
     Failed(#[source] io::Error),
 }
 
@@ -52,7 +52,7 @@ fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) -> io::Result<()> {
     out.flush()
 }
 
-/// Prints this text and a line feed.
+/// Prints the text and a newline.
 pub(crate) fn line(text: &str) -> Result<(), Error> {
     self::text(&format!("{text}\n"))
 }
@@ -62,7 +62,7 @@ pub(crate) fn text(text: &str) -> Result<(), Error> {
     Ok(write(io::stdout().lock(), text.as_bytes())?)
 }
 
-/// Prints all that there is to read.
+/// Copies `source` to standard output.
 pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
     let mut out = io::stdout().lock();
     if !out.is_terminal() {
@@ -77,7 +77,7 @@ pub(crate) fn raw(mut source: impl io::Read) -> Result<(), Error> {
     Ok(())
 }
 
-/// Prints a line of output as the job has written it.
+/// Prints an output line exactly as the job wrote it.
 fn written(log: &stint_client::v0::LogLine) -> Result<(), Error> {
     let Written { mut bytes, is_ended } = Written::of(log);
     if is_ended {
@@ -86,7 +86,7 @@ fn written(log: &stint_client::v0::LogLine) -> Result<(), Error> {
     Ok(write(io::stdout().lock(), &bytes)?)
 }
 
-/// Prints this as JSON: indented for a terminal, else in one line.
+/// Prints JSON, indented on a terminal and on one line otherwise.
 pub(crate) fn json(value: &impl Serialize) -> Result<(), Error> {
     let text = if io::stdout().is_terminal() {
         serde_json::to_string_pretty(value).map(|text| terminal::safe_json(&text))
@@ -96,12 +96,12 @@ pub(crate) fn json(value: &impl Serialize) -> Result<(), Error> {
     line(&text.map_err(io::Error::from)?)
 }
 
-/// A list as the API has it: an object with this one field.
+/// Wraps a list in an object with one field, as the API does.
 fn under<'a, T: Serialize>(name: &'a str, items: &'a [T]) -> BTreeMap<&'a str, &'a [T]> {
     BTreeMap::from([(name, items)])
 }
 
-/// Rows under a head, as a text.
+/// Formats a table with a header row.
 pub(crate) fn table_of<const N: usize>(
     head: &[&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
@@ -111,43 +111,40 @@ pub(crate) fn table_of<const N: usize>(
     table::text(&table)
 }
 
-/// Where standard output goes.
+/// Detects whether standard output is a terminal.
 fn place() -> table::Medium {
     let Ok(size) = rustix::termios::tcgetwinsize(io::stdout()) else {
         return table::Medium::Elsewhere;
     };
-    // As https://no-color.org has it: any value but none.
+    // Per https://no-color.org, any non-empty value disables colours.
     let is_coloured = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     table::Medium::Terminal { columns: usize::from(size.ws_col), is_coloured }
 }
 
-/// Says something beside the result, on standard error.
+/// Prints a message to standard error.
 pub(crate) fn note(text: &str) {
-    // Nobody is left to be told that standard error is closed.
+    // There is nowhere to report a failure to write to standard error.
     drop(write(io::stderr().lock(), format!("{text}\n").as_bytes()));
 }
 
-/// How many there are of something: 1 job, 2 jobs.
+/// Formats a count with its noun: 1 job, 2 jobs.
 pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: &str) -> String {
     let end = if count == N::from(1) { "" } else { "s" };
     format!("{count} {what}{end}")
 }
 
-/// What was done to many jobs, in words.
+/// Summarizes a bulk operation.
 pub(crate) fn bulk_in_words(total: &stint_client::v0::BulkJobsResponse) -> String {
     let (operation, matched) = (&total.operation, counted(total.matched, "job"));
     if total.dry_run {
-        return format!("{operation}: {matched}; nothing is changed (--dry-run)");
+        return format!("{operation}: {matched}; nothing was changed (--dry-run)");
     }
-    let left = if total.refused == 0 {
-        String::new()
-    } else {
-        format!(", {} left as they are", total.refused)
-    };
+    let left =
+        if total.refused == 0 { String::new() } else { format!(", {} skipped", total.refused) };
     format!("{operation}: {} of {matched}{left}", total.changed)
 }
 
-/// Says what went wrong, and what can be done.
+/// Prints an error, with a hint if there is one.
 pub(crate) fn error(error: &anyhow::Error) {
     note(&format!("stint: {error:#}"));
     if let Some(advice) = advice(error) {
@@ -159,46 +156,33 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
     use stint_client::{Code, Error};
     match error.downcast_ref::<Error>()? {
         Error::Unreachable { .. } => Some(
-            "is the cluster running, and is this where it is? Name replicas by --address or \
-             STINT_ADDRESS, or start a cluster to try by `stint dev`",
+            "is the cluster running at this address? Set the replicas with --address or \
+             STINT_ADDRESS, or start a local cluster with `stint dev`",
         ),
         Error::StillWaiting { .. } => {
-            Some("wait longer with --timeout, or look why with `stint job get`")
+            Some("raise --timeout to wait longer, or see why it is waiting with `stint job get`")
         }
-        Error::Refused { code: Code::NoSuchAction, .. } => {
-            Some("`stint action list` shows which there are")
-        }
+        Error::Refused { code: Code::NoSuchAction, .. } => Some("see `stint action list`"),
         Error::Refused { code: Code::NoSuchCheck, .. } => {
-            Some("`stint check` shows which there are; `stint apply` declares a [checks.NAME]")
+            Some("`stint check` lists the checks; declare one as [checks.NAME] with `stint apply`")
         }
-        Error::Refused { code: Code::NoSuchNotifier, .. } => {
-            Some("`stint notifier list` shows which there are")
-        }
-        Error::Refused { code: Code::NoSuchJob, .. } => {
-            Some("`stint job list` shows what there is")
-        }
-        Error::Refused { code: Code::NoSuchWorker, .. } => {
-            Some("`stint worker list` shows which there are")
-        }
-        Error::Refused { code: Code::Compacted, .. } => {
-            Some("`stint watch` without --from begins now; `stint job list` shows what there is")
-        }
-        Error::Refused { code: Code::NoSuchCron, .. } => {
-            Some("`stint cron list` shows which there are")
-        }
+        Error::Refused { code: Code::NoSuchNotifier, .. } => Some("see `stint notifier list`"),
+        Error::Refused { code: Code::NoSuchJob, .. } => Some("see `stint job list`"),
+        Error::Refused { code: Code::NoSuchWorker, .. } => Some("see `stint worker list`"),
+        Error::Refused { code: Code::Compacted, .. } => Some(
+            "run `stint watch` without --from to start now; `stint job list` shows the current \
+             state",
+        ),
+        Error::Refused { code: Code::NoSuchCron, .. } => Some("see `stint cron list`"),
         Error::Refused { code: Code::NoSuchActionConfig, .. } => {
-            Some("`stint action-config list` shows which there are")
+            Some("see `stint action-config list`")
         }
         Error::Refused { code: Code::NotAuthenticated, .. } => Some(
-            "say who calls by STINT_TOKEN, or by --token-file; an administrator gives tokens with \
-             `stint token create`",
+            "pass a token with STINT_TOKEN or --token-file; an administrator can create one \
+             with `stint token create`",
         ),
-        Error::Refused { code: Code::NoSuchToken, .. } => {
-            Some("`stint token list` shows which there are")
-        }
-        Error::Refused { code: Code::NoSuchMember, .. } => {
-            Some("`stint cluster status` shows which there are")
-        }
+        Error::Refused { code: Code::NoSuchToken, .. } => Some("see `stint token list`"),
+        Error::Refused { code: Code::NoSuchMember, .. } => Some("see `stint cluster status`"),
         Error::Refused { .. }
         | Error::Interrupted { .. }
         | Error::OutcomeUnknown { .. }
@@ -208,12 +192,12 @@ fn advice(error: &anyhow::Error) -> Option<&'static str> {
     }
 }
 
-/// Prints results in the format that was chosen.
+/// Prints results in the selected output format.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Printer(pub(crate) Output);
 
 impl Printer {
-    /// The job that has just been created.
+    /// Prints a newly created job, or only its ID in table format.
     pub(crate) fn submitted(self, job: &stint_client::v0::Job) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&job.id),
@@ -221,7 +205,6 @@ impl Printer {
         }
     }
 
-    /// One job.
     pub(crate) fn job(self, job: &stint_client::v0::Job) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::job(job)),
@@ -229,7 +212,6 @@ impl Printer {
         }
     }
 
-    /// The runs of one job.
     pub(crate) fn attempts(
         self,
         runs: &stint_client::v0::ListJobAttemptsResponse,
@@ -240,7 +222,7 @@ impl Printer {
         }
     }
 
-    /// What was done to many jobs, or would be.
+    /// Prints the result of a bulk operation or its dry run.
     pub(crate) fn bulk(self, total: &stint_client::v0::BulkJobsResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if total.dry_run => {
@@ -253,7 +235,6 @@ impl Printer {
         }
     }
 
-    /// Queues of actions.
     pub(crate) fn queues(self, queues: &[stint_client::v0::Queue]) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::queues(queues)),
@@ -261,7 +242,6 @@ impl Printer {
         }
     }
 
-    /// Jobs.
     pub(crate) fn jobs(self, jobs: &[stint_client::v0::Job]) -> Result<(), Error> {
         match self.0 {
             Output::Table if jobs.is_empty() => {
@@ -273,7 +253,6 @@ impl Printer {
         }
     }
 
-    /// One line of a job's output.
     pub(crate) fn log_line(self, log: &stint_client::v0::LogLine) -> Result<(), Error> {
         match self.0 {
             Output::Table => written(log),
@@ -281,7 +260,7 @@ impl Printer {
         }
     }
 
-    /// One thing that happened. People are not told of bookmarks.
+    /// Prints one watch event. Bookmarks only appear in JSON.
     pub(crate) fn event(self, event: &stint_client::v0::WatchResponse) -> Result<(), Error> {
         match self.0 {
             Output::Table if event.kind == "bookmark" => Ok(()),
@@ -290,7 +269,6 @@ impl Printer {
         }
     }
 
-    /// What one worker has.
     pub(crate) fn capacity(self, worker: &stint_client::v0::Worker) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::capacity(worker)),
@@ -298,7 +276,6 @@ impl Printer {
         }
     }
 
-    /// Actions.
     pub(crate) fn actions(self, actions: &[stint_client::v0::Action]) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::actions(actions)),
@@ -306,7 +283,6 @@ impl Printer {
         }
     }
 
-    /// One action.
     pub(crate) fn action(self, action: &stint_client::v0::Action) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::action(action)),
@@ -314,7 +290,6 @@ impl Printer {
         }
     }
 
-    /// Tokens, without their secrets.
     pub(crate) fn tokens(self, tokens: &[stint_client::v0::Token]) -> Result<(), Error> {
         match self.0 {
             Output::Table if tokens.is_empty() => {
@@ -326,7 +301,6 @@ impl Printer {
         }
     }
 
-    /// Who changed what.
     pub(crate) fn audit(self, records: &[stint_client::v0::AuditRecord]) -> Result<(), Error> {
         match self.0 {
             Output::Table if records.is_empty() => {
@@ -338,7 +312,7 @@ impl Printer {
         }
     }
 
-    /// A token that has just been created: its secret, which nobody is told again.
+    /// Prints a new token's secret, which cannot be retrieved later.
     pub(crate) fn created_token(
         self,
         created: &stint_client::v0::CreateTokenResponse,
@@ -346,35 +320,34 @@ impl Printer {
         match self.0 {
             Output::Table => {
                 let id = created.token.as_ref().map_or("", |token| &token.id);
-                note(&format!("token {id}; it is shown this once:"));
+                note(&format!("created token {id}; it is shown only once:"));
                 line(&created.secret)
             }
             Output::Json => json(created),
         }
     }
 
-    /// An invitation that has just been made, which nobody is told again.
+    /// Prints a new replica invitation, which cannot be retrieved later.
     pub(crate) fn invitation(
         self,
         invited: &stint_client::v0::InviteReplicaResponse,
     ) -> Result<(), Error> {
         match self.0 {
             Output::Table => {
-                note("one new replica can join with this; it is shown this once:");
+                note("one new replica can join with this invitation; it is shown only once:");
                 line(&invited.invitation)
             }
             Output::Json => json(invited),
         }
     }
 
-    /// What was done, for people.
+    /// Confirms a change on standard error, in table format only.
     pub(crate) fn done(self, what: &str) {
         if let Output::Table = self.0 {
             note(what);
         }
     }
 
-    /// One cron.
     pub(crate) fn cron(self, cron: &stint_client::v0::Cron) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::cron(cron)),
@@ -382,7 +355,7 @@ impl Printer {
         }
     }
 
-    /// What became of ticks of a cron.
+    /// Prints a cron's tick history.
     pub(crate) fn ticks(self, ticks: &[stint_client::v0::CronTick]) -> Result<(), Error> {
         match self.0 {
             Output::Table if ticks.is_empty() => {
@@ -394,7 +367,7 @@ impl Printer {
         }
     }
 
-    /// Ticks to come.
+    /// Prints upcoming ticks.
     pub(crate) fn preview(
         self,
         foretold: &stint_client::v0::PreviewScheduleResponse,
@@ -407,7 +380,6 @@ impl Printer {
         }
     }
 
-    /// Crons.
     pub(crate) fn crons(self, crons: &[stint_client::v0::Cron]) -> Result<(), Error> {
         match self.0 {
             Output::Table if crons.is_empty() => {
@@ -419,7 +391,6 @@ impl Printer {
         }
     }
 
-    /// One action config.
     pub(crate) fn action_config(
         self,
         config: &stint_client::v0::ActionConfig,
@@ -430,7 +401,6 @@ impl Printer {
         }
     }
 
-    /// Action configs.
     pub(crate) fn action_configs(
         self,
         configs: &[stint_client::v0::ActionConfig],
@@ -445,7 +415,6 @@ impl Printer {
         }
     }
 
-    /// The settings of the cluster.
     pub(crate) fn settings(
         self,
         settings: &stint_client::v0::ClusterSettings,
@@ -456,7 +425,6 @@ impl Printer {
         }
     }
 
-    /// The state of the cluster.
     pub(crate) fn cluster(self, seen: &crate::command::cluster::Seen) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::cluster(seen)),
@@ -464,14 +432,16 @@ impl Printer {
         }
     }
 
-    /// What happened lately.
     pub(crate) fn statistics(
         self,
         statistics: &stint_client::v0::GetStatisticsResponse,
     ) -> Result<(), Error> {
         match self.0 {
             Output::Table if statistics.samples.is_empty() => {
-                note(&format!("no step yet: one takes {} s", statistics.interval_seconds));
+                note(&format!(
+                    "no samples yet: one is taken every {} s",
+                    statistics.interval_seconds
+                ));
                 Ok(())
             }
             Output::Table => line(&table::statistics(statistics)),
@@ -479,7 +449,7 @@ impl Printer {
         }
     }
 
-    /// Who calls.
+    /// Prints the identity of the current token.
     pub(crate) fn caller(self, caller: &stint_client::v0::Caller) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&table::caller(caller)),
@@ -487,7 +457,7 @@ impl Printer {
         }
     }
 
-    /// The result of a measurement.
+    /// Prints benchmark results.
     pub(crate) fn load(self, rows: &[Row], compared: Option<&[Compared]>) -> Result<(), Error> {
         match self.0 {
             Output::Table => line(&load::table(rows, compared)),

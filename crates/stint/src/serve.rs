@@ -1,5 +1,5 @@
-//! `stint serve`: the composition root. One replica: its disk, its part in the log, its worker and
-//! its gateway, started in this order and stopped in the reverse.
+//! `stint serve`: wires up one replica. Storage, consensus, the gateway and the worker start in this order
+//! and stop in reverse.
 
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
@@ -28,10 +28,10 @@ use crate::{
     cluster_alerts, config, first_token, init, logging, ownership, reset_admin, supervisor,
 };
 
-/// How long tasks that nobody waits for have at the very end.
+/// How long background tasks get to finish at exit.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long a replica that has failed stays for those who wait for an answer. Others lead by then.
+/// How long a failed replica keeps answering pending requests. Another replica is the leader by then.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
 
 /// The pause between two attempts to reach a leader after an upgrade.
@@ -50,9 +50,9 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
     logging::start(&config.log, &process_info)?;
     let format = config.log.format;
     match serve(config, args, process_info) {
-        // Whoever reads the log as JSON reads only that.
+        // With JSON logging, the fatal error must be JSON too.
         Err(error) if format == LogFormat::Json => {
-            tracing::error!(error = format!("{error:#}"), "this replica ends");
+            tracing::error!(error = format!("{error:#}"), "replica exiting after an error");
             Ok(Exit::of_error(&error))
         }
         outcome => outcome,
@@ -78,7 +78,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
-        .context("the runtime cannot be started")?;
+        .context("cannot start the async runtime")?;
     let outcome = runtime.block_on(async {
         let mut reasons = Reasons::listen(args.stop_on_stdin_eof)?;
         let hang_ups = certificates::hang_ups()?;
@@ -90,7 +90,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
             // After an upgrade the watchdog is running already.
             never = supervisor::keep_alive(), if is_resumed => match never {},
             why = reasons.next() => {
-                tracing::info!(why, "stopped before everything was started");
+                tracing::info!(why, "stopped during startup");
                 return Ok(End::Exit(Exit::Done));
             }
         };
@@ -114,21 +114,21 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
     outcome?.finish()
 }
 
-/// The parts of a replica that runs.
+/// The components of a running replica.
 struct Parts {
     replica: Replica,
     gateway: Gateway,
     worker: Option<Worker>,
     traces: Traces,
-    /// The hash of the first token, if this replica brings it.
+    /// The hash of the first admin token, if this replica has it.
     first_token: Option<TokenHash>,
-    /// The hash of a token that was drawn here because all others are lost.
+    /// The hash of a pending token from `stint token reset-admin`.
     reset_token: Option<TokenHash>,
     data_dir: PathBuf,
 }
 
 impl Parts {
-    /// Returns when one of them has failed by itself, with why.
+    /// Waits for a component to fail and returns its error.
     async fn failed(&self) -> anyhow::Error {
         let worker = async {
             match &self.worker {
@@ -180,11 +180,12 @@ async fn start(
     };
     if is_open {
         tracing::warn!(
-            "insecure_open: whoever reaches this replica may call it, unless the cluster is closed"
+            "insecure_open: anyone who can reach this replica can call it without a token, \
+             unless the cluster has one"
         );
     }
     if !is_open && first_token.is_none() {
-        tracing::info!("callers need a token; this replica does not bring the first one");
+        tracing::info!("callers need a token; this replica does not have the first admin token");
     }
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
     let dispatcher = Dispatcher::start(replica.clone());
@@ -213,7 +214,7 @@ async fn catch_up(replica: &Replica) -> anyhow::Result<()> {
     }
 }
 
-/// Runs until something says stop, and then stops, unless it is told so a second time.
+/// Runs until a stop is requested, then shuts down gracefully unless a second signal arrives.
 async fn until_stopped(
     parts: Parts,
     mut reasons: Reasons,
@@ -236,24 +237,23 @@ async fn until_stopped(
         }
     };
     supervisor::stopping();
-    tracing::info!(why, "stopping; a second signal ends the process at once");
+    tracing::info!(why, "stopping; a second signal exits immediately");
     tokio::select! {
         outcome = stop(parts) => outcome.map(End::Exit),
-        signal = reasons.second_signal() => bail!("{signal} while stopping: ended at once"),
+        signal = reasons.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
 }
 
-/// What a failed replica runs ends at once. Who has asked it for something is told that nobody knows what became
-/// of that.
+/// Kills a failed replica's jobs immediately, and answers pending requests with an unknown outcome.
 async fn break_off(parts: Parts) {
     let Parts { gateway, worker, .. } = parts;
     drop(worker);
     if timeout(LAST_ANSWERS, gateway.shutdown()).await.is_err() {
-        tracing::warn!("some requests have no answer");
+        tracing::warn!("exiting with unanswered requests");
     }
 }
 
-/// The worker first, while it can still say goodbye through the log; then the gateway; then the log.
+/// Stops the worker first, while it can still commit its shutdown, then the gateway, then consensus.
 async fn stop(parts: Parts) -> anyhow::Result<Exit> {
     let Parts { replica, gateway, worker, traces, .. } = parts;
     gateway.leave();
@@ -283,8 +283,8 @@ async fn stop_for_upgrade(parts: Parts) {
     timeout(UPGRADE_TRACES_MAX, tokio::task::spawn_blocking(move || traces.shutdown())).await.ok();
 }
 
-/// A directory is prepared once, by `stint init`. It is never made here: a replica whose disk was
-/// lost or not mounted would forget what it has promised to the others.
+/// Checks that the data directory is initialized. It is never created here, because a replica with a lost or
+/// unmounted disk would forget its votes and acknowledged entries.
 fn is_prepared(config: &Config, args: &Serve) -> anyhow::Result<()> {
     ownership::may_write(&config.data_dir)?;
     if init::owner(&config.data_dir)?.is_some() {
@@ -292,20 +292,20 @@ fn is_prepared(config: &Config, args: &Serve) -> anyhow::Result<()> {
     }
     let (id, dir) = (config.id, config.data_dir.display());
     let (how, of) = if config.founders.is_empty() {
-        ("cluster join", "a cluster that runs, have it join once with")
+        ("cluster join", "a running cluster, join it with")
     } else {
-        ("init", "a NEW cluster, prepare it once with")
+        ("init", "a NEW cluster, initialize it with")
     };
     bail!(
-        "{dir}: there is no data of replica {id}. If replica {id} has run before, its disk is lost \
-         or not mounted: bring it back; it must not be prepared anew under its old id, because it \
-         would not know what it has promised to the other replicas. If this is a NEW replica of \
-         {of}: stint {how} --config {}",
+        "{dir}: there is no data of replica {id}. If replica {id} has run before, its disk is \
+         lost or not mounted: bring the disk back. Do not initialize it again under its old ID, \
+         because it would forget its votes and the entries it acknowledged. If this is a NEW \
+         replica of {of}: stint {how} --config {}",
         args.layered.config.display()
     )
 }
 
-/// What is wrong with the disk of a replica that does not start, and of damage what to do.
+/// Converts a storage error at startup, adding recovery advice if the data is damaged.
 fn on_disk(replica: WorkerId, error: stint_storage::Error) -> anyhow::Error {
     if error.is_damage() {
         return anyhow::anyhow!("{}", stint_consensus::damage_in_words(&error, replica));

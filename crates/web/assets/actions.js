@@ -26,15 +26,15 @@ else all();
 // Who says what an action is.
 function sayer(action) {
   if (action.builtIn) return h("span.faint", "built in");
-  return action.set ? declaredBy(action) : h("span.faint", "workers' own files");
+  return action.set ? declaredBy(action) : h("span.faint", "worker config");
 }
 
-const runners = ({ workerCount, set }) => (workerCount ? counted(workerCount, "worker") : h("span.pill.warn", { title: set && "The configuration of a worker says with declared_actions whether it does, and its labels must match" }, "no worker"));
+const runners = ({ workerCount, set }) => (workerCount ? counted(workerCount, "worker") : h("span.pill.warn", { title: set && "A worker must allow this action in declared_actions and have matching labels" }, "no worker"));
 
 function all() {
   const rows = h("tbody");
   const summary = h("p.faint", { role: "status" });
-  const search = searchField("Which actions", new URLSearchParams(location.search).get("text"), () => refresh());
+  const search = searchField("Search actions", new URLSearchParams(location.search).get("text"), () => refresh());
   const more = h("button", { type: "button", hidden: true, onclick: () => { rowsMax += ROWS; refresh(); } }, "Show more");
   let rowsMax = ROWS;
   fill(main,
@@ -43,8 +43,8 @@ function all() {
   const row = ({ action, crons, isCut }) => h("tr",
     h("td", h("a", { href: `/actions/${encode(action.name)}`, "data-name": "open" }, h("b", action.name)), h("span.why", action.description)),
     h("td", sayer(action)),
-    h("td", crons.slice(0, CRONS_SHOWN).map((cron) => h("span.line-of", h("a", { href: place(cron), "data-name": cron.id }, cron.name || "its cron"), " ", h("code", cron.schedule), " ", h("span.faint", shownZone(cron.timeZone)))),
-      (crons.length > CRONS_SHOWN || isCut) && h("a", { href: `/crons?text=${encode(action.name)}` }, isCut ? "its crons" : `and ${number(crons.length - CRONS_SHOWN)} more`),
+    h("td", crons.slice(0, CRONS_SHOWN).map((cron) => h("span.line-of", h("a", { href: place(cron), "data-name": cron.id }, cron.name || "unnamed"), " ", h("code", cron.schedule), " ", h("span.faint", shownZone(cron.timeZone)))),
+      (crons.length > CRONS_SHOWN || isCut) && h("a", { href: `/crons?text=${encode(action.name)}` }, isCut ? "all crons" : `and ${number(crons.length - CRONS_SHOWN)} more`),
       !crons.length && !isCut && h("span.faint", "none")),
     h("td", runners(action)));
   async function load() {
@@ -52,7 +52,7 @@ function all() {
     const [{ actions }, { crons }] = await Promise.all([get("/actions", { text, limit: rowsMax + 1 }), get("/crons", { all: true, text, limit: CRONS_MAX })]);
     more.hidden = actions.length <= rowsMax;
     const shown = actions.slice(0, rowsMax);
-    fill(summary, shown.length ? `${more.hidden ? "" : "the first "}${counted(shown.length, "action")}` : "No action has that in its name.");
+    fill(summary, shown.length ? `${more.hidden ? "" : "first "}${counted(shown.length, "action")}` : "No action matches.");
     // Both lists are in the order of the actions: of those behind the last cron nothing is known.
     const end = crons.length === CRONS_MAX ? crons.at(-1).action : undefined;
     const brief = ({ id, action, name, schedule, timeZone }) => ({ id, action, name, schedule, timeZone });
@@ -65,18 +65,18 @@ function all() {
 
 function one() {
   const title = h("div.title", h("h1", chosen));
-  const facts = h("section.card", { "aria-label": "The action" });
-  const told = h("section.card", { "aria-label": "Its parameters" });
+  const facts = h("section.card", { "aria-label": "Action details" });
+  const told = h("section.card", { "aria-label": "Parameters" });
   const rows = h("tbody");
-  const none = h("p.faint", { hidden: true }, "It runs only when somebody submits a job.");
-  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Its crons" }, h("table", columns("Cron", "Last run", "Schedule", "Next", "Declared by"), rows));
+  const none = h("p.faint", { hidden: true }, "This action has no crons. It only runs when a job is submitted.");
+  const table = h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Crons" }, h("table", columns("Cron", "Last run", "Schedule", "Next", "Declared by"), rows));
   const definition = h("section.card", { "aria-labelledby": "definition-title", hidden: true });
   fill(main, title, h("div.stack", h("div.halves", facts, told),
     h("section", { "aria-labelledby": "crons-title" },
-      h("div.tools", h("h2", { id: "crons-title" }, "Its crons"), h("span.push"), may("PutCron") && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New cron")), table, none),
+      h("div.tools", h("h2", { id: "crons-title" }, "Crons"), h("span.push"), may("PutCron") && h("button", { type: "button", "data-key-press": "n", onclick: () => edit(undefined, refresh, { action: chosen }) }, "New cron")), table, none),
     definition));
   const row = (cron) => h("tr",
-    h("td", h("a", { href: place(cron), "data-name": "open", "aria-label": called(cron) }, h("b", cron.name || "its cron")), h("span.why", parameters(cron.parameters))),
+    h("td", h("a", { href: place(cron), "data-name": "open", "aria-label": called(cron) }, h("b", cron.name || "unnamed")), h("span.why", parameters(cron.parameters))),
     h("td.outcome", outcome(cron)),
     h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone))),
     h("td", nextRun(cron)), h("td", declaredBy(cron)));
@@ -94,7 +94,7 @@ function one() {
     fill(title, h("h1", chosen), !action.workers.length && runners(action), h("div.buttons",
       may("SubmitJob") && action.workers.length > 0 && h("button", { type: "button", onclick: () => submit({ action: chosen }) }, "Submit a job"),
       may("Declare") && action.set && [
-        h("button", { type: "button", onclick: () => location.assign(`/declare?set=${encode(action.set)}&action=${encode(chosen)}`) }, "Change"),
+        h("button", { type: "button", onclick: () => location.assign(`/declare?set=${encode(action.set)}&action=${encode(chosen)}`) }, "Edit action"),
         act("Remove", { kind: "danger" }, () => removal(action))]));
     drawFacts(action);
     table.hidden = !crons.length;
@@ -102,39 +102,39 @@ function one() {
     keyed(rows, crons, called, row);
     if (!action.set || !may("GetDeclarations")) return void (definition.hidden = true);
     const { text } = await get("/declarations", { set: action.set, action: chosen });
-    fill(definition, h("h2", { id: "definition-title" }, "As it is declared"), h("pre.text", { tabindex: "0" }, text));
+    fill(definition, h("h2", { id: "definition-title" }, "Definition"), h("pre.text", { tabindex: "0" }, text));
     definition.hidden = false;
   }
 
   function drawFacts(action) {
     const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
     const { first, factorPercent, max } = action.backoff;
-    fill(facts, h("h2", "The action"), action.description && h("p", action.description), h("dl.facts",
+    fill(facts, h("h2", "Action details"), action.description && h("p", action.description), h("dl.facts",
       row("Declared by", sayer(action)),
       row("Offered by", action.workerCount > WORKERS_NAMED ? runners(action) : action.workers.map((it) => [h("a", { href: `/workers?id=${it}` }, h("code", it)), " "])),
       row("Where", selector(action.where)), row("Prefer", action.prefer),
-      row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "all of them")),
-      row("May run for", action.deadline || "as long as it takes"), row("Time to stop", action.stopTimeout),
-      row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? ` and longer each time, up to ${max}` : ""}` : "none"),
+      row("Jobs", h("a", { href: `/jobs?action=${encode(chosen)}` }, "view all")),
+      row("Deadline", action.deadline || "none"), row("Stop timeout", action.stopTimeout),
+      row("Retries", action.retries ? `${number(action.retries)}, after ${first}${factorPercent > 100 ? `, backing off up to ${max}` : ""}` : "none"),
       row("Capacity", action.capacityMap && Object.keys(action.capacityMap).length > 0 && amounts(action.capacityMap)),
-      row("When its worker is lost", { reclaim: "another runs it", abandon: "it is over" }[action.onWorkerLoss]),
-      row("Children", action.children && "its jobs may submit others")));
-    const rule = (it) => [it.required && "needed", it.default !== undefined && `${JSON.stringify(it.default)} if left out`, it.minimum !== undefined && `at least ${it.minimum}`, it.maximum !== undefined && `at most ${it.maximum}`,
-      it.values?.length > 0 && `one of ${it.values.join(", ")}`, it.pattern && `as ${it.pattern}`, it.bytesMax !== undefined && `at most ${counted(it.bytesMax, "byte")}`].filter(Boolean).join("; ");
-    fill(told, h("h2", "Its parameters"), action.parameters.length > 0 && h("dl.facts", action.parameters.map((it) => [h("dt", h("code", it.name)), h("dd", it.description, h("span.why", rule(it)))])),
-      h("p.faint", action.onlyDeclared ? action.parameters.length ? "No others are taken." : "It takes none." : action.parameters.length ? "Others are taken as they are." : "It takes any."));
+      row("On worker loss", { reclaim: "run on another worker", abandon: "do not run again" }[action.onWorkerLoss]),
+      row("Children", action.children && "jobs can submit child jobs")));
+    const rule = (it) => [it.required && "required", it.default !== undefined && `default ${JSON.stringify(it.default)}`, it.minimum !== undefined && `at least ${it.minimum}`, it.maximum !== undefined && `at most ${it.maximum}`,
+      it.values?.length > 0 && `one of ${it.values.join(", ")}`, it.pattern && `matches ${it.pattern}`, it.bytesMax !== undefined && `at most ${counted(it.bytesMax, "byte")}`].filter(Boolean).join("; ");
+    fill(told, h("h2", "Parameters"), action.parameters.length > 0 && h("dl.facts", action.parameters.map((it) => [h("dt", h("code", it.name)), h("dd", it.description, h("span.why", rule(it)))])),
+      h("p.faint", action.onlyDeclared ? action.parameters.length ? "No other parameters are accepted." : "No parameters." : action.parameters.length ? "Other parameters are accepted too." : "Any parameters are accepted."));
   }
 
   // Shows what would go, with the schedules that came with it, before it does.
   async function removal({ set }, isAgain = false) {
     const wanted = { text: `set = ${JSON.stringify(set)}\n`, prune: true, action: chosen };
     const planned = await declare({ ...wanted, dryRun: true });
-    const box = dialog(`Remove ${chosen}?`, h("div.stack", isAgain && outdated(), h("p", "It takes no new jobs. Those that there are still run."), differences(planned.differences.map((it) => it.text), planned.leftOut),
-      h("div.buttons", act("Remove it", { kind: "danger" }, async () => {
+    const box = dialog(`Remove ${chosen}?`, h("div.stack", isAgain && outdated(), h("p", "New jobs will be rejected. Existing jobs will still run."), differences(planned.differences.map((it) => it.text), planned.leftOut),
+      h("div.buttons", act("Remove", { kind: "danger" }, async () => {
         if (await declareAsShown(wanted, planned)) return location.assign("/actions");
         box.close();
         await removal({ set }, true);
-      }), h("button", { type: "button", onclick: () => box.close() }, "Keep as it is"))));
+      }), h("button", { type: "button", onclick: () => box.close() }, "Go back"))));
   }
   const refresh = follow(["crons", "cron jobs", "workers"], load);
 }

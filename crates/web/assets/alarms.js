@@ -11,9 +11,9 @@ const ROWS = 200;
 const TONES = { failing: "bad", missing: "bad", slow: "warn", running: "running", ok: "good" };
 
 const encode = encodeURIComponent;
-const notifiers = section("Notifiers", ["Notifier", "State", "Last message"], notifierRow, "Nobody is told when a job fails. Declare a notifier, with stint apply or under Actions:",
+const notifiers = section("Notifiers", ["Notifier", "State", "Last message"], notifierRow, "No notifiers. To be alerted when a job fails, declare one with stint apply or under Actions:",
   '[defaults]\nnotify = { failure = "ops", recovery = "ops" }\n\n[notifiers.ops]\nwebhook = { url = "{secret:chat-url}", form = "slack" }');
-const checks = section("Checks", ["Check", "State", "Last run"], checkRow, "There is no check. With one, a job that runs elsewhere reports in, and is missed if it does not:",
+const checks = section("Checks", ["Check", "State", "Last run"], checkRow, "No checks. A check monitors a job that runs outside stint and alerts you if it stops reporting:",
   '[checks.old-backup]\nexpect_every = "25h"');
 const more = h("button", { type: "button", hidden: true, onclick: () => { rowsMax += ROWS; refresh(); } }, "Show more");
 let rowsMax = ROWS;
@@ -54,8 +54,8 @@ function notifierRow(notifier) {
   const button = (label, key, work) => act(label, { kind: "small", "aria-label": `${label}: ${name}`, "data-name": key }, async () => { await work(); refresh(); });
   const verb = paused ? "Resume" : "Pause";
   return h("tr",
-    h("td", h("a", { href: `/jobs${query({ action })}`, title: "Its messages", "data-name": "open" }, h("b", name)), h("span.why", kind, kind === "action" && ` ${action}`, ", ", declaredBy(notifier))),
-    h("td", h(`span.pill.${tone}`, state), trouble(health), problem && h("span.why", problem), pending > 0 && h("span.why", `${number(pending)} to send`)),
+    h("td", h("a", { href: `/jobs${query({ action })}`, title: "View messages", "data-name": "open" }, h("b", name)), h("span.why", kind, kind === "action" && ` ${action}`, ", ", declaredBy(notifier))),
+    h("td", h(`span.pill.${tone}`, state), trouble(health), problem && h("span.why", problem), pending > 0 && h("span.why", `${number(pending)} pending`)),
     h("td", lastRun(health.lastRun), test && h("a.line-of", { href: `/jobs/${test.id}#output`, "data-name": "tested" }, "your test ", pill(test.status))),
     h("td.acts", may("TestNotifier") && button("Send a test", "test", async () => tests.set(name, await post(`/notifiers/${encode(name)}/test`))),
       // The queue of an action may hold other jobs than messages.
@@ -73,10 +73,10 @@ function checkRow(check) {
 }
 
 async function createURL({ name, hasURL }) {
-  if (hasURL && !await confirm(`Replace the URL of ${name}?`, "The URL that it has now stops working.", "Replace it")) return;
+  if (hasURL && !await confirm(`Replace the URL of ${name}?`, "The current URL will stop working.", "Replace")) return;
   const { path } = await post(`/checks/${encode(name)}/url`);
-  dialog(`The URL of ${name}`, h("p", "It holds a secret, and is shown only this once."), h("pre.secret", { tabindex: "0" }, location.origin + path),
-    h("p.faint", "A GET or POST reports a success. Add /start, /fail or an exit code such as /3 to report that instead."));
+  dialog(`URL for ${name}`, h("p", "This URL contains a secret and is shown only once."), h("pre.secret", { tabindex: "0" }, location.origin + path),
+    h("p.faint", "A GET or POST reports a success. Append /start, /fail or an exit code such as /3 to report that instead."));
   refresh();
 }
 

@@ -60,7 +60,7 @@ async function ask(method, path, value, headers = {}, patience = PATIENCE_MS) {
     response = await fetch(BASE + path, init);
   } catch {
     bus.dispatchEvent(new Event("unreachable"));
-    throw new Refused(0, "UNREACHABLE", "The replica does not answer.");
+    throw new Refused(0, "UNREACHABLE", "The replica is not responding.");
   }
   if (response.ok) {
     if (response.status === 204) return null;

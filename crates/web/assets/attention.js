@@ -16,12 +16,12 @@ const encode = encodeURIComponent;
 const summary = h("p.faint", { role: "status" });
 const list = h("ul.card.needs", { hidden: true });
 const rest = h("p.faint");
-const calm = h("section.card.all-well", { hidden: true }, h("h2", h("span.dot.good"), " Nothing needs you"),
-  h("p.faint", "Nothing is failing, late, stuck or paused. This page keeps itself up to date."));
+const calm = h("section.card.all-well", { hidden: true }, h("h2", h("span.dot.good"), " Nothing needs attention"),
+  h("p.faint", "Nothing is failing, late, stuck or paused. This page updates automatically."));
 // The retries that were started here, by the job that failed: its item stays until they succeed.
 const retries = new Map();
 
-fill(document.getElementById("main"), h("div.title", h("h1", "What needs you"), summary), h("div.stack", list, calm, rest));
+fill(document.getElementById("main"), h("div.title", h("h1", "Needs attention"), summary), h("div.stack", list, calm, rest));
 
 // That all is well is said only while it is known.
 bus.addEventListener("status", () => { calm.hidden ||= !status.replica || !status.leader; });
@@ -33,7 +33,7 @@ async function load() {
   });
   const others = Object.entries(leftOut ?? {});
   const count = others.reduce((sum, [, more]) => sum + more, items.length);
-  const said = count ? counted(count, "thing") : "";
+  const said = count ? counted(count, "item") : "";
   // Screen readers read it out whenever it is written.
   if (summary.textContent !== said) fill(summary, said);
   list.hidden = count === 0;
@@ -74,7 +74,7 @@ function links({ kind, action, count, jobID, retryID }) {
   return [
     jobID && (kind === "late" ? link("Job", "job", `/jobs/${jobID}`) : link("Output", "job", `/jobs/${jobID}#output`)),
     COUNTED[kind] && count > (jobID ? 1 : 0) && link("Jobs", "jobs", `/jobs${query({ action, status: COUNTED[kind] })}`),
-    retryID && link("See the retry", "retry", `/jobs/${retryID}`),
+    retryID && link("View retry", "retry", `/jobs/${retryID}`),
   ];
 }
 
@@ -85,7 +85,7 @@ function buttons(item) {
     then?.(answer);
     refresh();
   });
-  const started = (job) => toast(`Job ${short(job.id)} is on its way.`);
+  const started = (job) => toast(`Submitted job ${short(job.id)}.`);
   const hasFailed = kind === "failing" || kind === "failed";
   const queue = `/queues/${encode(item.action)}`;
   return [

@@ -5,20 +5,20 @@ import { post } from "./api.js";
 import { counted, number, short } from "./format.js";
 
 const WORDS = {
-  cancel: ["Cancel", ["job is not over, and would be canceled", "jobs are not over, and would be canceled"]],
-  retry: ["Retry", ["job is over, and would run once more as a new one", "jobs are over, and would run once more as new ones"]],
-  delete: ["Delete", ["job would be gone for good, with its output", "jobs would be gone for good, with their output"]],
+  cancel: ["Cancel", ["unfinished job will be canceled", "unfinished jobs will be canceled"]],
+  retry: ["Retry", ["finished job will run again as a new job", "finished jobs will run again as new jobs"]],
+  delete: ["Delete", ["job and its output will be permanently deleted", "jobs and their output will be permanently deleted"]],
 };
 
 export function bulk(filter) {
   const names = Object.entries(filter);
   const said = names.length
     ? h("ul.said", names.map(([name, value]) => h("li", h("b", name), ` ${value}`)))
-    : h("p.warn", "No filter is set: this is about all jobs that there are.");
+    : h("p.warn", "No filter is set, so this applies to all jobs.");
   const result = h("div", { role: "status", "aria-live": "polite" });
-  const choice = h("fieldset.choice", h("legend", "What to do with them"), Object.entries(WORDS).map(([name, [label]], place) =>
+  const choice = h("fieldset.choice", h("legend", "Operation"), Object.entries(WORDS).map(([name, [label]], place) =>
     h("label", h("input", { type: "radio", name: "operation", value: name, checked: place === 0, onchange: () => count() }), label)));
-  const box = dialog("All jobs that match", said, choice, result);
+  const box = dialog("All matching jobs", said, choice, result);
   const operation = () => choice.querySelector(":checked").value;
   const form = (more) => ({ operation: operation(), filter, all: names.length === 0, ...more });
   let round = 0;
@@ -46,7 +46,7 @@ export function bulk(filter) {
     fill(result, h("p", h("b", { class: "matched" }, number(matched)), ` ${matched === 1 ? one : many}.`),
       ids.length > 0 && h("p.faint", ids.map((id) => [h("a", { href: `/jobs/${id}` }, h("code", short(id, ids))), " "]), matched > ids.length && "…"),
       h("div.buttons", act(`${verb} ${counted(matched, "job")}`, { kind: operation() === "retry" ? "primary" : "danger", disabled: matched === 0 }, carryOut),
-        h("button", { type: "button", onclick: () => box.close() }, "Keep them as they are")));
+        h("button", { type: "button", onclick: () => box.close() }, "Go back")));
   }
 
   async function carryOut() {
@@ -60,7 +60,7 @@ export function bulk(filter) {
       changed += part.changed;
       refused += part.refused;
       next = part.next;
-      fill(result, h("p", `${number(changed)} done${refused ? `, ${number(refused)} refused` : ""}${next ? ", going on…" : "."}`));
+      fill(result, h("p", `${number(changed)} done${refused ? `, ${number(refused)} refused` : ""}${next ? ", continuing…" : "."}`));
     } while (next);
     result.append(h("div.buttons", h("button.primary", { type: "button", onclick: () => box.close() }, "Close")));
   }

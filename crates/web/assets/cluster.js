@@ -10,20 +10,20 @@ const main = document.getElementById("main");
 const title = h("div.title", h("h1", "Cluster"));
 const warnings = h("div");
 const members = h("tbody");
-const facts = h("section.card", { "aria-label": "The answering replica" });
-const disk = h("section.card", { "aria-label": "Its disk" });
+const facts = h("section.card", { "aria-label": "This replica" });
+const disk = h("section.card", { "aria-label": "Disk" });
 const lately = h("div.cards");
 let drawn = "";
 let samples = [];
 let interval = 30;
 const perMinute = (count) => (count * 60) / interval;
 const plots = [
-  plot("Jobs a minute", [
+  plot("Jobs per minute", [
     { name: "ended", kind: "good", of: (it) => perMinute(Object.values(it.ended).reduce((sum, count) => sum + count, 0)) },
     { name: "submitted", kind: "busy", of: (it) => perMinute(it.submitted) }]),
-  plot("Failures a minute", [{ name: "failed", kind: "bad", of: (it) => perMinute((it.ended.error ?? 0) + (it.ended.worker_dead ?? 0) + (it.ended.worker_shutdown ?? 0)) }]),
-  plot("The longest wait", [{ name: "waits", kind: "warn", of: (it) => it.oldestDueMs }], seconds),
-  plot("Jobs at a time", [
+  plot("Failures per minute", [{ name: "failed", kind: "bad", of: (it) => perMinute((it.ended.error ?? 0) + (it.ended.worker_dead ?? 0) + (it.ended.worker_shutdown ?? 0)) }]),
+  plot("Longest wait", [{ name: "wait", kind: "warn", of: (it) => it.oldestDueMs }], seconds),
+  plot("Due and running jobs", [
     { name: "due", kind: "warn", of: (it) => it.due },
     { name: "running", kind: "busy", of: (it) => it.running }]),
 ];
@@ -31,8 +31,8 @@ fill(lately, plots);
 
 fill(main, title, h("div.stack", warnings,
   h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Members" }, h("table", h("caption.aside", "Members"),
-    h("thead", h("tr", ["Replica", "Role", "Status", "Behind", "Disk", "Version", "For clients", "For peers"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "What to do")))), members)),
-  h("section", { "aria-labelledby": "lately-title" }, h("h2.apart", { id: "lately-title" }, "The last hours"), lately),
+    h("thead", h("tr", ["Replica", "Role", "Status", "Lag", "Disk", "Version", "Client address", "Peer address"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.aside", "Operations")))), members)),
+  h("section", { "aria-labelledby": "lately-title" }, h("h2.apart", { id: "lately-title" }, "Recent activity"), lately),
   h("div.cards", facts, disk)));
 
 function draw() {
@@ -42,10 +42,10 @@ function draw() {
   if (state === drawn) return;
   drawn = state;
   const health = cluster.replica_health ?? {};
-  fill(title, h("h1", "Cluster"), h("span.faint", cluster.leaderID ? ["led by ", h("code", cluster.leaderID), `, term ${cluster.term}`] : h("b.warn", "without a leader")),
+  fill(title, h("h1", "Cluster"), h("span.faint", cluster.leaderID ? ["led by ", h("code", cluster.leaderID), `, term ${cluster.term}`] : h("b.warn", "no leader")),
     h("div.buttons", may("InviteReplica") && act("Invite a replica", {}, invite)));
   const wrong = [...cluster.warnings, ...(cluster.clusterWarnings ?? [])];
-  fill(warnings, wrong.length === 0 ? h("p.pill.good", "Nothing is wrong, as far as this replica knows.") : h("ul.card", wrong.map((it) => h("li.warn", it))));
+  fill(warnings, wrong.length === 0 ? h("p.pill.good", "This replica reports no problems.") : h("ul.card", wrong.map((it) => h("li.warn", it))));
   fill(members, cluster.members.map((member) => row(cluster, member, health[member.id])));
   fill(facts, h("h2", "Replica ", h("code", cluster.replicaID)), h("dl.facts",
     h("dt", "Version"), h("dd", cluster.version),
@@ -54,30 +54,30 @@ function draw() {
     h("dt", "Committed"), h("dd.num", number(cluster.committedIndex)),
     h("dt", "Applied"), h("dd.num", number(cluster.appliedIndex))));
   const room = cluster.disk;
-  if (!room) return void fill(disk, h("h2", "Disk"), h("p.faint", "Nothing is known of it."));
+  if (!room) return void fill(disk, h("h2", "Disk"), h("p.faint", "No disk information."));
   const used = room.totalBytes - room.freeBytes;
   const bar = h("span.fill");
   bar.style.width = `${(used / room.totalBytes) * 100}%`;
   fill(disk, h("h2", "Disk"), h("div.meter", { role: "img", "aria-label": `${bytes(used)} of ${bytes(room.totalBytes)} in use` }, h("span.gauge", bar), h("span.num", `${bytes(room.freeBytes)} free`)),
-    h("dl.facts", h("dt", "Log"), h("dd.num", bytes(room.logBytes)), h("dt", "State and history"), h("dd.num", bytes(room.stateBytes)), h("dt", "The whole disk"), h("dd.num", bytes(room.totalBytes))));
+    h("dl.facts", h("dt", "Log"), h("dd.num", bytes(room.logBytes)), h("dt", "State and history"), h("dd.num", bytes(room.stateBytes)), h("dt", "Disk size"), h("dd.num", bytes(room.totalBytes))));
 }
 
 function row(cluster, member, health) {
   const isUnknown = health?.startsWith("unknown");
   const page = member.clientAddress && `${location.protocol}//${member.clientAddress}/cluster`;
   return h("tr",
-    h("td", h("code", member.id), member.id === cluster.replicaID && h("span.faint", " (answers you)")),
-    h("td", member.isLeader ? h("b", "leader") : member.isVoter ? "follower" : "does not vote yet"),
-    h("td", health === "OK" ? h("span.pill.good", "healthy") : isUnknown ? h("span.faint", "not heard yet") : h("span.pill.bad", health)),
+    h("td", h("code", member.id), member.id === cluster.replicaID && h("span.faint", " (this replica)")),
+    h("td", member.isLeader ? h("b", "leader") : member.isVoter ? "follower" : "learner"),
+    h("td", health === "OK" ? h("span.pill.good", "healthy") : isUnknown ? h("span.faint", "unknown") : h("span.pill.bad", health)),
     h("td.num", member.lag === undefined ? h("span.faint", "–") : counted(member.lag, "entry", "entries")),
     h("td.num", room(member)),
     h("td.num", member.version ?? h("span.faint", "–")),
     h("td", page ? h("a", { href: page }, h("code", member.clientAddress)) : h("span.faint", "–")),
     h("td", h("code", member.peerAddress)),
     h("td.acts",
-      may("TransferLeader") && !member.isLeader && member.isVoter && act("Make leader", { kind: "small", "aria-label": `Make ${member.id} leader` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} leads.`); }),
+      may("TransferLeader") && !member.isLeader && member.isVoter && act("Make leader", { kind: "small", "aria-label": `Make ${member.id} leader` }, async () => { await post(`/meta/members/${member.id}/lead`); toast(`${member.id} is now the leader.`); }),
       may("RemoveReplica") && cluster.members.length > 1 && act("Remove", { kind: "small", "aria-label": `Remove ${member.id}` }, async () => {
-        if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its id is never reused, and its worker gets no more jobs.", "Remove it")) await remove(`/meta/members/${member.id}`);
+        if (await confirm(`Remove replica ${member.id}?`, "This cannot be undone: its ID is never reused, and its worker gets no more jobs.", "Remove")) await remove(`/meta/members/${member.id}`);
       })));
 }
 
@@ -90,8 +90,8 @@ function room(member) {
 
 async function invite() {
   const { invitation, expiresAt } = await post("/meta/invitations", {});
-  dialog("An invitation for one new replica", h("p", "This secret is told once, and good until ", time(expiresAt), ":"),
-    h("pre.secret", { tabindex: "0" }, invitation), h("p", "Put it into a file on the new replica's machine, and there:"),
+  dialog("Invitation for one new replica", h("p", "This secret is shown only once and is valid until ", time(expiresAt), ":"),
+    h("pre.secret", { tabindex: "0" }, invitation), h("p", "Save it to a file on the new replica's machine, then run:"),
     h("pre", { tabindex: "0" }, "stint cluster join --config FILE --invitation-file FILE\nstint serve --config FILE"));
 }
 

@@ -16,8 +16,8 @@ export const called = ({ action, name }) => (name ? `${action} ${name}` : action
 // What became of the last tick that was a job, with the way to it.
 export function lastJob(cron) {
   if (!cron.lastJobID) return h("span.faint", "none yet");
-  if (!cron.lastJobStatus) return h("span.faint", "not kept");
-  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "job", "aria-label": `The last job of ${called(cron)}` }, pill(cron.lastJobStatus));
+  if (!cron.lastJobStatus) return h("span.faint", "no longer in history");
+  return h("a.plain", { href: `/jobs/${cron.lastJobID}`, "data-name": "job", "aria-label": `Last job of ${called(cron)}` }, pill(cron.lastJobStatus));
 }
 
 // How its last run ended, whether another is under way, and since when it has been failing. Of runs from before
@@ -31,20 +31,20 @@ export function outcome(cron) {
 // When it comes next, by its own clock.
 export function nextRun(cron) {
   if (cron.isPaused) return h("span.pill.warn", "paused");
-  if (!cron.nextRun) return h("span.faint", "never again");
+  if (!cron.nextRun) return h("span.faint", "no more runs");
   return [ago(cron.nextRun, { before: "in " }), h("span.why", zoned(cron.nextRun, cron.timeZone))];
 }
 
 // Who says what it is. A set leads administrators to its text.
 export function declaredBy({ set }) {
-  if (!set) return h("span.faint", "by hand");
+  if (!set) return h("span.faint", "manual");
   return ["set ", may("Declare") ? h("a", { href: `/declare?set=${encode(set)}`, "data-name": "set" }, set) : h("b", set)];
 }
 
 // Ticks to come, by the clock of the zone that their schedule speaks of.
 export function ticksOf({ ticks, timeZone }) {
-  if (!ticks.length) return h("p.faint", "It never comes.");
-  return [h("p.faint", "By the clock of ", h("b", shownZone(timeZone))),
+  if (!ticks.length) return h("p.faint", "This schedule never runs.");
+  return [h("p.faint", "Times in ", h("b", shownZone(timeZone))),
     h("ol.ticks", ticks.map((it) => h("li", zoned(it, timeZone), h("span.faint", " ", ago(it, { before: "in " })))))];
 }
 
@@ -66,7 +66,7 @@ function change(former, wanted) {
   const [before, after] = [written(there), written({ paused: there.paused, ...wanted })];
   const signed = (sign, some, others) => some.filter((line) => !others.includes(line)).map((line) => `\n    ${sign} ${line}`);
   const changed = [...signed("-", before, after), ...signed("+", after, before)];
-  return changed.length ? differences([`~ schedule ${former.name ? `${former.name} ` : ""}of ${former.action}${changed.join("")}`]) : h("p.faint", "Nothing yet.");
+  return changed.length ? differences([`~ schedule ${former.name ? `${former.name} ` : ""}of ${former.action}${changed.join("")}`]) : h("p.faint", "No changes.");
 }
 
 // Makes a cron, or changes one; says at once when it would come, and what would change. Of a new one `like`
@@ -80,33 +80,33 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
   const changes = h("div", { id: "changes" });
   const problem = h("p.problem", { role: "alert", hidden: true });
   const given = Object.entries(cron?.parameters ?? {});
-  const long = freeFields(given.filter((it) => !isLine(it)), "Add a parameter of several lines");
+  const long = freeFields(given.filter((it) => !isLine(it)), "Add a multi-line parameter");
   const form = h("form.submit",
-    cron?.set && h("p.warn", `It came with the set ${cron.set}. What is changed here is by hand, until somebody applies that set again.`),
+    cron?.set && h("p.warn", `This cron is declared in the set ${cron.set}. Changes made here last until that set is applied again.`),
     cron ? h("input", { type: "hidden", name: "action", value: cron.action })
       : h("label.field", h("span", "Action"), h("select", { name: "action" }, known.map((it) => h("option", { value: it.name, selected: it.name === like.action }, it.name)))),
-    cron ? h("input", { type: "hidden", name: "name", value: cron.name ?? "" }) : field("name", "Name (an action has one cron without)", "", { maxlength: 64, pattern: "[A-Za-z0-9._\\-]*", spellcheck: "false" }),
+    cron ? h("input", { type: "hidden", name: "name", value: cron.name ?? "" }) : field("name", "Name (optional for one cron per action)", "", { maxlength: 64, pattern: "[A-Za-z0-9._\\-]*", spellcheck: "false" }),
     field("schedule", "Schedule", cron?.schedule ?? "@every 1h", { required: true, "aria-describedby": "preview", spellcheck: "false", autofocus: true }),
-    h("p.faint", "(seconds) minutes hours day-of-month month day-of-week, or @daily, @every 10m and the like"),
+    h("p.faint", "(seconds) minutes hours day-of-month month day-of-week, or a shorthand such as @daily or @every 10m"),
     field("timeZone", "Time zone (empty: UTC)", cron?.timeZone, { list: "zones" }), h("datalist", { id: "zones" }, zones.map((it) => h("option", { value: it }))),
-    h("label.check", h("input", { type: "checkbox", name: "paused", checked: cron?.isPaused }), " Paused: its ticks wait until it is resumed"),
-    h("label.check", h("input", { type: "checkbox", name: "everywhere", checked: cron?.everywhere }), " Everywhere: a job for each worker that may run the action"),
-    h("fieldset", h("legend", "Its next ten ticks"), preview),
-    h("details", h("summary", "More: parameters, what is missed, overlaps"), h("div.grid",
-      select("missed", "What was missed", cron?.missed ?? "one", [["one", "one job for all of it"], ["skip", "nothing"], ["all", "a job for each"]]),
-      field("missedWindow", "Late after", cron?.missedWindow, { placeholder: "10s" }),
-      select("overlap", "While a job is not over", cron?.overlap ?? "allow", [["allow", "start all the same"], ["skip", "skip the tick"], ["replace", "cancel it for the next"]]),
-      field("jitter", "Spread over", cron?.jitter, { placeholder: "none" }),
-      field("except", "Not on the days of these calendars", cron?.except?.join(", "), { placeholder: "holidays" }),
-      field("only", "Only on the days of these calendars", cron?.only?.join(", "), { placeholder: "workdays" }),
+    h("label.check", h("input", { type: "checkbox", name: "paused", checked: cron?.isPaused }), " Paused: create no jobs until resumed"),
+    h("label.check", h("input", { type: "checkbox", name: "everywhere", checked: cron?.everywhere }), " Everywhere: one job per worker that can run the action"),
+    h("fieldset", h("legend", "Next ten runs"), preview),
+    h("details", h("summary", "More: parameters, missed runs, overlap"), h("div.grid",
+      select("missed", "Missed runs", cron?.missed ?? "one", [["one", "run once"], ["skip", "skip"], ["all", "run each"]]),
+      field("missedWindow", "Missed after", cron?.missedWindow, { placeholder: "10s" }),
+      select("overlap", "On overlap", cron?.overlap ?? "allow", [["allow", "run anyway"], ["skip", "skip the new run"], ["replace", "cancel the previous job"]]),
+      field("jitter", "Jitter", cron?.jitter, { placeholder: "none" }),
+      field("except", "Skip days in these calendars", cron?.except?.join(", "), { placeholder: "holidays" }),
+      field("only", "Only days in these calendars", cron?.only?.join(", "), { placeholder: "workdays" }),
       field("capacityMap", "Capacity", Object.entries(cron?.capacityMap ?? {}).map(([name, amount]) => `${name}=${amount}`).join(", "), { placeholder: "scan=1" }),
-      field("retries", "Retries (empty: as the action says)", cron?.noRetries ? 0 : cron?.retries || "", { type: "number", min: 0 }),
-      field("deadline", "May run for", cron?.deadline), field("stopTimeout", "Time to stop", cron?.stopTimeout)),
-    h("label.field", h("span", "Parameters, NAME=VALUE, one a line"), h("textarea", { name: "parameters", rows: 3, spellcheck: "false" }, given.filter(isLine).map((it) => it.join("=")).join("\n"))),
+      field("retries", "Retries (empty: action default)", cron?.noRetries ? 0 : cron?.retries || "", { type: "number", min: 0 }),
+      field("deadline", "Deadline", cron?.deadline), field("stopTimeout", "Stop timeout", cron?.stopTimeout)),
+    h("label.field", h("span", "Parameters (NAME=VALUE, one per line)"), h("textarea", { name: "parameters", rows: 3, spellcheck: "false" }, given.filter(isLine).map((it) => it.join("=")).join("\n"))),
       long.rows, long.add),
-    cron && h("fieldset", h("legend", "What changes"), changes),
-    problem, h("div.buttons", h("button.primary", cron ? "Change it" : "Create it"), h("button", { type: "button", onclick: () => box.close() }, "Leave it")));
-  const box = dialog(cron ? `The cron of ${called(cron)}` : "A new cron", form);
+    cron && h("fieldset", h("legend", "Changes"), changes),
+    problem, h("div.buttons", h("button.primary", cron ? "Save" : "Create"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
+  const box = dialog(cron ? `Edit cron ${called(cron)}` : "New cron", form);
 
   const calendars = (name) => form.elements[name].value.split(",").map((it) => it.trim()).filter(Boolean);
   function read() {
@@ -128,7 +128,7 @@ export async function edit(cron, refresh = () => location.reload(), like = {}) {
     try {
       fill(changes, change(cron, read()));
     } catch {
-      fill(changes, h("p.faint", "Something in the form cannot be read."));
+      fill(changes, h("p.faint", "The form has an invalid value."));
     }
   }
   let round = 0;
@@ -172,5 +172,5 @@ async function mayReplace(cron) {
     if (error.status !== 404) throw error;
   });
   if (!former) return true;
-  return confirm(`${called(cron)} has a cron already`, ["The new one takes its place:", change(former, cron)], "Replace it");
+  return confirm(`${called(cron)} already has a cron`, ["The new one will replace it:", change(former, cron)], "Replace");
 }

@@ -14,10 +14,10 @@ const TICKS_MAX = 200;
 const STRIPS_MAX = 40;
 const ROWS = 200;
 const REASONS = {
-  missed: "came too late to matter", paused: "the cron was paused", too_many: "too many were missed at once", overlap: "the job before it was not over",
-  queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs wait", too_many_parameters: "its parameters are too many",
-  bad_parameters: "its parameters are not as declared", calendar: "its calendars leave the day out", replaced: "another cron took its place", deleted: "the cron was deleted",
-  worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and its labels",
+  missed: "missed", paused: "the cron was paused", too_many: "too many were missed at once", overlap: "the previous job was unfinished",
+  queue_full: "the queue was full", no_such_action: "no worker offers the action", too_many_shapes: "too many kinds of jobs were waiting", too_many_parameters: "too many parameters",
+  bad_parameters: "invalid parameters", calendar: "excluded by a calendar", replaced: "the cron was replaced", deleted: "the cron was deleted",
+  worker_gone: "the worker was dead or stopped", worker_draining: "the worker was draining", no_worker: "no worker had the action and matching labels",
 };
 
 const chosen = decodeURIComponent(location.pathname.split("/")[2] ?? "");
@@ -32,9 +32,9 @@ function all() {
   const rows = h("tbody");
   const strips = h("div.strips");
   const summary = h("p.faint", { role: "status" });
-  const pick = h("fieldset.inline", h("legend.aside", "How far to look"), WINDOWS.map(([name, ms]) =>
+  const pick = h("fieldset.inline", h("legend.aside", "Time range"), WINDOWS.map(([name, ms]) =>
     h("label.check", h("input", { type: "radio", name: "window", checked: ms === width, onchange: () => { width = ms; loadStrips().catch(() => {}); } }), ` ${name}`)));
-  const search = searchField("Which crons", asked.get("text"), () => refresh());
+  const search = searchField("Search crons", asked.get("text"), () => refresh());
   const more = h("button", { type: "button", hidden: true, onclick: () => { rowsMax += ROWS; refresh(); } }, "Show more");
   let rowsMax = ROWS;
   let crons = [];
@@ -44,17 +44,17 @@ function all() {
   fill(main,
     h("div.title", h("h1", "Crons"), summary, search.form, h("div.buttons", may("PutCron") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => edit() }, "New cron"))),
     h("div.stack",
-      h("section.card", { "aria-labelledby": "strip-title" }, h("div.tools", h("h2", { id: "strip-title" }, "What comes next"), h("span.push"), pick), strips),
+      h("section.card", { "aria-labelledby": "strip-title" }, h("div.tools", h("h2", { id: "strip-title" }, "Timeline"), h("span.push"), pick), strips),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "All crons" }, h("table",
-        h("thead", h("tr", ["Cron", "Last run", "Schedule", "Next"].map((it) => h("th", { scope: "col" }, it)), ["Became jobs", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
-          h("th", { scope: "col" }, "Declared by"), h("th", { scope: "col" }, h("span.aside", "What to do")))), rows)), more));
+        h("thead", h("tr", ["Cron", "Last run", "Schedule", "Next"].map((it) => h("th", { scope: "col" }, it)), ["Jobs created", "Skipped"].map((it) => h("th.wide-only", { scope: "col" }, it)),
+          h("th", { scope: "col" }, "Declared by"), h("th", { scope: "col" }, h("span.aside", "Operations")))), rows)), more));
   const row = (cron) => h("tr",
     h("td", h("a", { href: place(cron), "data-name": "open" }, h("b", cron.action), cron.name && ` ${cron.name}`), h("span.why", parameters(cron.parameters))),
     h("td.outcome", outcome(cron)),
     h("td", h("code", cron.schedule), h("span.why", shownZone(cron.timeZone), cron.everywhere && ", everywhere")),
     h("td", nextRun(cron)),
     h("td.num.wide-only", number(cron.fired)), h("td.wide-only", skipped(cron)),
-    h("td", declaredBy(cron), h("span.why", h("a", { href: `/actions/${encodeURIComponent(cron.action)}`, "data-name": "action" }, "its action"))),
+    h("td", declaredBy(cron), h("span.why", h("a", { href: `/actions/${encodeURIComponent(cron.action)}`, "data-name": "action" }, "view action"))),
     h("td.acts", actions(cron, refresh)));
   async function load() {
     const text = search.text();
@@ -63,8 +63,8 @@ function all() {
     crons = crons.slice(0, rowsMax);
     const paused = crons.filter((it) => it.isPaused).length;
     const failing = crons.filter((it) => it.health?.failingSince).length;
-    const none = text ? "No cron has that in its name." : "There is no cron yet.";
-    const said = crons.length ? `${more.hidden ? "" : "the first "}${counted(crons.length, "cron")}${failing ? `, ${failing} failing` : ""}${paused ? `, ${paused} paused` : ""}` : none;
+    const none = text ? "No cron matches." : "No crons yet.";
+    const said = crons.length ? `${more.hidden ? "" : "first "}${counted(crons.length, "cron")}${failing ? `, ${failing} failing` : ""}${paused ? `, ${paused} paused` : ""}` : none;
     if (summary.textContent !== said) fill(summary, said);
     keyed(rows, crons, called, row);
     const state = crons.map((it) => [it.id, it.isPaused]).join();
@@ -82,7 +82,7 @@ function all() {
     }));
     ahead = new Map(known);
     const drawn = live.map((cron) => strip(cron, ahead.get(cron.id).filter((it) => it >= from), from, ahead.get(cron.id).length === TICKS_MAX));
-    fill(strips, drawn.length ? [axis(from), drawn] : h("p.faint", "Nothing is scheduled."), crons.filter((it) => !it.isPaused).length > live.length && h("p.faint", `the first ${STRIPS_MAX} are shown`));
+    fill(strips, drawn.length ? [axis(from), drawn] : h("p.faint", "Nothing is scheduled."), crons.filter((it) => !it.isPaused).length > live.length && h("p.faint", `showing the first ${STRIPS_MAX}`));
   }
   const refresh = follow(["crons", "cron jobs"], load, RARE_LOOK_MS);
   setInterval(() => { if (!document.hidden) loadStrips().catch(() => {}); }, 30000);
@@ -124,7 +124,7 @@ function axis(from) {
 function actions(cron, refresh) {
   const button = (label, name, work, kind = "small") => act(label, { kind, "aria-label": `${label} ${called(cron)}`, "data-name": name }, async () => { await work(); refresh(); });
   return [
-    may("RunCron") && button("Run now", "run", async () => { const job = await post(place(cron, "/run")); toast(`Job ${short(job.id)} runs beside its schedule.`); }),
+    may("RunCron") && button("Run now", "run", async () => { const job = await post(place(cron, "/run")); toast(`Submitted job ${short(job.id)}.`); }),
     cron.isPaused
       ? may("ResumeCron") && button("Resume", "pause", () => post(place(cron, "/resume")))
       : may("PauseCron") && button("Pause", "pause", () => post(place(cron, "/pause"))),
@@ -134,14 +134,14 @@ function actions(cron, refresh) {
 
 function one() {
   const title = h("div.title", h("h1", chosen));
-  const facts = h("section.card", { "aria-label": "The cron" });
-  const next = h("section.card", { "aria-label": "Its next ticks" });
+  const facts = h("section.card", { "aria-label": "Cron details" });
+  const next = h("section.card", { "aria-label": "Upcoming runs" });
   const rows = h("tbody");
-  const none = h("p.faint", { hidden: true }, "None has come yet.");
+  const none = h("p.faint", { hidden: true }, "No runs yet.");
   fill(main, title, h("div.stack", h("div.halves", facts, next),
-    h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "What became of its ticks"),
+    h("section", { "aria-labelledby": "history-title" }, h("h2.apart", { id: "history-title" }, "Run history"),
       h("div.scroll", { tabindex: "0", role: "region", "aria-label": "History" }, h("table",
-        h("thead", h("tr", ["Tick", "How many", "Became", "Late by", "Why"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
+        h("thead", h("tr", ["Scheduled", "Count", "Outcome", "Delay", "Reason"].map((it) => h("th", { scope: "col" }, it)))), rows)), none)));
   let drawn = "";
   // A job knows the id of its cron, and not the name.
   async function name() {
@@ -162,29 +162,29 @@ function one() {
     const state = JSON.stringify([cron, ahead.ticks, history]);
     if (state === drawn) return;
     drawn = state;
-    fill(title, h("h1", called(cron)), cron.isPaused ? h("span.pill.warn", "paused") : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "never again"),
+    fill(title, h("h1", called(cron)), cron.isPaused ? h("span.pill.warn", "paused") : cron.nextRun ? h("span", "next ", ago(cron.nextRun, { before: "in " })) : h("span.faint", "no more runs"),
       cron.lastJobID && h("span", "last ", lastJob(cron)),
       h("div.buttons", actions(cron, refresh), may("DeleteCron") && act("Delete", { kind: "danger.small" }, async () => {
-        if (!await confirm(`Delete the cron of ${called(cron)}?`, "The jobs that it has created stay.", "Delete")) return;
+        if (!await confirm(`Delete the cron of ${called(cron)}?`, "The jobs it created are kept.", "Delete")) return;
         await remove(place(cron));
         location.assign("/crons");
       })));
     const row = (name, value) => value && [h("dt", name), h("dd", value)];
-    fill(facts, h("h2", "The cron"), h("dl.facts", row("Action", h("a", { href: `/actions/${encodeURIComponent(cron.action)}` }, cron.action)), row("Declared by", declaredBy(cron)),
+    fill(facts, h("h2", "Cron details"), h("dl.facts", row("Action", h("a", { href: `/actions/${encodeURIComponent(cron.action)}` }, cron.action)), row("Declared by", declaredBy(cron)),
       row("Last run", outcome(cron)), row("Last success", cron.health?.lastSuccess && time(cron.health.lastSuccess)),
       row("Success expected by", cron.health?.expectedBy && time(cron.health.expectedBy)),
       row("Schedule", h("code", cron.schedule)), row("Time zone", cron.timeZone || "UTC"),
-      row("Everywhere", cron.everywhere && "a job for each worker that may run the action"),
-      row("When missed", { one: "one job for all that were missed", skip: "nothing", all: "a job for each" }[cron.missed]), row("Late after", cron.missedWindow),
-      row("While a job is not over", { allow: "the next one starts all the same", skip: "the tick is skipped", replace: "the job is canceled for the next one" }[cron.overlap]), row("Spread over", cron.jitter),
-      row("Not on the days of", cron.except?.join(", ")), row("Only on the days of", cron.only?.join(", ")),
-      row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "as the action says"),
-      row("Became jobs", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, number(cron.fired))), row("Skipped", skipped(cron))));
-    fill(next, h("h2", "Its next ticks"), cron.isPaused && h("p.warn", "It is paused: none of these becomes a job before it is resumed."), ticksOf(ahead));
+      row("Everywhere", cron.everywhere && "one job per worker that can run the action"),
+      row("Missed runs", { one: "run once", skip: "skip", all: "run each" }[cron.missed]), row("Missed after", cron.missedWindow),
+      row("On overlap", { allow: "run anyway", skip: "skip the new run", replace: "cancel the previous job" }[cron.overlap]), row("Jitter", cron.jitter),
+      row("Skips days in", cron.except?.join(", ")), row("Only days in", cron.only?.join(", ")),
+      row("Parameters", parameters(cron.parameters)), row("Capacity", cron.capacityMap && amounts(cron.capacityMap)), row("Retries", cron.noRetries ? "none" : cron.retries ? String(cron.retries) : "action default"),
+      row("Jobs created", h("a", { href: `/jobs?action=${encodeURIComponent(chosen)}` }, number(cron.fired))), row("Skipped", skipped(cron))));
+    fill(next, h("h2", "Upcoming runs"), cron.isPaused && h("p.warn", "This cron is paused and creates no jobs until it is resumed."), ticksOf(ahead));
     none.hidden = history.length > 0 && history.length <= ROWS;
     if (history.length > ROWS) {
       // One tick of a thousand workers: those that got no job matter most.
-      fill(none, `${ROWS} of ${number(history.length)} are shown, skipped ones first. `, h("code", "stint cron history"), " has all.");
+      fill(none, `Showing ${ROWS} of ${number(history.length)}, skipped runs first. `, h("code", "stint cron history"), " lists all of them.");
       history.sort((a, b) => !a.skipReason - !b.skipReason).splice(ROWS);
     }
     const ids = history.map((it) => it.jobID).filter(Boolean);
@@ -197,7 +197,7 @@ function historyRow(it) {
   const late = Date.parse(it.decidedAt) - Date.parse(it.last ?? it.first);
   return h("tr",
     h("td.num", time(it.first), it.count > 1 && [" – ", time(it.last)]), h("td.num", number(it.count)),
-    h("td", it.skipReason ? h("span.pill.warn", "nothing") : h("a", { href: `/jobs/${it.jobID}` }, "job ", h("code", it.shortID)),
+    h("td", it.skipReason ? h("span.pill.warn", "skipped") : h("a", { href: `/jobs/${it.jobID}` }, "job ", h("code", it.shortID)),
       it.workerID && [" on ", h("a", { href: `/workers?id=${it.workerID}` }, h("code", it.workerID))]),
     h("td.num", late >= 0 ? span(late) : h("span.faint", "–")),
     h("td", it.skipReason ? [REASONS[it.skipReason] ?? it.skipReason, it.detail && h("span.why", it.detail), it.jobID && h("a", { href: `/jobs/${it.jobID}` }, h("code", it.shortID))] : ""));

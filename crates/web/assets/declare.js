@@ -12,17 +12,17 @@ const [set, action] = [asked.get("set") ?? "", asked.get("action") ?? ""];
 const main = document.getElementById("main");
 
 const HINTS = {
-  action: "What you take out of it is removed.",
-  set: "What you take out of it is removed. What other sets have declared stays.",
-  new: "In TOML, as stint apply reads it. What there is beside it stays.",
+  action: "Anything you delete here is removed from the cluster.",
+  set: "Anything you delete here is removed from the cluster. Other sets are not affected.",
+  new: "Use the TOML format of stint apply. Other declarations are not affected.",
 };
 const kind = !set ? "new" : action ? "action" : "set";
-const heading = { action: `The action ${action}`, set: `The set ${set}`, new: "A new action" }[kind];
+const heading = { action: `Edit action ${action}`, set: `Edit set ${set}`, new: "New action" }[kind];
 
 const beginning = () => `set = "page"
 
 [actions.hello]
-description = "Greets somebody."
+description = "Prints a greeting."
 shell = 'echo "hello, $STINT_PARAM_NAME"'
 parameters.NAME = { default = "world" }
 
@@ -32,15 +32,15 @@ time_zone = "${Intl.DateTimeFormat().resolvedOptions().timeZone ?? "UTC"}"
 `;
 
 if (may("Declare")) open().catch((error) => toast(error.message, "bad"));
-else fill(main, h("div.title", h("h1", "Declarations")), h("p", "Administrators say what the cluster runs. ", h("a", { href: "/actions" }, "All actions")));
+else fill(main, h("div.title", h("h1", "Declarations")), h("p", "Only administrators can edit declarations. ", h("a", { href: "/actions" }, "All actions")));
 
 async function open() {
   const text = kind === "new" ? beginning() : (await get("/declarations", { set, action })).text;
   const problems = h("div", { role: "alert", id: "problems" });
-  const outcome = h("section", { "aria-live": "polite", "aria-label": "What would change" });
-  const look = h("button.primary", "Show what changes");
-  const { area, editor, mark } = textEditor(text, "The declarations");
-  const form = h("form.stack", editor, problems, h("div.buttons", look, h("button", { type: "button", onclick: () => leave(kind === "action" ? `/actions/${encodeURIComponent(action)}` : "/actions") }, "Leave it")), outcome);
+  const outcome = h("section", { "aria-live": "polite", "aria-label": "Planned changes" });
+  const look = h("button.primary", "Preview changes");
+  const { area, editor, mark } = textEditor(text, "Declarations");
+  const form = h("form.stack", editor, problems, h("div.buttons", look, h("button", { type: "button", onclick: () => leave(kind === "action" ? `/actions/${encodeURIComponent(action)}` : "/actions") }, "Cancel")), outcome);
   document.title = `${heading} · stint`;
   fill(main, h("div.title", h("h1", heading), h("p.faint", HINTS[kind])), form);
   area.focus();
@@ -87,8 +87,8 @@ async function open() {
     const request = wanted();
     const planned = await send(() => declare({ ...request, dryRun: true }), look);
     if (!planned || area.value !== request.text) return;
-    if (!planned.changed) return void fill(outcome, h("p.pill.good", "The cluster is so already: nothing would change."));
-    const go = h("button.primary", { type: "button" }, "Do it");
+    if (!planned.changed) return void fill(outcome, h("p.pill.good", "The cluster already matches: nothing would change."));
+    const go = h("button.primary", { type: "button" }, "Apply");
     go.addEventListener("click", async () => {
       const done = await send(() => declareAsShown(request, planned), go);
       if (done === false) return compare(true);
@@ -98,7 +98,7 @@ async function open() {
       const one = named.length === 1 ? named[0].action : kind === "action" && !planned.differences.some((it) => it.kind === "action") && action;
       leave(one ? `/actions/${encodeURIComponent(one)}` : "/actions");
     });
-    fill(outcome, h("div.card", h("h2", "What would change"), isAgain && outdated(), h("p.faint", summary(planned)), (planned.warnings ?? []).map((it) => h("p.warn", { role: "alert" }, it)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
+    fill(outcome, h("div.card", h("h2", "Planned changes"), isAgain && outdated(), h("p.faint", summary(planned)), (planned.warnings ?? []).map((it) => h("p.warn", { role: "alert" }, it)), differences(planned.differences.map((it) => it.text), planned.leftOut), h("div.buttons", go)));
     // A second Enter must not agree to what nobody has read.
     (isAgain ? outcome.querySelector(".diffs") : go).focus();
   }

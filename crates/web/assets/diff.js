@@ -14,7 +14,7 @@ export function differences(texts, others = 0) {
 }
 
 // Why differences are shown a second time.
-export const outdated = () => h("p.warn", { role: "alert" }, "Nothing was done: the cluster has changed since you looked. This is what would change now.");
+export const outdated = () => h("p.warn", { role: "alert" }, "Nothing was applied, because the cluster changed after your preview. Here is the new plan.");
 
 function block(text) {
   const [title, ...lines] = text.split("\n");

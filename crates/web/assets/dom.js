@@ -104,7 +104,7 @@ export function confirm(title, text, verb, kind = "danger") {
   return new Promise((resolve) => {
     let answer = false;
     const yes = h(`button.${kind}`, { type: "button", onclick: () => { answer = true; box.close(); } }, verb);
-    const no = h("button", { type: "button", onclick: () => box.close() }, "Keep as it is");
+    const no = h("button", { type: "button", onclick: () => box.close() }, "Go back");
     const box = dialog(title, h(typeof text === "string" ? "p" : "div.stack", text), h("div.buttons", yes, no));
     box.addEventListener("close", () => resolve(answer));
     yes.focus();

@@ -14,7 +14,7 @@ class Slip extends Error {
 // The instant of a date with a time of day, in the zone of the browser; undefined if there is none. One that is
 // half typed has no value, and yet is not nothing.
 export function instant(input) {
-  if (input.validity.badInput) throw new Slip(input, "say the whole date, and the time of day");
+  if (input.validity.badInput) throw new Slip(input, "enter both a date and a time");
   return input.value ? new Date(input.value).toISOString() : undefined;
 }
 
@@ -22,7 +22,7 @@ export function instant(input) {
 export function whole(input) {
   const text = input.value.trim();
   if (!text && !input.validity.badInput) return undefined;
-  if (!/^\d{1,15}$/.test(text)) throw new Slip(input, "write a whole number in digits alone, like 5000");
+  if (!/^\d{1,15}$/.test(text)) throw new Slip(input, "enter a whole number using only digits, like 5000");
   return Number(text);
 }
 
@@ -81,15 +81,15 @@ export function freeFields(entries, label = "Add a parameter") {
   const read = () => [...rows.children].map((row) => {
     const name = row.querySelector("input");
     const value = textOf(row.querySelector("textarea")) ?? "";
-    if (!name.value && value) throw new Slip(name, `what is “${value}” the value of?`);
+    if (!name.value && value) throw new Slip(name, `enter a name for the value “${value}”`);
     return [name.value, value];
   }).filter(([name]) => name);
   return { rows, add, read };
 }
 
 function field([name, value] = []) {
-  const row = h("div.other", h("input", { "aria-label": "Name of the parameter", value: name ?? "", placeholder: "name", autocomplete: "off" }),
-    text({ "aria-label": "Its value", placeholder: "value (Shift+Enter: another line)" }, value));
+  const row = h("div.other", h("input", { "aria-label": "Parameter name", value: name ?? "", placeholder: "name", autocomplete: "off" }),
+    text({ "aria-label": "Parameter value", placeholder: "value (Shift+Enter for a new line)" }, value));
   row.append(h("button.quiet", { type: "button", "aria-label": "Remove this parameter", onclick: () => row.remove() }, "✕"));
   return row;
 }
@@ -101,7 +101,7 @@ export const isLine = ([name, value]) => Boolean(name) && !/[=\r\n]/.test(name) 
 export function lines(input) {
   return input.value.split("\n").filter((line) => line.trim()).map((line) => {
     const [, name, value] = /^\s*([^=]*?)\s*=(.*)$/.exec(line) ?? [];
-    if (!name) throw new Slip(input, `“${line.trim()}” is no NAME=VALUE`);
+    if (!name) throw new Slip(input, `“${line.trim()}” must be NAME=VALUE`);
     return [name, value.trim()];
   });
 }
@@ -109,6 +109,6 @@ export function lines(input) {
 // Parameters as the API takes them; undefined if there are none.
 export function parametersOf(entries) {
   const twice = entries.find(([name], place) => entries.findIndex(([other]) => other === name) < place);
-  if (twice) throw new Error(`The parameter “${twice[0]}” is there twice.`);
+  if (twice) throw new Error(`The parameter “${twice[0]}” is given twice.`);
   return entries.length ? Object.fromEntries(entries) : undefined;
 }

@@ -43,7 +43,7 @@ export function zoned(text, zone) {
   const date = new Date(text);
   const at = Object.fromEntries(clockOf(zone || "UTC").format.formatToParts(date).map(({ type, value }) => [type, value]));
   const year = Number(at.year) === new Date().getFullYear() ? "" : ` ${at.year}`;
-  return h("time", { datetime: text, title: `${text}, here ${clock(text)}` }, `${at.weekday} ${at.month} ${at.day}${year} ${at.hour}:${at.minute}:${at.second}`);
+  return h("time", { datetime: text, title: `${text}, local time ${clock(text)}` }, `${at.weekday} ${at.month} ${at.day}${year} ${at.hour}:${at.minute}:${at.second}`);
 }
 
 // How long something took: 350 ms, 12.4 s, 3 m 05 s, 2 h 04 m, 3 d 4 h.
@@ -87,10 +87,10 @@ const STATUSES = {
   done: "done",
   error: "error",
   cancel: "canceled",
-  cancel_request: "being canceled",
+  cancel_request: "canceling",
   worker_dead: "worker died",
   worker_shutdown: "worker stopped",
-  worker_resurrection: "worker came back",
+  worker_resurrection: "worker returned",
   deleted: "deleted",
 };
 
@@ -104,7 +104,7 @@ export function pill(status) {
 // Amounts by name: scan 1, memory 4.
 export function amounts(map) {
   const pairs = Object.entries(map ?? {});
-  return pairs.length ? pairs.map(([name, amount]) => `${name} ${amount}`).join(", ") : "nothing";
+  return pairs.length ? pairs.map(([name, amount]) => `${name} ${amount}`).join(", ") : "none";
 }
 
 export function parameters(map) {
@@ -116,7 +116,7 @@ export function parseAmounts(text) {
   const map = {};
   for (const part of text.split(/[,\n]/).map((it) => it.trim()).filter(Boolean)) {
     const match = /^(\S.*?)\s*=\s*(\d+)$/.exec(part);
-    if (!match) throw new Error(`“${part}”: write NAME=NUMBER, several with a comma between`);
+    if (!match) throw new Error(`“${part}”: expected NAME=NUMBER, separated by commas`);
     map[match[1]] = Number(match[2]);
   }
   return map;
@@ -125,16 +125,16 @@ export function parseAmounts(text) {
 const ENDS = {
   exited: "ended",
   signaled: "killed by a signal",
-  deadline: "ran out of time",
+  deadline: "deadline exceeded",
   canceled: "canceled",
   could_not_start: "could not start",
-  worker_dead: "its worker died",
-  worker_shutdown: "its worker was stopped",
+  worker_dead: "worker died",
+  worker_shutdown: "worker stopped",
 };
 
 // How an attempt ended, in a few words.
 export function ending(attempt) {
-  if (!attempt.end) return "runs";
+  if (!attempt.end) return "running";
   if (attempt.end === "exited" && attempt.exitCode !== undefined) return `exit ${attempt.exitCode}`;
   if (attempt.end === "signaled" && attempt.signal !== undefined) return `signal ${attempt.signal}`;
   return ENDS[attempt.end] ?? attempt.end;

@@ -22,21 +22,21 @@ function show() {
   if (state === shown) return;
   shown = state;
   const isWell = replica && leader;
-  if (isWell && !wasWell) toast("All is back, and what you see is current.");
+  if (isWell && !wasWell) toast("Reconnected. The page is up to date.");
   wasWell = isWell;
   if (!replica) {
     fill(health, h("span.dot.bad"), "no replica");
-    fill(banners, h("p.banner.bad", h("b", "This page has lost its replica. "),
-      "What you see is how it was then. It goes on by itself as soon as a replica answers here. ", elsewhere(cluster)));
+    fill(banners, h("p.banner.bad", h("b", "Connection to the replica lost. "),
+      "The data shown may be out of date. The page reconnects automatically. ", elsewhere(cluster)));
   } else if (!leader) {
     fill(health, h("span.dot.bad"), "no leader");
     fill(banners, h("p.banner.bad", h("b", "This replica has no leader. "),
-      "Nothing can be changed, and nothing new be seen, until the replicas have chosen one, which takes a second or two where most of them live. It says: ", status.why));
+      "Changes and updates are unavailable until one is elected, which takes a second or two if a majority is up. Details: ", status.why));
   } else {
     // A follower does not know how the others are, and says so.
     const all = Object.values(cluster?.replica_health ?? {});
     const unwell = all.filter((it) => it !== "OK" && !it.startsWith("unknown")).length;
-    fill(health, cluster && [h(`span.dot${unwell ? ".warn" : ".good"}`), unwell ? `${unwell} of ${counted(all.length, "replica")} unwell` : counted(all.length, "replica")]);
+    fill(health, cluster && [h(`span.dot${unwell ? ".warn" : ".good"}`), unwell ? `${unwell} of ${counted(all.length, "replica")} unhealthy` : counted(all.length, "replica")]);
     fill(banners, warnings.map((text) => h("p.banner.warn", text)));
   }
 }
@@ -46,7 +46,7 @@ function elsewhere(cluster) {
   const others = (cluster?.members ?? []).filter((it) => it.id !== cluster.replicaID && it.clientAddress);
   if (!others.length) return "";
   const links = others.map((it) => [" ", h("a", { href: `${location.protocol}//${it.clientAddress}${location.pathname}${location.search}` }, it.id)]);
-  return ["The same at other replicas:", links];
+  return ["Open this page on another replica:", links];
 }
 
 const PLACES = { h: "/", j: "/jobs", c: "/crons", a: "/actions", m: "/alarms", w: "/workers", l: "/cluster", s: "/settings" };
@@ -69,12 +69,12 @@ addEventListener("keydown", (event) => {
 
 function keys() {
   const all = [
-    ["g then h, j, c, a, m, w, l, s", "what needs you, jobs, crons, actions, alarms, workers, cluster, settings"],
+    ["g then h, j, c, a, m, w, l, s", "go to needs attention, jobs, crons, actions, alarms, workers, cluster, settings"],
     ["/", "search"],
-    ["n", "something new: a job, a cron, an action, a token"],
-    ["s, e, f", "in a log: its start, its end, follow it"],
-    ["Tab, Enter, Space", "everything there is, in its order"],
-    ["Esc", "close what is open"],
+    ["n", "new job, cron, action or token"],
+    ["s, e, f", "in job output: start, end, follow"],
+    ["Tab, Enter, Space", "move between controls and activate them"],
+    ["Esc", "close a dialog or menu"],
   ];
-  dialog("Keys", h("dl.keys", all.map(([key, what]) => [h("dt", h("kbd", key)), h("dd", what)])));
+  dialog("Keyboard shortcuts", h("dl.keys", all.map(([key, what]) => [h("dt", h("kbd", key)), h("dd", what)])));
 }

@@ -14,7 +14,7 @@ const SENDER_PREFIX = "notify ";
 let id = decodeURIComponent(location.pathname.split("/")[2]);
 const main = document.getElementById("main");
 const title = h("div.title");
-const facts = h("section.card", { "aria-label": "What it is" });
+const facts = h("section.card", { "aria-label": "Details" });
 const runs = h("section.card", { "aria-label": "Attempts" });
 const family = h("section.card", { "aria-label": "Children", hidden: true });
 const messages = h("ul.family");
@@ -40,7 +40,7 @@ async function load() {
     // The address may have the beginning of an id, which several jobs may have.
     if (error.status !== 404 && error.status !== 400) throw error;
     document.title = "No such job · stint";
-    return void fill(main, h("h1", error.status === 404 ? "No such job" : "Which job?"), h("p", error.message), h("p", h("a", { href: "/jobs" }, "All jobs")));
+    return void fill(main, h("h1", error.status === 404 ? "No such job" : "Ambiguous or invalid job ID"), h("p", error.message), h("p", h("a", { href: "/jobs" }, "All jobs")));
   }
   if (job.id !== id) {
     id = job.id;
@@ -63,34 +63,34 @@ function draw() {
   fill(title, h("h1", job.action, " ", h("code", short(id))), pill(job.status), job.waitReason && h("span.warn", job.waitReason), buttons());
   if (focused) title.querySelector(`[data-name="${focused}"]`)?.focus();
   const row = (name, ...value) => (value.flat().some((it) => it) ? [h("dt", name), h("dd", value)] : []);
-  fill(facts, h("h2", "What it is"), h("dl.facts",
-    row("Id", h("code", id)),
-    isSender() ? [row("Notifier", h("a", { href: "/alarms" }, job.action.slice(SENDER_PREFIX.length))), row("It tells of", job.parameters?.job && link(job.parameters.job))]
+  fill(facts, h("h2", "Details"), h("dl.facts",
+    row("ID", h("code", id)),
+    isSender() ? [row("Notifier", h("a", { href: "/alarms" }, job.action.slice(SENDER_PREFIX.length))), row("About job", job.parameters?.job && link(job.parameters.job))]
       : row("Action", h("a", { href: `/actions/${encodeURIComponent(job.action)}` }, job.action)),
-    row("Why it waits", job.waitReason, job.waitDetail && waitsFor(job.waitDetail)),
+    row("Wait reason", job.waitReason, job.waitDetail && waitsFor(job.waitDetail)),
     row("Scheduled", time(job.scheduledAt)),
-    row("Last change", time(job.lastUpdated)),
-    row("To be claimed until", job.expiresAt && time(job.expiresAt)),
-    row("Ended", job.endReason === "expired" && "nobody claimed it in time"),
+    row("Last updated", time(job.lastUpdated)),
+    row("Expires", job.expiresAt && time(job.expiresAt)),
+    row("Ended", job.endReason === "expired" && "expired before it started"),
     row("Worker", job.workerID && h("a", { href: `/workers?id=${job.workerID}` }, h("code", job.workerID))),
     row("Where", selector(job.where)), row("Prefer", job.prefer),
     row("Only on", job.pinnedWorkerID && h("a", { href: `/workers?id=${job.pinnedWorkerID}` }, h("code", job.pinnedWorkerID))),
     row("Capacity", job.capacityMap && amounts(job.capacityMap)),
-    row("May run for", job.deadline), row("Time to stop", job.stopTimeout),
+    row("Deadline", job.deadline), row("Stop timeout", job.stopTimeout),
     row("Priority", String(job.priority)), row("Unique key", job.uniqueKey && h("code", job.uniqueKey)),
     row("Retries", `${job.retriesLeft} of ${job.retriesTotal} left`),
-    row("It retries", job.retryFromID !== id && link(job.retryFromID)),
+    row("Retry of", job.retryFromID !== id && link(job.retryFromID)),
     row("Retried by", job.retriedByID && link(job.retriedByID)),
     row("Parent", job.parentID && link(job.parentID)),
     row("Cron", job.cronID && h("a", { href: `/crons/${encodeURIComponent(job.action)}?id=${job.cronID}` }, job.action), job.cronTick && [", tick ", time(job.cronTick)])),
   h("h3", "Parameters"),
   job.parameters && Object.keys(job.parameters).length
     ? h("dl.facts.params", Object.entries(job.parameters).map(([name, value]) => [h("dt", name), h("dd", h("code", value))]))
-    : h("p.faint", "It has none."));
+    : h("p.faint", "No parameters."));
   drawRuns(job.attempts, job.attempt);
   const large = job.resultReference;
   result.hidden = !job.result && !large;
-  fill(result, h("h2", job.status === "error" ? "Why it failed" : "Result"), large
+  fill(result, h("h2", job.status === "error" ? "Failure details" : "Result"), large
     ? h("dl.facts", row("File", h("code", large.location)), row("Size", bytes(large.bytes)), row("SHA-256", h("code", large.sha256)))
     : h("pre.text", { tabindex: "0" }, job.result));
 }
@@ -100,7 +100,7 @@ function waitsFor({ kind, jobIDs, until, limit, where }) {
   if (kind === "label") return [": ", selector(where)];
   if (kind === "rate") return ["; the next job may start at ", time(until)];
   // The jobs of any action may hold a limit that has a name.
-  if (kind === "limit" || kind === "concurrency_key") return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : job.action, status: "running,cancel_request" })}` }, "what is running")];
+  if (kind === "limit" || kind === "concurrency_key") return [": ", h("a", { href: `/jobs${query({ action: limit ? "" : job.action, status: "running,cancel_request" })}` }, "view running jobs")];
   return jobIDs?.length > 0 && [": ", jobIDs.map((it) => [link(it, jobIDs), " "])];
 }
 
@@ -109,16 +109,16 @@ function buttons() {
   return h("div.buttons",
     may("CancelJob") && canCancel && act("Cancel", { kind: "danger", "data-name": "cancel" }, async () => {
       await post(`/jobs/${id}/cancel`);
-      toast("It is canceled, or told to stop.");
+      toast("Cancellation requested.");
       refresh();
     }),
     may("RetryJob") && !isLive(job) && job.status !== "deleted" && act("Retry", { kind: "primary", "data-name": "retry" }, async () => {
       const created = await post(`/jobs/${id}/retry`, undefined, { "idempotency-key": `page-${id}-${job.lastUpdated}` });
       location.assign(`/jobs/${created.id}`);
     }),
-    may("SubmitJob") && !isSender() && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit one like it"),
+    may("SubmitJob") && !isSender() && h("button", { type: "button", "data-key-press": "n", "data-name": "like", onclick: () => submit(job) }, "Submit a copy"),
     may("DeleteJob") && job.status !== "deleted" && act("Delete", { kind: "danger", "data-name": "delete" }, async () => {
-      if (!await confirm("Delete this job?", "Its record and its output are gone for good.", "Delete")) return;
+      if (!await confirm("Delete this job?", "The job and its output will be permanently deleted.", "Delete")) return;
       await remove(`/jobs/${id}`);
       location.assign("/jobs");
     }));
@@ -126,7 +126,7 @@ function buttons() {
 
 // The attempts as rows with bars, all on one scale of time.
 function drawRuns(attempts, total) {
-  if (!attempts.length) return void fill(runs, h("h2", "Attempts"), h("p.faint", "Nobody has claimed it yet."));
+  if (!attempts.length) return void fill(runs, h("h2", "Attempts"), h("p.faint", "No attempts yet."));
   const begin = Math.min(Date.parse(attempts[0].startedAt), Date.parse(job.scheduledAt));
   const end = Math.max(...attempts.map((it) => (it.endedAt ? Date.parse(it.endedAt) : Date.now())), begin + 1);
   const at = (text) => ((Date.parse(text) - begin) / (end - begin)) * 100;
@@ -140,16 +140,16 @@ function drawRuns(attempts, total) {
       h("td", h("span", { title: `lease ${it.lease}` }, ending(it)), it.reason && h("span.why", it.reason)),
       h("td.track", { "aria-hidden": "true" }, h("span.rail", bar)));
   });
-  fill(runs, h("h2", "Attempts", total > attempts.length && h("span.faint", ` the last ${attempts.length} of ${total}`)),
-    h("div.scroll.bare", { tabindex: "0", role: "region", "aria-label": "Attempts" }, h("table", h("thead", h("tr", ["No.", "Worker", "Began", "Took", "End"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.faint", `${clock(new Date(begin).toISOString())} – ${attempts.at(-1).endedAt ? clock(new Date(end).toISOString()) : "now"}`)))), h("tbody", rows))));
+  fill(runs, h("h2", "Attempts", total > attempts.length && h("span.faint", ` last ${attempts.length} of ${total}`)),
+    h("div.scroll.bare", { tabindex: "0", role: "region", "aria-label": "Attempts" }, h("table", h("thead", h("tr", ["No.", "Worker", "Started", "Duration", "Outcome"].map((it) => h("th", { scope: "col" }, it)), h("th", { scope: "col" }, h("span.faint", `${clock(new Date(begin).toISOString())} – ${attempts.at(-1).endedAt ? clock(new Date(end).toISOString()) : "now"}`)))), h("tbody", rows))));
 }
 
 async function loadChildren() {
   const { jobs, next } = await get("/jobs", { parent: id, limit: 50 });
   family.hidden = false;
-  fill(family, h("h2", "Children", h("span.faint", ` ${job.childrenLeft} not over, ${job.childrenFailed} failed`)),
+  fill(family, h("h2", "Children", h("span.faint", ` ${job.childrenLeft} unfinished, ${job.childrenFailed} failed`)),
     h("ul.family", jobs.map((it) => h("li", pill(it.status), " ", it.action, " ", link(it.id, jobs.map((other) => other.id))))),
-    next && h("p", h("a", { href: `/jobs?parent=${id}` }, "All of them")));
+    next && h("p", h("a", { href: `/jobs?parent=${id}` }, "View all")));
 }
 
 const stage = () => `${job.status} ${job.lastUpdated}`;

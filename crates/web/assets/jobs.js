@@ -50,18 +50,18 @@ const COLUMNS = [
   ["action", "Action and parameters", (job) => `${job.action} ${parameters(job.parameters)}`],
   ["id", "Job", (job) => job.id, "id-cell"],
   [BY_TIME, "Scheduled", undefined, "when"],
-  ["took", "Took", (job) => took(job) ?? -1],
+  ["took", "Duration", (job) => took(job) ?? -1],
   ["workerID", "Worker", (job) => job.workerID, "wide-only"],
 ];
 
 fill(main,
   h("div.title", h("h1", "Jobs"), counts,
     h("div.buttons",
-      may("BulkJobs") && h("button", { type: "button", onclick: () => form.reportValidity() && bulk(filters()) }, "All that match…"),
+      may("BulkJobs") && h("button", { type: "button", onclick: () => form.reportValidity() && bulk(filters()) }, "All matching jobs…"),
       may("SubmitJob") && h("button.primary", { type: "button", "data-key-press": "n", onclick: () => submit() }, "Submit a job"))),
   form, parentBar, chosenBar,
-  h("div.scroll", { role: "region", tabindex: "0", "aria-label": "The list of jobs" },
-    h("table.jobs", h("caption.aside", "Jobs, as the filters say"), h("thead", head), rows)),
+  h("div.scroll", { role: "region", tabindex: "0", "aria-label": "Job list" },
+    h("table.jobs", h("caption.aside", "Jobs that match the filters"), h("thead", head), rows)),
   h("div.under", summary, pages));
 drawHead();
 
@@ -121,7 +121,7 @@ function picked() {
 
 function pickLabel() {
   const names = picked();
-  return names.length === 0 ? "any" : names.length === 1 ? statusName(names[0]) : `${names.length} of them`;
+  return names.length === 0 ? "any" : names.length === 1 ? statusName(names[0]) : `${names.length} selected`;
 }
 
 function limit() {
@@ -201,11 +201,11 @@ function drawHead() {
     const sort = () => { state.sort = next; remember("replace"); drawHead(); draw(); focus(name); };
     return cell(direction, "Sort the rows of this page only", sort);
   });
-  const all = h("input", { type: "checkbox", "data-name": "all", "aria-label": "Choose all jobs that are shown", onchange: (event) => {
+  const all = h("input", { type: "checkbox", "data-name": "all", "aria-label": "Select all jobs on this page", onchange: (event) => {
     for (const job of page.jobs) if (event.target.checked) chosen.add(job.id); else chosen.delete(job.id);
     draw();
   } });
-  fill(head, may("CancelJob") && h("th.box-cell", { scope: "col" }, all), cells, h("th", { scope: "col" }, h("span.aside", "What to do")));
+  fill(head, may("CancelJob") && h("th.box-cell", { scope: "col" }, all), cells, h("th", { scope: "col" }, h("span.aside", "Operations")));
 }
 
 function took(job) {
@@ -216,14 +216,14 @@ function took(job) {
 
 function tookCell(job) {
   const last = job.attempts.at(-1);
-  if (!last) return job.status === "waiting" ? ago(job.scheduledAt, Date.parse(job.scheduledAt) > Date.now() ? { before: "in " } : { before: "waits " }) : h("span.faint", "–");
+  if (!last) return job.status === "waiting" ? ago(job.scheduledAt, Date.parse(job.scheduledAt) > Date.now() ? { before: "in " } : { before: "waiting " }) : h("span.faint", "–");
   return last.endedAt ? span(took(job)) : ago(last.startedAt);
 }
 
 function why(job) {
   if (job.waitReason) return h("span.why", job.waitReason);
   const last = job.attempts.at(-1);
-  if (job.endReason === "expired") return h("span.why", "nobody claimed it in time");
+  if (job.endReason === "expired") return h("span.why", "expired before it started");
   if (last?.endedAt && job.status !== "done") return h("span.why", { title: last.reason }, `${ending(last)}${job.attempt > 1 ? `, attempt ${job.attempt}` : ""}${job.retriedByID ? ", retried" : ""}`);
   if (job.attempt > 1) return h("span.why", `attempt ${job.attempt}`);
   return null;
@@ -231,7 +231,7 @@ function why(job) {
 
 function row(job) {
   const label = `${job.action} ${job.shortID}`;
-  const pick = h("input", { type: "checkbox", "aria-label": `Choose job ${label}`, "data-name": "pick",
+  const pick = h("input", { type: "checkbox", "aria-label": `Select job ${label}`, "data-name": "pick",
     onchange: (event) => { if (event.target.checked) chosen.add(job.id); else chosen.delete(job.id); drawChosen(); } });
   const words = parameters(job.parameters);
   return h("tr",
@@ -249,7 +249,7 @@ function row(job) {
 
 async function retry(job) {
   const created = await post(`/jobs/${job.id}/retry`);
-  toast(`Job ${short(created.id)} runs it once more.`);
+  toast(`Retrying as job ${short(created.id)}.`);
 }
 
 async function load() {
@@ -269,9 +269,9 @@ async function loadCounts() {
   const paused = queues.filter((queue) => queue.paused).length;
   const count = (label, amount, status) => h("li", h("a", { href: `/jobs?status=${status}` }, h("b", number(amount)), ` ${label}`));
   const over = Object.entries(jobs ?? {}).filter(([status, amount]) => amount > 0 && OVER.includes(status));
-  fill(counts, count("waiting", sum("due"), "waiting"), count("for later", sum("scheduled"), "waiting"), count("running", sum("running"), "running,cancel_request"),
+  fill(counts, count("waiting", sum("due"), "waiting"), count("scheduled", sum("scheduled"), "waiting"), count("running", sum("running"), "running,cancel_request"),
     paused > 0 && h("li.warn", h("b", paused), " paused"),
-    jobs && h("li.faint", over.length > 0 ? "kept:" : "none kept"),
+    jobs && h("li.faint", over.length > 0 ? "history:" : "no history"),
     over.map(([status, amount]) => count(statusName(status), amount, status)));
 }
 
@@ -286,8 +286,8 @@ function draw() {
     if (box) box.checked = chosen.has(it.dataset.key);
   }
   const isFiltered = Object.keys(filters()).length > 0;
-  const none = page.next ? "None here matches, and there is more to look through." : isFiltered ? "No job matches." : "There is no job yet.";
-  fill(summary, jobs.length === 0 ? none : `${counted(jobs.length, "job")}${behind.length ? `, page ${behind.length + 1}` : ""}${page.next ? ", and more" : ""}${isOldestFirst() ? ", oldest first" : ""}${of ? `; this page only is sorted by ${label.toLowerCase()}` : ""}`);
+  const none = page.next ? "No matches on this page. There are more pages to search." : isFiltered ? "No job matches." : "No jobs yet.";
+  fill(summary, jobs.length === 0 ? none : `${counted(jobs.length, "job")}${behind.length ? `, page ${behind.length + 1}` : ""}${page.next ? ", and more" : ""}${isOldestFirst() ? ", oldest first" : ""}${of ? `; only this page is sorted by ${label.toLowerCase()}` : ""}`);
   parentBar.hidden = !state.parent;
   if (state.parent) fill(parentBar, h("span", "Children of ", h("a", { href: `/jobs/${encodeURIComponent(state.parent)}` }, h("code", short(state.parent))), " only"), h("button.quiet", { type: "button", onclick: () => { state.parent = ""; turn(); } }, "All jobs"));
   fill(pages,
@@ -316,11 +316,11 @@ function drawChosen() {
       refresh();
     });
   };
-  fill(chosenBar, h("span", `${jobs.length} chosen`),
-    each("Cancel", "CancelJob", canCancel, (job) => post(`/jobs/${job.id}/cancel`), "Those that run are told to stop."),
-    each("Retry", "RetryJob", canRetry, (job) => post(`/jobs/${job.id}/retry`), "Each runs once more as a new job."),
-    each("Delete", "DeleteJob", () => true, (job) => remove(`/jobs/${job.id}`), "Their records and their output are gone for good."),
-    h("button.quiet", { type: "button", onclick: () => { chosen.clear(); draw(); } }, "Choose none"));
+  fill(chosenBar, h("span", `${jobs.length} selected`),
+    each("Cancel", "CancelJob", canCancel, (job) => post(`/jobs/${job.id}/cancel`), "Running jobs will be stopped."),
+    each("Retry", "RetryJob", canRetry, (job) => post(`/jobs/${job.id}/retry`), "Each will run again as a new job."),
+    each("Delete", "DeleteJob", () => true, (job) => remove(`/jobs/${job.id}`), "The jobs and their output will be permanently deleted."),
+    h("button.quiet", { type: "button", onclick: () => { chosen.clear(); draw(); } }, "Clear selection"));
 }
 
 const refresh = follow(["jobs", "queues"], load);

@@ -24,10 +24,10 @@ function written(line) {
 // The view of a job's output. `current()` gives the job as it is known now, `ended()` hears of its end.
 export function logView(id, current, ended) {
   const view = { lines: [], shown: [], blocks: [], first: 0, next: 0, isAtEnd: true, isFollowing: true, isOver: false, hits: [], hit: -1, source: null };
-  const count = h("select", { "aria-label": "How many lines" }, [1000, 10000, 100000].map((it) => h("option", { value: it }, `last ${number(it)}`)));
-  const which = h("select", { "aria-label": "Which lines" }, h("option", { value: "" }, "all output"), Object.keys(SOURCES).map((it) => h("option", { value: it }, it)));
+  const count = h("select", { "aria-label": "Number of lines" }, [1000, 10000, 100000].map((it) => h("option", { value: it }, `last ${number(it)}`)));
+  const which = h("select", { "aria-label": "Output stream" }, h("option", { value: "" }, "all output"), Object.keys(SOURCES).map((it) => h("option", { value: it }, it)));
   const wrap = h("input", { type: "checkbox" });
-  const search = h("input", { type: "search", placeholder: "Search", "aria-label": "Search in the output", "data-search": "" });
+  const search = h("input", { type: "search", placeholder: "Search", "aria-label": "Search the output", "data-search": "" });
   const found = h("span.faint", { role: "status" });
   const said = h("span.faint", { role: "status" });
   const box = h("div.log", { tabindex: "0", role: "region", "aria-label": "Output" });
@@ -149,7 +149,7 @@ export function logView(id, current, ended) {
       if (view.source !== source) return;
       append(fresh);
       view.source = null;
-      say("the connection is lost, trying again…");
+      say("connection lost, reconnecting…");
       setTimeout(again, RETRY_MS);
     };
   }
@@ -278,7 +278,7 @@ export function logView(id, current, ended) {
   }
 
   function tellFound() {
-    fill(found, search.value && (view.hits.length ? `${Math.max(0, view.hit) + 1} of ${number(view.hits.length)}` : "nothing found"));
+    fill(found, search.value && (view.hits.length ? `${Math.max(0, view.hit) + 1} of ${number(view.hits.length)}` : "no matches"));
   }
 
   function step(way) {
@@ -304,7 +304,7 @@ export function logView(id, current, ended) {
   function say(instead) {
     later.hidden = view.isAtEnd;
     fill(later, "Later lines");
-    const state = view.isOver ? "" : view.source ? (view.isFollowing ? ", following" : ", more are added below") : "";
+    const state = view.isOver ? "" : view.source ? (view.isFollowing ? ", following" : ", new lines appear below") : "";
     fill(said, instead ?? `${counted(view.shown.length, "line")}${state}`);
   }
 
@@ -319,7 +319,7 @@ export function logView(id, current, ended) {
   tail().catch((error) => { say(error.message); setTimeout(() => again().then(() => tail()).catch(problem), RETRY_MS); });
   return h("section.card.output", { "aria-labelledby": "output-title" },
     h("div.tools", h("h2", { id: "output-title" }, "Output"), said,
-      h("span.push"), search, found, h("button.small", { type: "button", "aria-label": "Previous hit", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next hit", onclick: () => step(1) }, "↓"),
+      h("span.push"), search, found, h("button.small", { type: "button", "aria-label": "Previous match", onclick: () => step(-1) }, "↑"), h("button.small", { type: "button", "aria-label": "Next match", onclick: () => step(1) }, "↓"),
       which, count, h("label.check", wrap, " wrap")),
     box,
     h("div.tools", act("Start", { "data-key-press": "s" }, head), act("End", { "data-key-press": "e" }, () => (view.isAtEnd ? (setFollowing(true), toEnd()) : tail())), follow,

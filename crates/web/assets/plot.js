@@ -52,9 +52,9 @@ export function plot(title, lines, write = (value) => number(Math.round(value * 
     });
     svg.replaceChildren(...[s("line", { class: "foot", x1: 0, x2: WIDTH, y1: FOOT + 8, y2: FOOT + 8 }), drawn].flat(3).filter(Boolean));
     const last = samples.at(-1);
-    svg.setAttribute("aria-label", last ? `${title}: ${lines.map(({ name, of }) => `${name} ${write(of(last))}`).join(", ")}; at most ${write(peak)} since ${clock(samples[0].at)}` : `${title}: nothing yet`);
+    svg.setAttribute("aria-label", last ? `${title}: ${lines.map(({ name, of }) => `${name} ${write(of(last))}`).join(", ")}; at most ${write(peak)} since ${clock(samples[0].at)}` : `${title}: no data yet`);
     fill(top, write(peak));
-    fill(axis, samples.length > 1 ? [h("span", clock(samples[0].at)), h("span", "now")] : h("span", "the first step comes within half a minute"));
+    fill(axis, samples.length > 1 ? [h("span", clock(samples[0].at)), h("span", "now")] : h("span", "the first sample arrives within 30 seconds"));
     tell();
   };
   return card;

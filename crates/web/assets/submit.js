@@ -14,7 +14,7 @@ export async function submit(like) {
   const fields = h("div");
   const problem = h("p.problem", { role: "alert", hidden: true });
   const form = h("form.submit", { novalidate: true }, h("label.field", h("span", "Action"), choose), fields, problem,
-    h("div.buttons", h("button.primary", "Submit"), h("button", { type: "button", onclick: () => box.close() }, "Leave it")));
+    h("div.buttons", h("button.primary", "Submit"), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog("Submit a job", form);
   const key = crypto.randomUUID?.() ?? String(Math.random());
   let attempt = 0;
@@ -30,15 +30,15 @@ export async function submit(like) {
     fill(fields,
       action.description && h("p.faint", action.description),
       (declared.length > 0 || !isDeclared) && h("fieldset", h("legend", "Parameters"), declared, others.rows, !isDeclared && others.add),
-      h("details", h("summary", "More: when, where, how long"), h("div.grid",
+      h("details", h("summary", "More: timing, placement, limits"), h("div.grid",
         field("capacityMap", "Capacity", { placeholder: action.capacityMap ? amounts(action.capacityMap) : "scan=1, memory=4", value: pairs(like?.capacityMap) }),
         field("where", "Only on workers with these labels", { placeholder: "gpu && zone != us", spellcheck: "false", value: like?.where }),
-        h("label.field", h("span", "Prefer"), h("select", { name: "prefer" }, ["", "spread", "pack", "same"].map((it) => h("option", { value: it, selected: it === like?.prefer }, it || "as the action says")))),
+        h("label.field", h("span", "Prefer"), h("select", { name: "prefer" }, ["", "spread", "pack", "same"].map((it) => h("option", { value: it, selected: it === like?.prefer }, it || "action default")))),
         field("retries", "Retries", { type: "number", min: 0, max: 1000, placeholder: action.retries, value: like?.retriesTotal }),
         field("scheduledAt", "Not before", { type: "datetime-local", step: 1 }),
-        field("expiresAt", "To be claimed until", { type: "datetime-local", step: 1 }),
-        field("deadline", "May run for", { placeholder: action.deadline || "as long as it takes", value: like?.deadline ?? "" }),
-        field("stopTimeout", "Time to stop", { placeholder: action.stopTimeout || "the worker's default", value: like?.stopTimeout ?? "" }),
+        field("expiresAt", "Expires", { type: "datetime-local", step: 1 }),
+        field("deadline", "Deadline", { placeholder: action.deadline || "none", value: like?.deadline ?? "" }),
+        field("stopTimeout", "Stop timeout", { placeholder: action.stopTimeout || "worker default", value: like?.stopTimeout ?? "" }),
         field("priority", "Priority, 0 to 100", { type: "number", min: 0, max: 100, placeholder: 50, value: like?.priority }),
         field("uniqueKey", "Unique key", { maxlength: 128 }))));
   }
@@ -89,12 +89,12 @@ function parameter(declared, given) {
   const value = given[declared.name];
   delete given[declared.name];
   const common = { name, required: declared.required };
-  const bounds = [declared.minimum !== undefined && `at least ${declared.minimum}`, declared.maximum !== undefined && `at most ${declared.maximum}`, declared.pattern && `as ${declared.pattern}`].filter(Boolean);
+  const bounds = [declared.minimum !== undefined && `at least ${declared.minimum}`, declared.maximum !== undefined && `at most ${declared.maximum}`, declared.pattern && `matches ${declared.pattern}`].filter(Boolean);
   const hint = [declared.description, bounds.join(", ")].filter(Boolean).join(" · ");
   const isNumber = declared.minimum !== undefined || declared.maximum !== undefined;
   const input = declared.values
     ? h("select", common, !declared.required && h("option", { value: "" }, declared.default ? `${declared.default} (default)` : "–"),
       declared.values.map((it) => h("option", { value: it, selected: it === value }, it)))
     : text({ ...common, placeholder: declared.default, inputmode: isNumber ? "numeric" : undefined }, value);
-  return h("label.field", h("span", declared.name, declared.required && h("b.needed", " needed")), input, hint && h("small.faint", hint));
+  return h("label.field", h("span", declared.name, declared.required && h("b.needed", " required")), input, hint && h("small.faint", hint));
 }

@@ -29,8 +29,8 @@ fill(main,
   h("div.title", h("h1", "Workers"), summary), refusals, filters, mistake, cards, pages,
   h("section", { "aria-labelledby": "queues-title" }, h("h2.apart", { id: "queues-title" }, "Queues"),
     h("div.scroll", { tabindex: "0", role: "region", "aria-label": "Queues" }, h("table",
-      h("thead", h("tr", ["Action", "Due", "Running"].map((it) => h("th", { scope: "col" }, it)), ["For later", "Waits longest"].map((it) => h("th.wide-only", { scope: "col" }, it)),
-        h("th", { scope: "col" }, "State"), h("th", { scope: "col" }, h("span.aside", "What to do")))), queues))));
+      h("thead", h("tr", ["Action", "Due", "Running"].map((it) => h("th", { scope: "col" }, it)), ["Scheduled", "Longest wait"].map((it) => h("th.wide-only", { scope: "col" }, it)),
+        h("th", { scope: "col" }, "State"), h("th", { scope: "col" }, h("span.aside", "Operations")))), queues))));
 
 let seen;
 
@@ -62,9 +62,9 @@ async function lookAtLeases() {
 function draw({ page: { workers, next, refused = [], total, live }, jobs, all }) {
   const ids = jobs.map((job) => job.id);
   const isFiltered = where || status || only;
-  const running = counted(all.reduce((sum, it) => sum + it.running, 0), "job runs", "jobs run");
+  const running = counted(all.reduce((sum, it) => sum + it.running, 0), "job running", "jobs running");
   fill(summary, total ? `${number(live)} of ${number(total)} live${isFiltered ? "" : `, ${running}`}`
-    : isFiltered ? "No worker matches." : ["There is none yet: ", h("code", "stint worker invite"), " adds one."]);
+    : isFiltered ? "No worker matches." : ["No workers yet: ", h("code", "stint worker invite"), " adds one."]);
   keyed(refusals, [...new Set(refused)], String, (it) => h("p.warn", it));
   const links = [isFiltered && ["All workers", {}], after && ["First page", { where, status }], next && ["Next page", { where, status, after: next }]];
   keyed(pages, links.filter(Boolean), ([text]) => text, ([text, values]) => h("a", { href: `/workers${query(values)}` }, text));
@@ -82,13 +82,13 @@ function card(worker) {
       h("span.push.faint", [worker.kind, worker.version].filter(Boolean).join(" "))),
     h("p.labels", Object.entries(worker.labels ?? {}).map(label)),
     worker.warnings?.map((it) => h("p.warn", it)),
-    h("p.faint", "epoch ", worker.epoch, ", ", !worker.epoch ? "it has joined and not started yet" : isLive ? ago(worker.heartbeatExpiration, { before: "its lease holds for " }) : ["its lease ended at ", time(worker.heartbeatExpiration)],
-      worker.drainStopsAt && [", what still runs is stopped at ", time(worker.drainStopsAt)]),
+    h("p.faint", "epoch ", worker.epoch, ", ", !worker.epoch ? "joined but not started yet" : isLive ? ago(worker.heartbeatExpiration, { before: "lease expires in " }) : ["lease ended at ", time(worker.heartbeatExpiration)],
+      worker.drainStopsAt && [", remaining jobs stop at ", time(worker.drainStopsAt)]),
     names.length > 0 && h("div.meters", names.map((name) => meter(name, worker.capacityInUse[name] ?? 0, worker.capacityMap[name] ?? 0))),
     h("ul.runs", worker.runs.slice(0, RUNS_SHOWN).map((job) => h("li", h("a", { href: `/jobs/${job.id}`, "data-name": job.id }, h("b", job.action), " ", h("code", job.shortID)), " ", h("span.words", parameters(job.map)), h("span.push.num", job.since && ago(job.since))))),
     worker.running > worker.runs.slice(0, RUNS_SHOWN).length
-      ? h("p", h("a", { href: `/jobs?worker=${worker.id}&status=running,cancel_request` }, `all ${number(worker.running)} that run here`))
-      : worker.running === 0 && h("p.faint", "Nothing runs here."),
+      ? h("p", h("a", { href: `/jobs?worker=${worker.id}&status=running,cancel_request` }, `view all ${number(worker.running)} running jobs`))
+      : worker.running === 0 && h("p.faint", "No running jobs."),
     h("details", h("summary", counted(worker.actions.length, "action")), h("p.words", worker.actions.join(", ") || "none")),
     h("div.buttons",
       may("SetWorkerCapacity") && h("button.small", { type: "button", "data-name": "capacity", onclick: () => edit(worker) }, "Capacity"),
@@ -104,8 +104,8 @@ function label([name, value]) {
 }
 
 async function revoke({ id, labels }) {
-  const text = "It is shut out at once, and its jobs count as lost with their worker. To come back it needs a new invitation.";
-  if (!await confirm(`Revoke ${id}${labels?.host ? ` (${labels.host})` : ""}?`, text, "Revoke it")) return;
+  const text = "The worker is disconnected immediately and its running jobs are treated as lost. It needs a new invitation to rejoin.";
+  if (!await confirm(`Revoke ${id}${labels?.host ? ` (${labels.host})` : ""}?`, text, "Revoke")) return;
   await post(`/workers/${id}/revoke`);
   refresh();
 }
@@ -119,7 +119,7 @@ function meter(name, used, all) {
 
 function form(title, fields, verb, work) {
   const problem = h("p.problem", { role: "alert", hidden: true });
-  const body = h("form.submit", fields, problem, h("div.buttons", h("button.primary", verb), h("button", { type: "button", onclick: () => box.close() }, "Leave it")));
+  const body = h("form.submit", fields, problem, h("div.buttons", h("button.primary", verb), h("button", { type: "button", onclick: () => box.close() }, "Cancel")));
   const box = dialog(title, body);
   body.addEventListener("submit", async (event) => {
     event.preventDefault();
@@ -137,19 +137,19 @@ function form(title, fields, verb, work) {
 function edit(worker) {
   const text = Object.entries(worker.capacityMap).map(([name, amount]) => `${name}=${amount}`).join(", ");
   form(`Capacity of ${worker.id}`, [
-    h("label.field", h("span", "What it has"), h("input", { name: "capacity", value: text, placeholder: "scan=1, memory=4", autocomplete: "off" })),
-    h("p.faint", "This wins over the worker's configuration, also when it starts anew. What runs keeps what it holds.")],
-  "Set it", (data) => post(`/workers/${worker.id}/capacity`, { capacityMap: parseAmounts(data.get("capacity")) }));
+    h("label.field", h("span", "Capacity"), h("input", { name: "capacity", value: text, placeholder: "scan=1, memory=4", autocomplete: "off" })),
+    h("p.faint", "This overrides the worker's configuration, even after a restart. Running jobs keep the capacity they hold.")],
+  "Save", (data) => post(`/workers/${worker.id}/capacity`, { capacityMap: parseAmounts(data.get("capacity")) }));
 }
 
 function drain(worker) {
   form(`Drain ${worker.id}`, [
-    h("p", "It takes no more jobs until it is resumed. What it runs goes on to its end, or is stopped when the limit comes, and runs elsewhere."),
-    h("label.field", h("span", "Limit (empty: none)"), h("input", { name: "limit", placeholder: "10m", autocomplete: "off" }))],
-  "Drain it", async (data) => {
+    h("p", "The worker takes no new jobs until it is resumed. Running jobs continue until they finish or reach the time limit, after which they restart elsewhere."),
+    h("label.field", h("span", "Time limit (empty: none)"), h("input", { name: "limit", placeholder: "10m", autocomplete: "off" }))],
+  "Drain", async (data) => {
     const limit = data.get("limit").trim();
     await post(`/workers/${worker.id}/drain`, limit ? { limit } : undefined);
-    toast("It takes no more jobs.");
+    toast("The worker is draining.");
   });
 }
 
@@ -158,7 +158,7 @@ function queueRow(queue) {
     h("td", h("a", { href: `/jobs?action=${encodeURIComponent(queue.action)}`, "data-name": "open" }, h("b", queue.action))),
     h("td.num", number(queue.due)), h("td.num", number(queue.running)), h("td.num.wide-only", number(queue.scheduled)),
     h("td.num.wide-only", queue.oldestDue ? ago(queue.oldestDue) : h("span.faint", "–")),
-    h("td", queue.paused ? [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)] : h("span.faint", "claimed as they come")),
+    h("td", queue.paused ? [h("span.pill.warn", "paused"), h("span.why", "since ", time(queue.pausedAt), queue.pausedBy && ` by ${queue.pausedBy}`, queue.pauseReason && `: ${queue.pauseReason}`)] : h("span.faint", "active")),
     h("td.acts", queue.paused
       ? may("ResumeQueue") && act("Resume", { kind: "small", "aria-label": `Resume the queue of ${queue.action}`, "data-name": "do" }, async () => { await post(`/queues/${encodeURIComponent(queue.action)}/resume`); refresh(); })
       : may("PauseQueue") && h("button.small", { type: "button", "aria-label": `Pause the queue of ${queue.action}`, "data-name": "do", onclick: () => pause(queue) }, "Pause")));
@@ -166,9 +166,9 @@ function queueRow(queue) {
 
 function pause(queue) {
   form(`Pause the queue of ${queue.action}`, [
-    h("p", "None of its jobs is claimed until it is resumed. Those that run go on."),
-    h("label.field", h("span", "Why (others see it)"), h("input", { name: "reason", maxlength: 256, autocomplete: "off" }))],
-  "Pause it", (data) => {
+    h("p", "No job of this action starts until the queue is resumed. Running jobs continue."),
+    h("label.field", h("span", "Reason (visible to others)"), h("input", { name: "reason", maxlength: 256, autocomplete: "off" }))],
+  "Pause", (data) => {
     const reason = data.get("reason").trim();
     return post(`/queues/${encodeURIComponent(queue.action)}/pause`, reason ? { reason } : undefined);
   });

@@ -77,7 +77,7 @@ impl Page {
     /// Returns the page's title.
     pub const fn title(self) -> &'static str {
         match self {
-            Self::Attention => "What needs you",
+            Self::Attention => "Needs attention",
             Self::Jobs => "Jobs",
             Self::Job => "Job",
             Self::Crons => "Crons",

@@ -49,7 +49,7 @@ def what_goes_wrong_comes_to_the_first_page_and_is_mended_there(cluster, browser
     mended = cluster.work / "mended"
     text = NIGHT.replace("RECEIVER", f"http://127.0.0.1:{receiver.server_port}/").replace("MENDED", str(mended))
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
-    browser.click("nav a", "What needs you")
+    browser.click("nav a", "Needs attention")
     until_calm(browser)
     browser.shot("attention-calm")
     try:
@@ -75,7 +75,7 @@ def what_goes_wrong_comes_to_the_first_page_and_is_mended_there(cluster, browser
 
 
 def until_calm(browser):
-    browser.until_text("Nothing needs you", "main")
+    browser.until_text("Nothing needs attention", "main")
 
 
 def things_go_wrong(cluster, browser):
@@ -88,11 +88,11 @@ def things_go_wrong(cluster, browser):
     browser.until_text("max_running", item("late action crawl"))
     browser.find(item("slow action crawl"))
     browser.find(item("missing check old-backup"))
-    assert "Nothing needs you" not in browser.text("main")
+    assert "Nothing needs attention" not in browser.text("main")
     fit(browser, "attention")
     browser.go(f"{cluster.url(0)}/jobs/{crawls[1]}")
     browser.until_text("max_running of 1", ".facts")
-    browser.click(".facts a", "what is running")
+    browser.click(".facts a", "view running jobs")
     browser.find(f"tr[data-key='{crawls[0]}']")
     return crawls
 
@@ -134,7 +134,7 @@ def a_notifier_is_tested_and_a_check_reports(cluster, browser, receiver):
     browser.until_text("500", ".log")
     assert "Retry" in browser.text(".title") and "Submit" not in browser.text(".title")
     receiver.status = 200
-    browser.click("nav a", "What needs you")
+    browser.click("nav a", "Needs attention")
     browser.click(f"{item('failing notifier notify ops ops')} button", "Send a test")
 
 

@@ -16,7 +16,7 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
     until("all four", lambda: len(browser.all("tbody tr")) == 4)
     for job in [*waits[:2], done]:
         browser.click(f"tr[data-key='{job}'] [data-name=pick]")
-    browser.until_text("3 chosen", ".chosen:not([hidden])")
+    browser.until_text("3 selected", ".chosen:not([hidden])")
     # Each button says how many of them it is for.
     browser.until_text("Cancel 2", ".chosen:not([hidden])")
     browser.until_text("Retry 1", ".chosen:not([hidden])")
@@ -24,7 +24,7 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
     browser.shot("chosen")
     browser.click(".chosen button", "Cancel 2")
     browser.until_text("Cancel 2 jobs?", "dialog")
-    browser.click("dialog button", "Keep as it is")
+    browser.click("dialog button", "Go back")
     until("the dialog to go", lambda: not browser.has("dialog"))
     assert cluster.call("GET", f"/jobs/{waits[0]}")["status"] == "waiting", "nothing is done yet"
     browser.click(".chosen button", "Cancel 2")
@@ -43,8 +43,8 @@ def chosen_rows_are_canceled_and_retried_and_others_left_alone(cluster, browser)
     # All at once, and none at once.
     until("its row", lambda: len(browser.all("tbody tr")) == 5)
     browser.click("thead [data-name=all]")
-    browser.until_text("5 chosen", ".chosen:not([hidden])")
-    browser.click(".chosen button", "Choose none")
+    browser.until_text("5 selected", ".chosen:not([hidden])")
+    browser.click(".chosen button", "Clear selection")
     until("no box to be ticked", lambda: browser.js(ticked) == 0 and not browser.has(".chosen:not([hidden])"))
     cluster.call("POST", f"/jobs/{waits[2]}/cancel")
 
@@ -53,7 +53,7 @@ def children_are_told_by_their_parent_and_lead_back_to_it(cluster, browser):
     parent = cluster.submit("family")
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/jobs/{parent}")
-    browser.until_text("0 not over, 1 failed", "[aria-label=Children]")
+    browser.until_text("0 unfinished, 1 failed", "[aria-label=Children]")
     until("all of them", lambda: len(browser.all(".family li")) == 3)
     browser.shot("children")
     browser.click(".family li a")
@@ -77,7 +77,7 @@ def the_last_hours_are_drawn_as_they_were(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/cluster")
     plot = "figure.plot:nth-of-type(2)"
-    browser.until_text("Failures a minute", plot)
+    browser.until_text("Failures per minute", plot)
     until("a line", lambda: len((browser.js("return document.querySelector(arguments[0])?.getAttribute('points')", f"{plot} polyline") or "").split()) > 1)
 
     def drawn():
@@ -100,7 +100,7 @@ def the_last_hours_are_drawn_as_they_were(cluster, browser):
     browser.press(*[Keys.ARROW_LEFT] * (len(seen) + 1), *[Keys.ARROW_RIGHT] * place)
     browser.until_text(f"failed {max(seen)}", f"{plot} .legend")
     label = browser.js("return document.querySelector(arguments[0]).getAttribute('aria-label')", f"{plot} svg")
-    assert re.match(r"Failures a minute: failed [\d.,]+; at most [\d.,]+ since ", label), label
+    assert re.match(r"Failures per minute: failed [\d.,]+; at most [\d.,]+ since ", label), label
     browser.shot("plots")
 
 
@@ -127,8 +127,8 @@ def an_administrator_invites_lets_another_lead_and_removes_one(cluster, browser)
     until("it to lead", lambda: cluster.leader() == here)
     browser.until_text(f"led by {IDS[here]}", ".title")
     browser.click("button", f"Remove {IDS[gone]}")
-    browser.until_text("its id is never reused", "dialog")
-    browser.click("dialog button", "Keep as it is")
+    browser.until_text("its ID is never reused", "dialog")
+    browser.click("dialog button", "Go back")
     until("the dialog to go", lambda: not browser.has("dialog"))
     assert len(cluster.call("GET", "/meta/cluster_status", at=here)["members"]) == 3
     browser.click("button", f"Remove {IDS[gone]}")

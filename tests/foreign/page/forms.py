@@ -28,7 +28,7 @@ def a_date_without_a_time_of_day_is_no_date_and_runs_nothing(cluster, browser):
     submit_form(browser)
     choose(browser, "noop")
     browser.find("[name=scheduledAt]").send_keys("12242030")
-    refused(browser, "Not before: say the whole date, and the time of day")
+    refused(browser, "Not before: enter both a date and a time")
     assert browser.find("[name=scheduledAt]").get_attribute("aria-invalid") == "true"
     assert browser.path() == "/jobs", "nothing was submitted"
     browser.shot("half-a-date")
@@ -40,7 +40,7 @@ def a_date_without_a_time_of_day_is_no_date_and_runs_nothing(cluster, browser):
     # A filter that is half typed would be none: what is done to all that match would be done to more.
     browser.go(f"{cluster.url(0)}/jobs")
     browser.find(".filters [name=since]").send_keys("12242030")
-    browser.click("button", "All that match")
+    browser.click("button", "All matching jobs")
     assert not browser.has("dialog"), "no filter, no bulk"
 
 
@@ -49,11 +49,11 @@ def a_number_with_a_dot_is_not_a_thousandth_of_it(cluster, browser):
     browser.go(f"{cluster.url(0)}/settings")
     before = cluster.call("GET", "/meta/settings")
     browser.find("[name=keep]").send_keys("5.000")
-    browser.click("button", "Set it")
-    browser.until_text("digits alone, like 5000", ".problem")
+    browser.click("button", "Save")
+    browser.until_text("only digits, like 5000", ".problem")
     assert cluster.call("GET", "/meta/settings")["jobHistoryToKeep"] == before["jobHistoryToKeep"]
     browser.fill("[name=keep]", "500000")
-    browser.click("button", "Set it")
+    browser.click("button", "Save")
     until("the setting", lambda: cluster.call("GET", "/meta/settings")["jobHistoryToKeep"] == 500000)
     cluster.call("POST", "/meta/settings", {"jobHistoryToKeep": before["jobHistoryToKeep"]})
 
@@ -64,7 +64,7 @@ def one_like_a_job_is_told_the_same_line_for_line(cluster, browser):
     cluster.until_status(job, "done")
     browser.sign_in(cluster.url(0), cluster.secrets["operator"])
     browser.go(f"{cluster.url(0)}/jobs/{job}")
-    submit_form(browser, "Submit one like it")
+    submit_form(browser, "Submit a copy")
     browser.shot("one-like-it")
     browser.click("dialog button.primary")
     again = the_job(cluster, browser, f"/jobs/{job}")
@@ -80,14 +80,14 @@ def a_cron_keeps_what_nobody_has_touched_and_takes_no_line_without_a_value(clust
     browser.fill("dialog [name=schedule]", "0 0 2 1 *")
     browser.shot("cron-with-lines")
     browser.click("dialog button.primary")
-    browser.until_text("0 0 2 1 *", "[aria-label='The cron']")
+    browser.until_text("0 0 2 1 *", "[aria-label='Cron details']")
     assert cluster.call("GET", "/crons/noop")["parameters"] == told
     browser.click("button", "Edit")
     browser.find("dialog details")
     browser.js("document.querySelector('dialog details').open = true")
     text = "url=https://hooks.example/y\nheader: X-A\ncontentType = text/plain"
     browser.js("document.querySelector('dialog [name=parameters]').value = arguments[0]", text)
-    refused(browser, "“header: X-A” is no NAME=VALUE")
+    refused(browser, "“header: X-A” must be NAME=VALUE")
     assert cluster.call("GET", "/crons/noop")["parameters"] == told
     browser.js("document.querySelector('dialog [name=parameters]').value = arguments[0]", text.replace("header: X-A\n", ""))
     browser.click("dialog button.primary")
@@ -105,13 +105,13 @@ def a_new_cron_asks_before_it_takes_the_place_of_another(cluster, browser):
     browser.js("document.querySelector('dialog select[name=action]').value = 'noop'")
     browser.fill("dialog [name=schedule]", "@every 5h")
     browser.click("dialog button.primary")
-    browser.until_text("noop has a cron already")
+    browser.until_text("noop already has a cron")
     browser.axe("the question before a cron is replaced")
     browser.shot("cron-replaced")
-    browser.click("dialog button", "Keep as it is")
+    browser.click("dialog button", "Go back")
     assert cluster.call("GET", "/crons/noop")["overlap"] == "skip"
     browser.click("dialog button.primary")
-    browser.click("dialog button.danger", "Replace it")
+    browser.click("dialog button.danger", "Replace")
     until("the other cron", lambda: cluster.call("GET", "/crons/noop")["schedule"] == "@every 5h")
     cluster.call("DELETE", "/crons/noop")
 

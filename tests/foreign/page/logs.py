@@ -23,7 +23,7 @@ def output_is_followed_searched_and_told_apart(cluster, browser):
     browser.until_text("of 1", ".output")
     assert "complaint 43" in browser.find(".line.current").text
     browser.find(".output [type=search]").clear()
-    browser.js("const it = document.querySelector('[aria-label=\"Which lines\"]'); it.value = 'stderr'; it.dispatchEvent(new Event('change'))")
+    browser.js("const it = document.querySelector('[aria-label=\"Output stream\"]'); it.value = 'stderr'; it.dispatchEvent(new Event('change'))")
     until("the complaints alone", lambda: len(browser.all(".line")) == 6)
     browser.shot("output")
 
@@ -68,7 +68,7 @@ def a_hundred_thousand_lines_stay_smooth(cluster, browser):
     browser.sign_in(cluster.url(0), cluster.secrets["viewer"])
     browser.go(f"{cluster.url(0)}/jobs/{job}")
     browser.until_text("100000", ".log")
-    browser.js("const it = document.querySelector('[aria-label=\"How many lines\"]'); it.value = '100000'; it.dispatchEvent(new Event('change'))")
+    browser.js("const it = document.querySelector('[aria-label=\"Number of lines\"]'); it.value = '100000'; it.dispatchEvent(new Event('change'))")
     browser.until_text("100,000 lines", ".output")
     elements = browser.js("return document.querySelectorAll('.line').length")
     assert elements < 3000, f"{elements} of them are elements"

@@ -66,7 +66,7 @@ def machines_are_paged_filtered_missed_and_revoked(cluster, browser):
     browser.go(cluster.url(0))
     browser.click(".needs a", "bring the machine back, or revoke it")
     browser.click(".worker button", "Revoke")
-    browser.click("dialog button", "Revoke it")
+    browser.click("dialog button", "Revoke")
     browser.until_text("No worker matches", ".title")
     for worker in cluster.call("GET", "/workers")["workers"]:
         if worker["kind"] == "machine":
@@ -77,7 +77,7 @@ def machines_are_paged_filtered_missed_and_revoked(cluster, browser):
 def its_jobs_are_shown_and_counted(cluster, browser):
     browser.go(f"{cluster.url(0)}/crons/train")
     browser.click("button", "Edit")
-    browser.until_text("Nothing yet", "#changes")
+    browser.until_text("No changes", "#changes")
     assert browser.find("[name=everywhere]").is_selected()
     job = cluster.submit("train", where="os == linux")
     browser.go(f"{cluster.url(0)}/jobs/{job}")

@@ -35,9 +35,9 @@ def a_viewer_is_offered_nothing_that_would_be_refused(cluster, browser):
     job = cluster.submit("sleep", parameters={"seconds": "300"})
     cluster.until_status(job, "running")
     for role, offered, hidden in [
-        ("viewer", [], ["New action", "Change", "Remove", "Show what changes", "Submit a job", "All that match", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New cron", "Invite", "Make leader", "Set it", "New token", "Revoke"]),
-        ("operator", ["Submit a job", "All that match", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New cron"], ["New action", "Change", "Remove", "Show what changes", "Invite", "Make leader", "Set it", "New token", "Revoke"]),
-        ("admin", ["New action", "Change", "Remove", "Show what changes", "Submit a job", "Cancel", "Drain", "Run now", "Invite", "Make leader", "Set it", "New token", "Revoke"], []),
+        ("viewer", [], ["New action", "Edit action", "Remove", "Preview changes", "Submit a job", "All matching jobs", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New cron", "Invite", "Make leader", "Save", "New token", "Revoke"]),
+        ("operator", ["Submit a job", "All matching jobs", "Cancel", "Drain", "Capacity", "Pause", "Run now", "Edit", "New cron"], ["New action", "Edit action", "Remove", "Preview changes", "Invite", "Make leader", "Save", "New token", "Revoke"]),
+        ("admin", ["New action", "Edit action", "Remove", "Preview changes", "Submit a job", "Cancel", "Drain", "Run now", "Invite", "Make leader", "Save", "New token", "Revoke"], []),
     ]:
         browser.sign_in(cluster.url(0), cluster.secrets[role])
         seen = ""

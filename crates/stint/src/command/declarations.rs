@@ -29,7 +29,7 @@ pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit
 
 pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     match applied(caller, args).await {
-        // Scripts take that code for something that would change.
+        // Scripts read exit code 2 as "the dry run found changes", so usage errors must not use it.
         Err(error) if Exit::of_error(&error) == Exit::Usage => {
             print::error(&error);
             Ok(Exit::Failed)
@@ -43,7 +43,7 @@ async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let texts = Texts::load(&file).map_err(|problems| refused(&problems))?;
     let set = set.unwrap_or_default();
     duplicates::warn(caller, &texts.sent, prune.then_some(set.as_str())).await;
-    // Whoever has written it here has said it already, and the terminal is read to its end.
+    // A file typed on standard input needs no confirmation, and standard input is already at its end.
     let is_asked = !dry_run && !yes && file != Path::new("-") && is_somebody_there();
     let text = texts.sent.text.clone();
     let wanted = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
@@ -67,7 +67,7 @@ async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     Ok(if dry_run && declared.changed { Exit::WouldChange } else { Exit::Done })
 }
 
-/// Shows the differences, asks, and makes these very changes. If they are others by then, it asks again.
+/// Shows the plan, asks for confirmation, and applies exactly that plan. Asks again if the plan has changed.
 async fn agreed(
     caller: &Caller,
     wanted: &v0::DeclareRequest,
@@ -80,7 +80,7 @@ async fn agreed(
         if !planned.changed {
             return Ok(planned);
         }
-        if !is_agreed("Make these changes? Write yes:")? {
+        if !is_agreed("Apply these changes? Type yes to confirm:")? {
             bail!("nothing was changed");
         }
         match texts
@@ -89,7 +89,7 @@ async fn agreed(
         {
             Err(error) if error.code() == Some(&Code::Conflict) => {
                 print::note(
-                    "not done: somebody changed the declarations meanwhile. Now it would be:",
+                    "not applied: the declarations were changed in the meantime. The new plan is:",
                 );
             }
             Ok(declared) if !declared.changed => return show(caller, &declared).map(|()| declared),
@@ -104,16 +104,16 @@ async fn agreed(
     }
 }
 
-/// What a path has, and the one text that the cluster gets.
+/// The input files, and the single text that is sent to the cluster.
 struct Texts {
     sent: Source,
     sources: Vec<Source>,
-    /// As they were read here, with the names of their events.
+    /// The calendars as parsed locally, with their event names.
     calendars: BTreeMap<String, Calendar>,
 }
 
 impl Texts {
-    /// A file alone is sent as it is, unless it names files of calendars, which are on this machine.
+    /// Loads the input. A single file is sent unchanged, unless it refers to local calendar files.
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
         let sources = Source::load(path)?;
         if let Some(sent) = sent_unread(&sources).cloned() {
@@ -127,7 +127,7 @@ impl Texts {
         Ok(Self { sent, sources, calendars: file.calendars })
     }
 
-    /// Sends the request. If the replica is too old to know `exclusive`, the check is made here.
+    /// Sends the request. If the replica is too old to know `exclusive`, the check is made locally.
     async fn declare(
         &self,
         caller: &Caller,
@@ -144,7 +144,7 @@ impl Texts {
         Ok(declared)
     }
 
-    /// Tells what the cluster finds wrong in the text by the files and lines where it was written.
+    /// Prints the cluster's validation errors with their original files and lines.
     fn explain(&self, error: Error) -> anyhow::Error {
         if sent_unread(&self.sources).is_some()
             && let Err(problems) = stint_declare::read(&self.sources)
@@ -168,18 +168,19 @@ impl Texts {
         for problem in &problems {
             print::note(&problem.to_string());
         }
-        anyhow!("the cluster refused it; nothing was changed")
+        anyhow!("the cluster rejected the declarations; nothing was changed")
     }
 }
 
-/// A large file that needs no other. The cluster reads it anyway, so here it is read only if that fails.
+/// Returns a large, self-contained file. The cluster validates it anyway, so it is only parsed locally if
+/// that fails.
 fn sent_unread(sources: &[Source]) -> Option<&Source> {
     let [only] = sources else { return None };
     (only.text.len() > APPLY_READ_FIRST_BYTES_MAX && !only.text.contains("calendars"))
         .then_some(only)
 }
 
-/// A line of the cluster's answer, such as `text:3:11: actions.backup.uses: ...`.
+/// Parses one line of the cluster's error, such as `text:3:11: actions.backup.uses: ...`.
 fn problem(said: &str) -> Problem {
     let said = said.strip_prefix("text:").unwrap_or(said);
     let placed = said.split_once(": ").and_then(|(place, message)| {
@@ -197,7 +198,7 @@ fn refused(problems: &[Problem]) -> anyhow::Error {
     anyhow!("{}; nothing was changed", counted(problems.len(), "problem"))
 }
 
-/// Whether the text alone says all that is in the file.
+/// Returns whether the source is self-contained, that is, it refers to no calendar files.
 fn is_whole(file: &File, source: &Source) -> bool {
     let alone = || stint_declare::read(&[Source::of_text(&source.name, &source.text)]);
     file.calendars.is_empty() || alone().is_ok()
@@ -205,7 +206,7 @@ fn is_whole(file: &File, source: &Source) -> bool {
 
 fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     if !planned.changed {
-        print::note("nothing to change: the cluster is as the file says");
+        print::note("nothing to change: the cluster already matches the file");
         warn(planned);
         return Ok(());
     }
@@ -214,7 +215,7 @@ fn show(caller: &Caller, planned: &v0::DeclareResponse) -> anyhow::Result<()> {
     let lines = lines.chain(more.as_deref()).map(|line| print::plain(&line.replace('\t', "    ")));
     match caller.printer.0 {
         Output::Table => print::line(&lines.collect::<Vec<_>>().join("\n"))?,
-        // Whoever is asked has to see it, and standard output is for JSON alone.
+        // The user must see the plan to confirm it, and standard output is reserved for JSON.
         Output::Json => lines.for_each(|line| print::note(&line)),
     }
     warn(planned);
@@ -230,7 +231,7 @@ fn warn(planned: &v0::DeclareResponse) {
     }
 }
 
-/// How many of what changes how.
+/// Counts the added, changed and removed declarations.
 fn summary(planned: &v0::DeclareResponse) -> String {
     let count = |change: &str| {
         planned.differences.iter().filter(|difference| difference.change == change).count()

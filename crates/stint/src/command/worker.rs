@@ -29,12 +29,12 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
         Call::Revoke { id } => {
             let id = ids::worker(&id);
             caller.client.revoke_worker(&id).await?;
-            caller.printer.done(&format!("worker {id} is revoked"));
+            caller.printer.done(&format!("revoked worker {id}"));
         }
         Call::ConfirmOff { id } => {
             let id = ids::worker(&id);
             caller.client.confirm_worker_off(&id).await?;
-            caller.printer.done(&format!("the disconnected runs of worker {id} are released"));
+            caller.printer.done(&format!("released the disconnected runs of worker {id}"));
         }
         Call::Capacity { id, capacity, none } if capacity.is_empty() && !none => {
             caller.printer.capacity(&find(caller, &ids::worker(&id)).await?)?;
@@ -68,13 +68,13 @@ async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
     Ok(caller.printer.worker_invitation(&invited, caller.ca.as_deref(), is_local)?)
 }
 
-/// Labels by their names, each once. One without `=` has the empty value.
+/// Parses labels, rejecting duplicates. A label without `=` has an empty value.
 fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
     let mut labels = BTreeMap::new();
     for label in given.iter().filter(|label| !label.trim().is_empty()) {
         let (name, value) = label.split_once('=').unwrap_or((label, ""));
         if value.starts_with('=') {
-            return Err(Usage(format!("--labels {label}: write it with one =, as NAME=VALUE")));
+            return Err(Usage(format!("--labels {label}: expected NAME=VALUE with a single =")));
         }
         if labels.insert(name.trim().to_owned(), value.trim().to_owned()).is_some() {
             return Err(Usage(format!("the label \"{name}\" is given twice")));
@@ -83,7 +83,7 @@ fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
     Ok(labels)
 }
 
-/// One worker, if it is there. An older replica answers with all.
+/// Gets one worker, if it exists. Older replicas ignore the filter and return all workers.
 async fn one(caller: &Caller, id: &str) -> Result<Option<v0::Worker>, Error> {
     let which = v0::ListWorkersRequest { id: id.to_owned(), ..Default::default() };
     Ok(caller.client.workers_where(which).await?.workers.into_iter().find(|worker| worker.id == id))
@@ -98,7 +98,7 @@ async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
     })
 }
 
-/// Waits until a worker runs nothing, or is gone.
+/// Waits until a worker is idle or gone.
 async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut said = None;
@@ -114,13 +114,16 @@ async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
             return Err(Error::StillWaiting { id, status, waited }.into());
         }
         if said.replace(running) != Some(running) {
-            print::note(&format!("worker {id}: it runs {}", print::counted(running, "job")));
+            print::note(&format!(
+                "worker {id} is still running {}",
+                print::counted(running, "job")
+            ));
         }
         tokio::time::sleep(LOOK_PAUSE).await;
     }
 }
 
-/// The amounts as the API has them, each name once.
+/// Converts capacity amounts to the API's map, rejecting duplicate names.
 pub(super) fn amounts(given: &[(String, u64)]) -> Result<BTreeMap<String, i64>, Usage> {
     let mut amounts = BTreeMap::new();
     for (name, amount) in given {

@@ -1,4 +1,4 @@
-//! What a worker is told: its lease, its capacity, and its actions.
+//! Validates a worker's configuration: lease, capacity and actions.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +18,7 @@ use super::webhook::webhooks;
 
 pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<WrittenAction>>;
 
-/// The worker of a replica or a machine; `None` if it is not enabled.
+/// Builds the worker configuration of a replica or remote worker. Returns `None` if the worker is disabled.
 pub(super) fn worker(
     source: Source<'_>,
     data_dir: &Path,
@@ -26,7 +26,7 @@ pub(super) fn worker(
     webhook: file::Webhook,
     actions: Actions,
 ) -> Result<Option<Config>, Error> {
-    // What is written is checked, used or not.
+    // Validate everything, even if the worker is disabled.
     let mut config = Config::new(data_dir.to_owned());
     if let Some(ttl) = &worker.lease_ttl {
         config.ttl = ttl.get_ref().0;
@@ -107,7 +107,7 @@ fn accepts(source: Source<'_>, written: file::DeclaredActions) -> Accepts {
     }
 }
 
-/// Asks the worker whether it can work by what is known so far.
+/// Validates the configuration built so far, and attributes any error to `key`.
 fn whole_config(
     source: Source<'_>,
     key: &str,
@@ -117,8 +117,8 @@ fn whole_config(
     config.check().map_err(|error| source.wrong(place, &format!("{key}: {error}")))
 }
 
-/// The actions of a configuration with those of a file that stands apart, and what webhooks may do, which
-/// one of the two says.
+/// Merges the actions of the main file and of `worker.actions_file`. Only one of the two may have a
+/// `[webhook]` table.
 pub(super) fn all(
     source: Source<'_>,
     apart: Option<&Apart>,
@@ -132,7 +132,7 @@ pub(super) fn all(
     let theirs: file::Actions = apart.parse()?;
     let here = source.file.display();
     if let Some(name) = theirs.actions.keys().find(|name| all.contains_key(name.get_ref())) {
-        let message = format!("the action \"{}\" is in {here} as well", name.get_ref());
+        let message = format!("the action \"{}\" is also defined in {here}", name.get_ref());
         return Err(apart.wrong(&name.span(), &message));
     }
     all.extend(read(apart, theirs.actions)?);
@@ -142,13 +142,13 @@ pub(super) fn all(
     } else if webhook == none {
         webhooks(apart, theirs.webhook)?
     } else {
-        let message = format!("webhook: {here} has this table as well; leave out one of them");
+        let message = format!("webhook: this table is also defined in {here}; remove one of them");
         return Err(apart.wrong(&(0..0), &message));
     };
     Ok((all, webhooks))
 }
 
-/// The actions by name.
+/// Validates the actions and returns them by name.
 fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>, Error> {
     let mut read = BTreeMap::new();
     for (name, written) in actions {
@@ -168,15 +168,15 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
     Ok(read)
 }
 
-/// One action. Its directory starts where its file is.
+/// Validates one action. Its working directory is relative to the file that defines it.
 pub(super) fn action(
     source: Source<'_>,
     name: &str,
     written: Spanned<WrittenAction>,
 ) -> Result<Action, Error> {
     let mut action = stint_declare::action(name, written).map_err(|wrongs| {
-        // A replica tells one at a time.
-        let first = wrongs.first().expect("there is no error without a reason");
+        // Configuration errors are reported one at a time.
+        let first = wrongs.first().expect("the list of errors is never empty");
         source.at(first)
     })?;
     action.working_dir = action.working_dir.map(|dir| beside(source.file, &dir));

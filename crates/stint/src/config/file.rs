@@ -1,5 +1,4 @@
-//! What an operator can write: the shape of the file, word for word. Keys that are not here are
-//! refused by name.
+//! The configuration file format. Unknown keys are rejected by name.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,7 +9,7 @@ use toml::Spanned;
 
 use super::text::{Address, AdminTokenHash, AllowedOrigin, ClusterId, Listen, ReplicaId};
 
-/// The whole file of a replica.
+/// A replica's configuration file.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct File {
@@ -34,7 +33,7 @@ pub(super) struct File {
     pub(super) actions: BTreeMap<Spanned<String>, Spanned<WrittenAction>>,
 }
 
-/// The whole file of a machine.
+/// A remote worker's configuration file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct OfMachine {
@@ -64,7 +63,7 @@ pub(super) struct MachineTls {
     pub(super) key: Option<PathBuf>,
 }
 
-/// A file of actions alone.
+/// A file that only defines actions.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Actions {
@@ -103,12 +102,12 @@ pub(super) struct Tls {
     pub(super) peer_ca: Option<PathBuf>,
 }
 
-/// What holds where the file says nothing about TLS.
+/// The default for a missing `[tls]` table.
 fn no_tls() -> Spanned<Tls> {
     Spanned::new(0..0, Tls::default())
 }
 
-/// A replica that joins a cluster is told by it who its members are.
+/// The default member list. A joining replica learns the members from the cluster.
 fn no_members() -> Spanned<Vec<Member>> {
     Spanned::new(0..0, Vec::new())
 }
@@ -169,7 +168,7 @@ pub(super) struct Worker {
     pub(super) containers: Option<Spanned<Containers>>,
 }
 
-/// Which engine runs containers, and what they may have.
+/// The container engine, and the resources that containers may use.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Containers {
@@ -180,7 +179,7 @@ pub(super) struct Containers {
     pub(super) require_fencing: Option<bool>,
 }
 
-/// Which declared actions may run here: all, none, or those of a rule.
+/// Which declared actions may run on this worker: all, none, or those that match a rule.
 #[derive(Debug, Deserialize)]
 #[serde(untagged, expecting = "true, false, or a table with users, directories or both")]
 pub(super) enum DeclaredActions {
@@ -195,14 +194,14 @@ pub(super) struct DeclaredRule {
     pub(super) directories: Option<Vec<PathBuf>>,
 }
 
-/// What the built-in action `webhook` may do.
+/// Settings of the built-in `webhook` action.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Webhook {
     #[serde(default)]
     pub(super) allow: Vec<Spanned<String>>,
     pub(super) ca: Option<Spanned<PathBuf>>,
-    /// Files, by the names that jobs know.
+    /// Secret files, by the name that jobs use for them.
     #[serde(default)]
     pub(super) secret_files: BTreeMap<Spanned<String>, Spanned<PathBuf>>,
 }
@@ -223,13 +222,13 @@ pub(super) struct Traces {
     pub(super) share: Option<Spanned<f64>>,
 }
 
-/// In which form a replica logs.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One object a line.
+    /// One JSON object per line.
     Json,
 }

@@ -1,4 +1,4 @@
-//! What a replica cannot take up while it runs.
+//! The configuration keys that only change with a restart.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,7 @@ use super::keys::KEYS;
 use super::layers::Layers;
 use super::place::Error;
 
-/// The keys that a replica takes up when it is told to: what its worker does. Actions are no keys of
-/// the table, and are taken up as well.
+/// The keys that SIGHUP reloads. Actions are also reloaded, but are not in the key table.
 const TAKEN_UP: &[&str] = &[
     "worker.labels",
     "worker.results_dir",
@@ -28,7 +27,7 @@ const TAKEN_UP: &[&str] = &[
     "webhook.secret_files",
 ];
 
-/// The values of all other keys, as they hold.
+/// Returns the effective values of all keys that need a restart to change.
 pub(crate) fn fixed(layers: &Layers) -> Result<BTreeMap<&'static str, String>, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;

@@ -1,4 +1,4 @@
-//! The keys of a configuration outside of its actions, and what holds where one is left out.
+//! The table of configuration keys, except those of actions, and their defaults.
 
 use std::time::Duration;
 
@@ -15,12 +15,12 @@ pub(super) struct Key {
     pub(super) kind: Kind,
 }
 
-/// How a value is written outside of the file.
+/// How a value is written in an environment variable or `--set`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// As it is, without quotes: an id of digits is no number.
+    /// An unquoted string, so that an ID of only digits is not parsed as a number.
     Text,
-    /// As in TOML.
+    /// A TOML value.
     Toml,
 }
 
@@ -32,7 +32,7 @@ const fn toml(path: &'static str) -> Key {
     Key { path, kind: Kind::Toml }
 }
 
-/// All keys, in the order in which they are shown.
+/// All keys, in display order.
 pub(super) const KEYS: &[Key] = &[
     text("replica.id"),
     text("replica.data_dir"),
@@ -94,7 +94,7 @@ pub(super) const KEYS: &[Key] = &[
     toml("traces.share"),
 ];
 
-/// The keys that have a value where nobody gives one.
+/// Returns the default values for a replica.
 pub(super) fn defaults() -> Vec<(&'static str, Value)> {
     let timing = Timing::default();
     let gateway = stint_gateway::Config::default();
@@ -122,7 +122,7 @@ pub(super) fn defaults() -> Vec<(&'static str, Value)> {
     ]
 }
 
-/// The same of a machine.
+/// Returns the default values for a remote worker.
 pub(super) fn defaults_of_machine() -> Vec<(&'static str, Value)> {
     let mut all = defaults();
     all.retain(|(key, _)| key.starts_with("worker.") || key.starts_with("log."));
@@ -131,12 +131,12 @@ pub(super) fn defaults_of_machine() -> Vec<(&'static str, Value)> {
     all
 }
 
-/// An amount of bytes as it is written.
+/// Formats a size as a configuration value.
 fn size(bytes: u64) -> Value {
     Value::from(format!("{}MiB", bytes >> 20))
 }
 
-/// A length of time as it is written.
+/// Formats a duration as a configuration value.
 fn length(length: Duration) -> Value {
     let ms = length.as_millis();
     Value::from(if ms.is_multiple_of(1_000) {

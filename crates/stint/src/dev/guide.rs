@@ -1,4 +1,4 @@
-//! What `stint dev` tells whoever started it.
+//! The getting-started text that `stint dev` prints.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::plan::Plan;
 use super::replica::{Replica, ReplicaExit};
 use crate::{config, print};
 
-/// What runs, and what to try next.
+/// Describes the running cluster and suggests commands to try.
 pub(super) fn text(
     plan: &Plan,
     replicas: &[Replica],
@@ -28,28 +28,28 @@ pub(super) fn text(
     });
     let table = print::table_of(&["replica", "role", "pid", "clients", "log"], rows);
     let kept =
-        if plan.is_kept() { "" } else { ", removed at the end; keep one with --data-dir DIR" };
+        if plan.is_kept() { "" } else { " (removed on exit; use --data-dir DIR to keep it)" };
     let stint = program(plan);
     let url = plan.addresses().into_iter().next().unwrap_or_default();
     let leading = replicas.iter().find(|replica| replica.id() == leader);
     let pid = leading.map_or_else(|| "PID".to_owned(), Replica::pid);
     let Examples { body, arguments } = examples(plan)?;
     Ok(format!(
-        "A cluster of {count} replicas runs, ready after {seconds:.1} s.\n\n{table}\n\n\
+        "Started a cluster of {count} replicas in {seconds:.1} s.\n\n{table}\n\n\
          Its data is in {dir}{kept}.\n\n\
          {access_notice}\n\n\
-         Look at it in a browser: http://{url}/\n\n\
-         Try, in another terminal:\n\n  \
-         # a job by the v0 API; any replica will do\n  \
+         Open it in a browser: http://{url}/\n\n\
+         Try these in another terminal:\n\n  \
+         # submit a job over HTTP, to any replica\n  \
          curl -s -X POST http://{url}/api/v0/jobs -H 'Content-Type: application/json' \
          -d '{body}'\n\n  \
-         # a job by the command line, with its output as it comes\n  \
+         # submit a job and follow its output\n  \
          {stint} job submit {arguments} --follow\n\n  \
-         # what there is\n  \
+         # inspect the cluster\n  \
          {stint} action list\n  {stint} job list\n  {stint} worker list\n  {stint} cluster status\n\n  \
-         # kill the leader: what was accepted is kept, and its jobs run elsewhere\n  \
+         # kill the leader: no accepted job is lost, and its running jobs restart elsewhere\n  \
          kill -9 {pid}\n\n\
-         Ctrl-C stops all of it.\n",
+         Press Ctrl-C to stop the cluster.\n",
         count = plan.count(),
         access_notice = access_notice(plan),
         seconds = took.as_secs_f32(),
@@ -57,26 +57,27 @@ pub(super) fn text(
     ))
 }
 
-/// Who can call it.
+/// Describes who can access the cluster.
 fn access_notice(plan: &Plan) -> &'static str {
     if plan.is_exposed {
-        "It is open on all addresses: whoever reaches these ports can run any command, without a token."
+        "The cluster is open on all addresses: anyone who can reach these ports can run any \
+         command without a token."
     } else if ["/.dockerenv", "/run/.containerenv"].iter().any(|marker| Path::new(marker).exists())
     {
-        "It is open: whoever reaches these ports from this machine may call it, without a token.\n\
-         This is a container. To reach it from outside:\n\n  \
+        "The cluster is open: any user of this machine can call it without a token.\n\
+         This is a container. To reach it from outside, run:\n\n  \
          docker run -p 127.0.0.1:7401-7403:7401-7403 stint dev --expose"
     } else {
-        "It is open: whoever reaches these ports from this machine may call it, without a token."
+        "The cluster is open: any user of this machine can call it without a token."
     }
 }
 
-/// Jobs that can be had as they stand here.
+/// Example jobs that work with the current actions and capacity.
 #[derive(Debug, PartialEq, Eq)]
 struct Examples {
-    /// In JSON.
+    /// The JSON request body.
     body: String,
-    /// On the command line.
+    /// The arguments of `stint job submit`.
     arguments: String,
 }
 
@@ -105,14 +106,15 @@ fn examples(plan: &Plan) -> Result<Examples, config::Error> {
     })
 }
 
-/// How a replica ended, and how it comes back.
+/// Describes how a replica exited and how to restart it.
 pub(super) fn exit_notice(plan: &Plan, end: &ReplicaExit) -> String {
     let config =
         plan.layouts.iter().find(|layout| layout.id == end.id).map(|layout| &layout.config);
     let config = config.map(|path| path.display().to_string()).unwrap_or_default();
     format!(
-        "Replica {} has ended ({}). Its log ends with:\n{}Start it again, in another terminal, \
-         with:\n\n  {} serve --config {config} --stop-on-stdin-eof < {}\n\nThen it ends with this cluster.\n",
+        "Replica {} has exited ({}). Its log ends with:\n{}To restart it, run this in another \
+         terminal:\n\n  {} serve --config {config} --stop-on-stdin-eof < {}\n\nIt will stop with \
+         the rest of the cluster.\n",
         end.id,
         end.status,
         end.log_tail,
@@ -121,12 +123,12 @@ pub(super) fn exit_notice(plan: &Plan, end: &ReplicaExit) -> String {
     )
 }
 
-/// This program as it was called, so that the commands can be copied.
+/// Returns the name that this program was invoked with, so that the commands can be copied.
 fn invoked_as() -> String {
     std::env::args().next().unwrap_or_else(|| "stint".to_owned())
 }
 
-/// The program with the addresses that it does not find by itself.
+/// Returns the program name, with `--address` if the ports are not the defaults.
 fn program(plan: &Plan) -> String {
     if plan.has_default_ports {
         return invoked_as();

@@ -1,4 +1,5 @@
-//! The data directory of a machine: who it is and where its cluster is, in one file that is replaced whole.
+//! A remote worker's data directory. One atomically replaced file holds its identity and the replicas'
+//! addresses.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -21,23 +22,23 @@ const FILE: &str = "identity.json";
 /// Everything that a worker keeps in its data directory.
 const OWN_NAMES: [&str; 6] = [FILE, "identity.new", "worker.lock", "runs", "images", "lost+found"];
 
-/// A data directory that no other process works in.
+/// A data directory, locked against other workers.
 pub(super) struct Home {
     dir: PathBuf,
     _lock: File,
 }
 
-/// What a machine knows from one start to the next.
+/// The state that a remote worker keeps across restarts.
 pub(super) struct Saved {
     pub(super) identity: Identity,
     pub(super) stage: Stage,
-    /// Tells its invitation from others, and is no secret.
+    /// The non-secret ID of the invitation that it used.
     pub(super) invited_by: String,
-    /// Of replicas, the latest first.
+    /// Replica addresses, newest first.
     pub(super) addresses: Vec<String>,
 }
 
-/// What the cluster has said of an identity.
+/// The last known status of the identity in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Stage {
@@ -46,7 +47,7 @@ pub(super) enum Stage {
     Revoked,
 }
 
-/// The file. Fields that a later version adds are passed over.
+/// The file format. Unknown fields from later versions are ignored.
 #[derive(Serialize, Deserialize)]
 struct Written {
     id: String,
@@ -58,32 +59,32 @@ struct Written {
 }
 
 impl Home {
-    /// Makes the directory if it is not there.
+    /// Locks the directory, creating it if needed.
     pub(super) fn open(dir: &Path) -> anyhow::Result<Self> {
         ownership::may_write(dir)?;
         let wrong =
-            |why: &str| Usage(format!("{}: {why}; name another with --data-dir", dir.display()));
-        // A worker ends the runs that it finds noted there.
+            |why: &str| Usage(format!("{}: {why}; choose another with --data-dir", dir.display()));
+        // A worker kills the runs recorded in its directory, so it must not use a replica's.
         if dir.is_dir() && init::owner(dir)?.is_some() {
             bail!(wrong("this is the data directory of a replica"));
         }
         let lock = create_private(dir).and_then(|()| private(&dir.join("worker.lock")));
         let lock =
-            lock.map_err(|error| wrong(&format!("the data directory cannot be used: {error}")))?;
-        // This kind of lock is not inherited: it ends with the worker, whatever that leaves behind.
+            lock.map_err(|error| wrong(&format!("cannot use the data directory: {error}")))?;
+        // `fcntl` locks are not inherited, so leftover child processes cannot keep the directory locked.
         match fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Self { dir: dir.to_owned(), _lock: lock }),
             Err(Errno::AGAIN | Errno::ACCESS) => {
-                bail!(wrong("another worker runs with this data directory"))
+                bail!(wrong("another worker is using this data directory"))
             }
-            Err(error) => bail!(wrong(&format!("the data directory cannot be locked: {error}"))),
+            Err(error) => bail!(wrong(&format!("cannot lock the data directory: {error}"))),
         }
     }
 
     /// Removes the identity.
     pub(super) fn clear(&self) -> anyhow::Result<()> {
         let path = self.dir.join(FILE);
-        fs::remove_file(&path).with_context(|| format!("{}: cannot be removed", path.display()))
+        fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))
     }
 
     pub(super) fn save(&self, saved: &Saved) -> anyhow::Result<()> {
@@ -103,22 +104,22 @@ impl Home {
             fs::rename(&new, &path)?;
             File::open(&self.dir)?.sync_all()
         });
-        written.with_context(|| format!("{}: cannot be written", path.display()))
+        written.with_context(|| format!("cannot write {}", path.display()))
     }
 }
 
 impl Saved {
-    /// What this directory has, if anything.
+    /// Reads the saved state, if there is any.
     pub(super) fn read(dir: &Path) -> anyhow::Result<Option<Self>> {
         let path = dir.join(FILE);
         let bytes = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            read => read.with_context(|| format!("{}: cannot be read", path.display()))?,
+            read => read.with_context(|| format!("cannot read {}", path.display()))?,
         };
         match Self::parse(&bytes) {
             Some(saved) => Ok(Some(saved)),
             None => bail!(Usage(format!(
-                "{}: it is damaged; remove it, and join with a new invitation",
+                "{}: the file is damaged; remove it and join with a new invitation",
                 path.display()
             ))),
         }
@@ -135,7 +136,7 @@ impl Saved {
         Some(Self { identity, stage, invited_by, addresses })
     }
 
-    /// Puts these addresses first. The oldest ones make room.
+    /// Moves these addresses to the front, dropping the oldest if there are too many.
     pub(super) fn learn(&mut self, addresses: &[String]) {
         self.addresses.retain(|known| !addresses.contains(known));
         self.addresses.splice(..0, addresses.iter().cloned());
@@ -154,7 +155,7 @@ fn create_private(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// An empty file for its owner alone.
+/// Creates an empty file that only its owner can read.
 fn private(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }

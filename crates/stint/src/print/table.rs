@@ -1,4 +1,4 @@
-//! Results as tables for people.
+//! Formats results as human-readable tables.
 
 mod action;
 mod cluster;
@@ -20,7 +20,7 @@ pub(super) use jobs::{Medium, jobs};
 use crate::limits::{RESULT_LINE_CHARS_SHOWN, RESULT_LINES_SHOWN};
 use crate::local;
 
-/// A table without borders: columns that can be selected and cut.
+/// Creates a table without borders, so that its columns are easy to select and cut.
 pub(super) fn new(head: &[&str]) -> Table {
     let mut table = bare();
     table.set_header(head.iter().map(|name| name.to_uppercase()));
@@ -33,7 +33,7 @@ fn bare() -> Table {
     table
 }
 
-/// The text of a table without the blanks around it.
+/// Renders a table without leading or trailing padding.
 pub(super) fn text(table: &Table) -> String {
     let line = |line: String| line.strip_prefix(' ').unwrap_or(&line).trim_end().to_owned();
     table.lines().map(line).collect::<Vec<_>>().join("\n")
@@ -74,7 +74,7 @@ pub(super) fn tokens(tokens: &[v0::Token]) -> String {
 
 pub(super) fn caller(caller: &v0::Caller) -> String {
     if caller.token_id.is_empty() {
-        return "the cluster is open: everybody may do all of it".to_owned();
+        return "the cluster is open: no token is required".to_owned();
     }
     let mut table = new(&["user", "role", "expires", "token"]);
     table.add_row([
@@ -120,7 +120,7 @@ pub(super) fn job(job: &v0::Job) -> String {
     row("retried by", plain(&job.retried_by_id));
     row("waits because", plain(&job.wait_reason));
     if let (Some(left), Some(failed)) = (job.children_left, job.children_failed) {
-        row("children", format!("{left} not over, {failed} failed"));
+        row("children", format!("{left} unfinished, {failed} failed"));
     }
     row("worker", plain(&job.worker_id));
     row("where", plain(&job.r#where));
@@ -150,7 +150,7 @@ pub(super) fn job(job: &v0::Job) -> String {
     if job.attempts.is_empty() { head } else { format!("{head}\n\n{}", attempts(&job.attempts)) }
 }
 
-/// The last lines of its result, or where that is.
+/// Returns the last lines of a job's result, or the location of its result file.
 fn result(job: &v0::Job) -> String {
     if let Some(file) = &job.result_reference {
         return format!("{} bytes in {}", file.bytes, plain(&file.location));
@@ -160,7 +160,7 @@ fn result(job: &v0::Job) -> String {
     let mut shown: Vec<String> =
         last.iter().map(|line| line.chars().take(RESULT_LINE_CHARS_SHOWN).collect()).collect();
     if !left_out.is_empty() || shown != last {
-        shown.push(format!("(all of it: stint job result {})", job.id));
+        shown.push(format!("(full result: stint job result {})", job.id));
     }
     shown.iter().map(|line| plain(&line.replace('\t', "    "))).collect::<Vec<_>>().join("\n")
 }
@@ -228,13 +228,13 @@ fn labels(worker: &v0::Worker) -> String {
     or_dash(&labels.collect::<Vec<_>>().join(","))
 }
 
-/// What a worker has, line by line, and how much of it is in use.
+/// Formats a worker's capacity and usage, one name per line.
 pub(super) fn capacity(worker: &v0::Worker) -> String {
     let amounts = |map: &Option<v0::CapacityMap>| map.clone().unwrap_or_default().entries;
     let (has, in_use) = (amounts(&worker.capacity_map), amounts(&worker.capacity_in_use));
     if has.is_empty() {
         return format!(
-            "worker {} has no capacity: it runs only jobs that take none",
+            "worker {} has no capacity: it only runs jobs that need none",
             plain(&worker.id)
         );
     }
@@ -246,7 +246,7 @@ pub(super) fn capacity(worker: &v0::Worker) -> String {
     text(&table)
 }
 
-/// Its status, and whether it takes jobs.
+/// Returns the worker's status, including whether it is draining or revoked.
 fn worker_status(worker: &v0::Worker) -> String {
     if worker.revoked {
         return "revoked".to_owned();
@@ -259,7 +259,7 @@ fn worker_status(worker: &v0::Worker) -> String {
     }
 }
 
-/// One line: where in the log, when, what, and to what.
+/// Formats an event as one line: log index, time, kind and subject.
 pub(super) fn event(event: &v0::WatchResponse) -> String {
     let job =
         event.job.as_ref().map(|job| format!("{} {} {}", job.action, job.status, job.worker_id));
@@ -291,7 +291,7 @@ fn or_dash(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { plain(text) }
 }
 
-/// The text in one line, and without what a terminal would obey: names and values are a client's.
+/// Replaces control characters, so that untrusted text stays on one line and cannot control the terminal.
 pub(crate) fn plain(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
 }

@@ -1,4 +1,4 @@
-//! The list of workers.
+//! The workers tab.
 
 use std::time::SystemTime;
 
@@ -15,7 +15,7 @@ pub(super) const COLUMNS: &[Column] = &[
     column("runs", 4),
     column("lease", 7),
     column("in use of capacity", 26),
-    wide("life", 5, 120),
+    wide("epoch", 5, 120),
     wide("kind", 7, 120),
     column("labels, actions", 0),
 ];
@@ -24,12 +24,12 @@ pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
     picture.workers.workers.iter().map(|worker| row(worker, now)).collect()
 }
 
-/// What stands below the list: that there are more, and who was turned away.
+/// Returns the lines below the table: the total if there are more workers, and rejected connections.
 pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
     let page = &picture.workers;
     let more = (!page.next.is_empty()).then(|| {
         let (shown, total, live) = (page.workers.len(), page.total(), page.live());
-        (format!("the first {shown} of {total} workers, of which {live} are live"), Tone::Faint)
+        (format!("the first {shown} of {total} workers, {live} live"), Tone::Faint)
     });
     let refused = page.refused.iter().map(|why| (text::plain(why), Tone::Warn));
     more.into_iter().chain(refused.take(limits::REFUSED_MAX)).collect()
@@ -59,7 +59,7 @@ fn row(worker: &Worker, now: SystemTime) -> Row {
     }
 }
 
-/// Its warnings, labels and actions. What tells it from others comes first, since the end is cut.
+/// Shows warnings, labels and actions. The most distinctive come first, because the cell may be truncated.
 fn about(worker: &Worker) -> Cell {
     let mut labels: Vec<_> = worker.labels.iter().collect();
     labels.sort_by_key(|(name, _)| (*name != "host", ["os", "arch"].contains(&name.as_str())));
@@ -73,7 +73,8 @@ fn about(worker: &Worker) -> Cell {
     Cell::new(text::plain(all.trim())).toned(tone)
 }
 
-/// What is in use of what it has, name by name; also what it has no more and jobs still hold.
+/// Formats used and total capacity by name, including names that jobs still hold but the worker no longer
+/// has.
 fn capacity(worker: &Worker) -> String {
     let none = CapacityMap::default();
     let (has, used) = (

@@ -1,6 +1,6 @@
-//! `stint check NAME -- COMMAND`: a command with reports around it.
+//! `stint check NAME -- COMMAND`: runs a command and reports its start and end.
 //!
-//! The command matters more than its reports: nothing that is wrong with the cluster or the token delays its
+//! The command matters more than the reports, so a problem with the cluster or the token never delays its
 //! start or changes its exit code.
 
 use std::cell::RefCell;
@@ -27,8 +27,7 @@ use crate::limits::LAST_OUTPUT_WAIT;
 use crate::print;
 use crate::stops::Signals;
 
-/// The exit codes of a shell: for a program that cannot be run, for one that is not there, and what is added
-/// to the number of a signal.
+/// Shell exit codes: not executable, not found, and the offset added to a signal number.
 const CANNOT_RUN: u8 = 126;
 const NOT_FOUND: u8 = 127;
 const SIGNALED: i32 = 128;
@@ -39,7 +38,7 @@ pub(super) async fn run(
     program: &OsStr,
     arguments: &[OsString],
 ) -> anyhow::Result<Exit> {
-    // A handler for SIGHUP would undo a `nohup` for the command.
+    // Handling SIGHUP would undo `nohup` for the command.
     let mut signals = Signals::but_hang_up()?;
     let run = RandomState::new().hash_one(std::process::id());
     let reporter = Reporter { caller: Caller::new(global), name, run };
@@ -61,7 +60,7 @@ pub(super) async fn run(
     let mut ended = pin!(async {
         let (code, ()) = join(wait(&mut child, &mut signals), reporter.start()).await;
         let code = code?;
-        // What it has left in the background may hold the pipes for ever, and the report is due now.
+        // Background processes may keep the pipes open indefinitely, and the report must not wait for them.
         let _is_whole = timeout(LAST_OUTPUT_WAIT, output.clone()).await;
         reporter.end(code, String::from_utf8_lossy(&end.take()).into_owned()).await;
         tokio::select! {
@@ -76,7 +75,7 @@ pub(super) async fn run(
     }
 }
 
-/// Waits for its exit code, and hands signals on to it meanwhile.
+/// Waits for the child's exit code, forwarding signals to it.
 async fn wait(child: &mut Child, signals: &mut Signals) -> io::Result<u8> {
     let status = loop {
         let signal = tokio::select! {
@@ -84,7 +83,7 @@ async fn wait(child: &mut Child, signals: &mut Signals) -> io::Result<u8> {
             signal = signals.next() => signal,
         };
         let signal = match signal {
-            // A terminal sends Ctrl-C to both of us.
+            // The terminal already sends Ctrl-C to the child.
             "SIGINT" if io::stdin().is_terminal() => continue,
             "SIGINT" => Signal::INT,
             _ => Signal::TERM,
@@ -92,14 +91,14 @@ async fn wait(child: &mut Child, signals: &mut Signals) -> io::Result<u8> {
         if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed()))
             && let Err(error) = kill_process(pid, signal)
         {
-            print::note(&format!("stint: the signal cannot be passed on: {error}"));
+            print::note(&format!("stint: cannot forward the signal: {error}"));
         }
     };
     let code = status.code().or(status.signal().map(|signal| SIGNALED + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX))
 }
 
-/// Copies output, and keeps its end. If it cannot be written the pipe is closed, so that the command learns it.
+/// Copies output through and keeps its tail. A write error closes the pipe, so that the command notices.
 async fn pass_on(
     from: Option<impl AsyncRead + Unpin>,
     mut to: impl AsyncWrite + Unpin,
@@ -111,7 +110,7 @@ async fn pass_on(
         keep(&mut end.borrow_mut(), &piece);
         if let Err(error) = to.write_all(&piece).await.and(to.flush().await) {
             if error.kind() != ErrorKind::BrokenPipe {
-                print::note(&format!("stint: the output cannot be written: {error}"));
+                print::note(&format!("stint: cannot write the command's output: {error}"));
             }
             return;
         }
@@ -124,7 +123,7 @@ fn keep(end: &mut Vec<u8>, piece: &[u8]) {
     end.drain(..end.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
 }
 
-/// Makes reports, and only says so if that fails.
+/// Sends reports. A failure only prints a warning.
 struct Reporter<'a> {
     caller: anyhow::Result<Caller>,
     name: &'a str,
@@ -138,7 +137,7 @@ impl Reporter<'_> {
         self.send("start", ReportCheckRequest { event, ..Default::default() }).await;
     }
 
-    /// The output of a success does not leave this machine.
+    /// Reports the exit code. Output is only sent for failures.
     async fn end(&self, code: u8, output: String) {
         let output = if code == 0 { String::new() } else { output };
         let exit_code = Some(code.into());

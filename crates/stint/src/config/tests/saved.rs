@@ -61,7 +61,10 @@ fn actions_file_paths_are_relative_to_it() {
     assert_eq!(all_actions(&Layers::file(&file)).unwrap().len(), 2);
 
     for (text, expected) in [
-        ("[actions.say]\ncommand = [\"echo\"]\n", "actions.toml:1:10: the action \"say\" is in"),
+        (
+            "[actions.say]\ncommand = [\"echo\"]\n",
+            "actions.toml:1:10: the action \"say\" is also defined in",
+        ),
         ("[actions.a]\ncommand = []\n", "actions.toml:2:11: "),
         ("[replica]\n", "unknown key \"replica\""),
     ] {

@@ -1,4 +1,4 @@
-//! What operators configure through the API: action configs, settings.
+//! Tables of action configs and cluster settings.
 
 use stint_client::v0;
 
@@ -23,7 +23,7 @@ pub(in crate::print) fn action_config(config: &v0::ActionConfig) -> String {
     text(&table)
 }
 
-/// The parameters, one text each.
+/// Formats each parameter as `name=value`.
 fn shown(config: &v0::ActionConfig) -> impl Iterator<Item = String> {
     let entries = config.parameters.iter().flat_map(|map| &map.entries);
     entries.map(|(name, value)| format!("{}={}", plain(name), plain(value)))
@@ -33,13 +33,14 @@ pub(in crate::print) fn settings(settings: &v0::ClusterSettings) -> String {
     let mut table = new(&["setting", "value"]);
     let is_enabled = settings.job_history_compaction_enabled;
     table.add_row(["job history compaction".to_owned(), is_enabled.to_string()]);
-    let no_bound =
-        |text: String, is_bound: bool| if is_bound { text } else { "no bound".to_owned() };
+    let or_no_limit =
+        |text: String, is_limited: bool| if is_limited { text } else { "no limit".to_owned() };
     let to_keep = settings.job_history_to_keep;
-    table.add_row(["job history to keep".to_owned(), no_bound(to_keep.to_string(), to_keep > 0)]);
+    table
+        .add_row(["job history to keep".to_owned(), or_no_limit(to_keep.to_string(), to_keep > 0)]);
     let max_age = &settings.job_history_max_age;
-    let is_bound = !max_age.is_empty();
-    table.add_row(["job history max age".to_owned(), no_bound(plain(max_age), is_bound)]);
+    let is_limited = !max_age.is_empty();
+    table.add_row(["job history max age".to_owned(), or_no_limit(plain(max_age), is_limited)]);
     table.add_row(["forget workers after".to_owned(), or_dash(&settings.forget_workers_after)]);
     text(&table)
 }
@@ -49,9 +50,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_bound_is_said_in_words() {
+    fn zero_is_shown_as_no_limit() {
         let mut shown = settings(&v0::ClusterSettings::default());
-        assert_eq!(shown.matches("no bound").count(), 2, "{shown}");
+        assert_eq!(shown.matches("no limit").count(), 2, "{shown}");
         shown = settings(&v0::ClusterSettings {
             job_history_compaction_enabled: true,
             job_history_to_keep: 7,
