@@ -54,7 +54,7 @@ async fn non_html_requests_get_api_responses() {
     assert_eq!(cluster.get("/").await.refusal(), (404, "NOT_FOUND".to_owned()));
     let response = ask(&cluster, "GET", "/", BROWSER, "").await;
     assert_eq!(response.status, 200);
-    assert!(response.body.contains("open: anybody may do anything"), "{response:?}");
+    assert!(response.body.contains("open: no sign-in required"), "{response:?}");
     cluster.stop().await;
 }
 
