@@ -142,7 +142,7 @@ fn crons_action_configs_and_settings_by_the_command_line() {
     assert_eq!(json(&["settings", "get"]), settings);
 
     for (args, code, complaint) in [
-        (&["cron", "get", "say"][..], 7, "it has no cron"),
+        (&["cron", "get", "say"][..], 7, "\" has no cron"),
         (&["cron", "delete", "say"], 7, "stint cron list"),
         (&["action-config", "delete", "say"], 7, "stint action-config list"),
         (&["cron", "put", "say", "0 0 25 * * *"], 2, "25 is outside the range 0 to 23"),

@@ -72,7 +72,7 @@ fn rules_are_changed_taken_over_and_pruned_and_never_left_without_what_they_name
         ("set = 'base'\nnotifiers.one.action = 'page'", "jobs.toml:2:15: notifiers.one.action: "),
         (&BASE.replace("param:event", "param:team"), "the parameter \"team\" is missing"),
         ("[actions.page]\nshell = 'a'\nonly_declared = true", "\"one\" could never run \"page\""),
-        (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" takes none of failure"),
+        (&format!("{BASE}parameters.event.values = ['a']"), "\"event\" accepts none of failure"),
         (&SHOP.replace("uses = \"database", "concurrency_key = \"{param:a}"), "cannot be filled"),
     ] {
         let run = apply(&cluster, text, &["--prune"]);

@@ -1,4 +1,4 @@
-//! Why an operation was not carried out: one variant per thing that a client may do differently.
+//! The errors of API operations, with one variant for each case that a client may handle differently.
 
 use stint_consensus::Error;
 use stint_core::{
@@ -7,20 +7,19 @@ use stint_core::{
 use stint_schedule::ScheduleError;
 use thiserror::Error as ThisError;
 
-/// An answer that is a "no". How it looks over HTTP and gRPC is in `http/status.rs` and
-/// `grpc/status.rs`.
+/// An API error. `http/status.rs` and `grpc/status.rs` map it to each protocol.
 #[derive(Debug, Clone, PartialEq, Eq, ThisError)]
 pub(crate) enum ApiError {
-    /// The body is no JSON object.
+    /// The body is not a JSON object.
     #[error("{0}")]
     InvalidJson(String),
     /// One field or query parameter is invalid.
     #[error("{field}: expected {expected}, got {got}")]
     InvalidField { field: String, expected: String, got: String },
-    /// One field is a text that means nothing, for this reason.
+    /// One field failed to parse or validate, with a free-form reason.
     #[error("{field}: {problem}")]
     MeaninglessField { field: String, problem: String },
-    /// The request as a whole cannot be carried out.
+    /// The request as a whole is invalid.
     #[error("{0}")]
     InvalidParameters(String),
     #[error("job {0}: no such job")]
@@ -37,48 +36,48 @@ pub(crate) enum ApiError {
     NoSuchToken(String),
     #[error("replica {0}: no such member of this cluster")]
     NoSuchMember(String),
-    /// Nobody knows who asks.
+    /// The caller has no valid credentials.
     #[error("{0}")]
     NotAuthenticated(&'static str),
-    /// It is known who asks, and that user may not.
+    /// The caller is authenticated but lacks permission.
     #[error("{0}")]
     NotAuthorized(String),
-    #[error("action \"{}\": it has no {}", .0.action, .0)]
+    #[error("action \"{}\" has no {}", .0.action, .0)]
     NoSuchCron(CronKey),
-    #[error("action \"{0}\": it has no action config")]
+    #[error("action \"{0}\" has no action config")]
     NoSuchActionConfig(String),
     /// No operation has this path.
-    #[error("{0}: there is nothing here")]
+    #[error("{0}: no such path")]
     NotFound(String),
-    /// No operation has this path and this method.
-    #[error("{0} is not allowed here; the Allow header says what is")]
+    /// The path exists but does not support this method.
+    #[error("method {0} is not allowed for this path; see the Allow header")]
     NotAllowed(String),
-    #[error("answers are application/json, which the Accept header excludes")]
+    #[error("the response is application/json, which the Accept header excludes")]
     NotAcceptable,
-    /// What is wanted is not kept any more.
+    /// The requested events are no longer retained.
     #[error("{why}")]
     Compacted { oldest: u64, why: String },
-    /// What is there is not as the request needs it.
+    /// The request conflicts with the current state.
     #[error("{0}")]
     Conflict(String),
     #[error("{what} has more than {limit} bytes")]
     TooLarge { what: &'static str, limit: usize },
-    #[error("a body of this kind cannot be read: {0}; send application/json")]
+    #[error("unsupported body type {0}; send application/json")]
     UnsupportedMediaType(String),
     /// The client sends too slowly.
     #[error("the body did not arrive within {0} s")]
     TooSlow(u64),
-    /// There is no room now.
+    /// A rate, concurrency or capacity limit was reached.
     #[error("{0}")]
     TooManyRequests(String),
-    /// The cluster cannot agree now. Nothing was changed.
+    /// The cluster is temporarily unavailable. Nothing was changed.
     #[error("{0}")]
     NoLeader(String),
-    /// The cluster did not agree in time. It may have been carried out, or may be yet.
+    /// The proposal did not commit in time. It may have been applied, or may still be.
     #[error("{0}")]
     OutcomeUnknown(String),
-    /// Likewise, for a job that was to be created under this id.
-    #[error("{why}; look for job {job} before you submit it again")]
+    /// Like `OutcomeUnknown`, for the creation of the job with this id.
+    #[error("{why}; check whether job {job} exists before you submit it again")]
     SubmissionUnknown { job: JobId, why: String },
     /// The disks of the cluster are full.
     #[error("{0}")]
@@ -88,7 +87,7 @@ pub(crate) enum ApiError {
 }
 
 impl ApiError {
-    /// Why a body did not come in, which stands somewhere below axum's own error.
+    /// Extracts the reason why reading a body failed from the source chain of axum's error.
     pub(crate) fn of_body(error: &axum::Error) -> Self {
         let mut cause: Option<&(dyn std::error::Error + 'static)> = Some(error);
         while let Some(error) = cause {
@@ -100,7 +99,7 @@ impl ApiError {
         Self::InvalidJson(error.to_string())
     }
 
-    /// The code in the v0 API; in gRPC the reason in the `ErrorInfo`.
+    /// Returns the v0 error code, which is also the `ErrorInfo` reason in gRPC.
     pub(crate) const fn code(&self) -> &'static str {
         match self {
             Self::InvalidJson(_) => "INVALID_JSON",
@@ -135,7 +134,7 @@ impl ApiError {
         }
     }
 
-    /// What a program may want to know beside the code, by name.
+    /// Returns the machine-readable details.
     pub(crate) fn detail(&self) -> Vec<(&'static str, String)> {
         match self {
             Self::InvalidField { field, expected, got } => {
@@ -179,7 +178,7 @@ impl ApiError {
         }
     }
 
-    /// Whether the same request may well be granted soon.
+    /// Returns whether the same request may succeed shortly.
     pub(crate) const fn is_passing(&self) -> bool {
         matches!(
             self,
@@ -190,7 +189,7 @@ impl ApiError {
         )
     }
 
-    /// A field that is not what it should be.
+    /// Creates an error for a field, given what was expected and what was received.
     pub(crate) fn field(
         field: impl Into<String>,
         expected: impl Into<String>,
@@ -199,12 +198,12 @@ impl ApiError {
         Self::InvalidField { field: field.into(), expected: expected.into(), got: got.into() }
     }
 
-    /// A field whose text means nothing.
+    /// Creates an error for a field with a free-form reason.
     pub(crate) fn meaningless(field: impl Into<String>, problem: impl Into<String>) -> Self {
         Self::MeaninglessField { field: field.into(), problem: problem.into() }
     }
 
-    /// The same, said of the job at this place of a batch.
+    /// Prefixes the error with the job's index in a batch.
     pub(crate) fn in_batch(mut self, index: usize) -> Self {
         if let Self::InvalidField { field, .. } | Self::MeaninglessField { field, .. } = &mut self {
             *field = format!("jobs[{index}].{field}");
@@ -219,7 +218,7 @@ impl ApiError {
         self
     }
 
-    /// There is no such rule.
+    /// Creates the error for a rule that is not declared.
     pub(crate) fn undeclared(key: &RuleKey) -> Self {
         let message = format!("{key} is not declared");
         match key {
@@ -234,16 +233,18 @@ impl ApiError {
         }
     }
 
-    /// Why a read has no answer. It changed nothing, so there is no outcome to be unknown.
+    /// Converts the error of a read. A read changes nothing, so its outcome is never unknown.
     pub(crate) fn of_read(error: Error) -> Self {
         if let Error::Unknown(why) = error {
-            Self::NoLeader(format!("not current: {why}; try again, or ask another replica"))
+            Self::NoLeader(format!(
+                "cannot serve a consistent read: {why}; retry, or use another replica"
+            ))
         } else {
             error.into()
         }
     }
 
-    /// An outcome that cannot be known, of the submission of `job`.
+    /// Converts the error of a submission. An unknown outcome includes the job's id.
     pub(crate) fn of_submission(error: Error, job: JobId) -> Self {
         if let Error::Unknown(_) = error {
             Self::SubmissionUnknown { job, why: error.to_string() }
@@ -303,7 +304,7 @@ impl From<Refusal> for ApiError {
             Refusal::NoSuchJob(id) => Self::NoSuchJob(id.to_string()),
             Refusal::NoSuchWorker(id) => Self::NoSuchWorker(id.to_string()),
             Refusal::NoSuchAction(action) if action.starts_with(SENDER_PREFIX) => {
-                let why = "only the cluster creates such jobs, for the notifiers that are declared";
+                let why = "these jobs cannot be submitted; the cluster creates them for declared notifiers";
                 Self::NoSuchAction(format!("action \"{action}\": {why}"))
             }
             Refusal::NoSuchAction(_) => Self::NoSuchAction(message),
@@ -367,7 +368,7 @@ impl From<Refusal> for ApiError {
 }
 
 impl ApiError {
-    /// The same for declarations of which one was refused for this reason.
+    /// Converts the refusal of one declaration into the error for the whole request.
     fn of_declarations(self, message: String) -> Self {
         if matches!(self, Self::NoLeader(_)) {
             Self::NoLeader(message)
@@ -407,9 +408,9 @@ impl ApiError {
         }
     }
 
-    /// The replica is at fault. Logged here, because the client sees little of it.
+    /// Creates an internal error and logs it, because the client sees few details.
     pub(crate) fn internal(message: &str) -> Self {
-        tracing::error!(message, "a request failed by this replica's fault");
+        tracing::error!(message, "internal error while handling a request");
         Self::Internal(message.to_owned())
     }
 }
@@ -418,7 +419,7 @@ impl ApiError {
 mod tests {
     use super::*;
 
-    /// Behind `/readyz`: a process in that state ends too soon for anybody to ask it for sure.
+    /// `/readyz` is tested at this level because a failed process exits too quickly to be probed reliably.
     #[test]
     fn a_replica_that_has_failed_says_so_where_it_is_asked_whether_it_is_ready() {
         let failed = Error::Failed("log: the sync failed".to_owned());

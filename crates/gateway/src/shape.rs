@@ -1,4 +1,4 @@
-//! What is answered: the messages of `proto/stint/v0`. gRPC gives them as they are, HTTP as their JSON.
+//! Converts API results to the messages of `proto/stint/v0`. gRPC sends them as they are, and HTTP as JSON.
 
 mod action;
 mod attention;
@@ -68,12 +68,12 @@ pub(crate) fn tokens(tokens: &[Arc<Token>]) -> v0::ListTokensResponse {
     v0::ListTokensResponse { tokens: tokens.iter().map(|one| token(one)).collect() }
 }
 
-/// A token and its secret, which is told this once.
+/// Includes the token's secret, which is returned only once.
 pub(crate) fn new_token(created: &Token, secret: &Secret) -> v0::CreateTokenResponse {
     v0::CreateTokenResponse { token: Some(token(created)), secret: secret.reveal() }
 }
 
-/// An invitation, which is told this once.
+/// Includes the invitation's secret, which is returned only once.
 pub(crate) fn invited(invited: &Invited) -> v0::InviteReplicaResponse {
     v0::InviteReplicaResponse {
         invitation: invited.invitation.reveal(),
@@ -160,7 +160,7 @@ pub(crate) fn job(view: &JobView) -> v0::Job {
     }
 }
 
-/// `where` and `prefer`.
+/// Returns `where` and `prefer` as strings.
 fn placement(placement: Option<&Placement>) -> (String, String) {
     let selector = placement.and_then(|it| it.selector.as_ref()).map(ToString::to_string);
     let prefer = placement.and_then(|it| it.prefer.as_ref()).map(ToString::to_string);
@@ -184,7 +184,7 @@ pub(crate) fn attempts(view: &JobView) -> v0::ListJobAttemptsResponse {
     v0::ListJobAttemptsResponse { attempts, total: job.attempt_count }
 }
 
-/// Whether its process has ever submitted a job.
+/// Returns whether the job's process has ever submitted a job.
 fn has_children(job: &Job) -> bool {
     job.children.total > 0
 }
@@ -232,7 +232,7 @@ fn wait_detail(why: &WaitReason) -> v0::WaitDetail {
     }
 }
 
-/// With whose limit it is.
+/// Adds the shared limit or the action that `of` refers to.
 fn of_limit(of: &RuleKey, detail: v0::WaitDetail) -> v0::WaitDetail {
     match of {
         RuleKey::Pool(name) => v0::WaitDetail { limit: name.clone(), ..detail },

@@ -64,7 +64,7 @@ def machines_are_paged_filtered_missed_and_revoked(cluster, browser):
     browser.until_text(f"{MACHINES} workers are dead", "#banners")
     until("that nobody offers it", lambda: metric(cluster, "stint_action_unoffered") == [1, 1, 1])
     browser.go(cluster.url(0))
-    browser.click(".needs a", "bring the machine back, or revoke it")
+    browser.click(".needs a", "bring its host back, or revoke the worker")
     browser.click(".worker button", "Revoke")
     browser.click("dialog button", "Revoke")
     browser.until_text("No worker matches", ".title")

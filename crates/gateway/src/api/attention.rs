@@ -1,6 +1,7 @@
-//! "What needs you": all that is wrong, each thing once, the worst first.
+//! The list of problems that need attention, most severe first and without duplicates.
 //!
-//! Where one thing explains another, such as a paused cron a missing success, they are one item.
+//! If one problem explains another, as a paused cron explains a missing success, they are merged into one
+//! item.
 
 mod runs;
 
@@ -19,7 +20,7 @@ use crate::limits::{ATTENTION_EACH_MAX, SATURATED_LISTED_AFTER, SHAPES_LOOKED_AT
 use crate::offers::{self, Offers};
 use crate::overdue::{Group, Overdue};
 
-/// What needs somebody.
+/// The problems that need attention, grouped by kind.
 #[derive(Debug)]
 pub(crate) struct Attention {
     pub(crate) items: BTreeMap<Trouble, Vec<AttentionItem>>,
@@ -27,7 +28,7 @@ pub(crate) struct Attention {
     pub(crate) at: Timestamp,
 }
 
-/// What can be wrong, the worst first.
+/// The kinds of problems, most severe first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
     Critical,
@@ -44,7 +45,7 @@ pub(crate) enum Trouble {
     Draining,
 }
 
-/// One thing. `attention.proto` says what its fields mean.
+/// One problem. `attention.proto` documents the fields.
 #[derive(Debug, Default)]
 pub(crate) struct AttentionItem {
     pub(crate) subject: &'static str,
@@ -62,7 +63,8 @@ pub(crate) struct AttentionItem {
 }
 
 impl Api {
-    /// What needs somebody. Without a leader that is the replicas alone: all else might be stale.
+    /// Collects the current problems. Without a leader it reports only on the replicas, because the rest of
+    /// the state may be stale.
     pub(crate) async fn attention(&self, caller: &Caller) -> Result<Attention, ApiError> {
         let is_current = self.replica.status().silence.is_none()
             && match self.barrier().await {
@@ -82,7 +84,8 @@ impl Api {
         Ok(all)
     }
 
-    /// A failure outlives its job, whose output and retry are not to be offered then.
+    /// Clears references to jobs that are no longer in history, so that clients do not offer their output or
+    /// a retry.
     async fn forget_jobs_not_kept(&self, all: &mut Attention) -> Result<(), ApiError> {
         let jobs = all.items.values().flatten().map(|item| item.job).collect();
         let standings = self.replica.standings(jobs).await.map_err(ApiError::of_read)?;
@@ -98,7 +101,7 @@ impl Attention {
         Self { items: BTreeMap::new(), left_out: BTreeMap::new(), at }
     }
 
-    /// Adds an item, or only counts it.
+    /// Adds an item, or only counts it if its kind is full.
     fn add(&mut self, trouble: Trouble, item: impl FnOnce() -> AttentionItem) {
         self.add_up_to(ATTENTION_EACH_MAX, trouble, item);
     }
@@ -125,7 +128,7 @@ impl Attention {
         }
     }
 
-    /// What no worker runs. Its late jobs are taken out of the others.
+    /// Adds actions that no worker can run, and removes their late jobs from `overdue`.
     fn add_stuck(&mut self, state: &State, overdue: &mut Overdue, unoffered: &[String]) {
         let mut told = BTreeSet::new();
         for stuck in state.stuck(SHAPES_LOOKED_AT) {
@@ -141,7 +144,7 @@ impl Attention {
             });
             told.insert(stuck.action);
         }
-        // These have no job yet, and the first one would wait when it matters.
+        // Also report notifier and cron actions without jobs yet: their first job would be stuck.
         let of_notifiers = notifiers::declared(state).map(|(_, _, notifier)| &notifier.action);
         let of_notifiers = of_notifiers.filter(|action| !offers::is_offered(state, action));
         for action in of_notifiers.chain(unoffered) {
@@ -216,7 +219,7 @@ impl Attention {
                 self.add(Trouble::Dead, || item(&says, since));
             } else if workers::is_missed(status, worker) {
                 let says = if worker.machine.is_some() {
-                    "is dead: bring the machine back, or revoke it"
+                    "is dead: bring its host back, or revoke the worker"
                 } else {
                     "is dead: bring its replica back, or remove it from the cluster"
                 };
@@ -235,14 +238,14 @@ impl Attention {
                 self.add(Trouble::Saturated, || item(&says, Some(saturated.since)));
             }
             if let Some(says) = workers::complaint(worker) {
-                // The replicas' own warnings come later, and must find room.
+                // Leave space for the replicas' own warnings, which are added later.
                 self.add_up_to(ATTENTION_EACH_MAX / 2, Trouble::Warning, || item(&says, None));
             }
         }
     }
 
-    /// The warnings of the cluster, but for the silence of a dead worker's replica. Nor is it trouble to be a
-    /// cluster of one: who has chosen that could never see that all is well.
+    /// Adds the cluster's warnings, except for unreachable replicas whose worker is already listed as dead.
+    /// The single-replica warning is omitted too, or a deliberate cluster of one would never show as healthy.
     fn add_replicas(&mut self, status: ClusterStatus) {
         let dead = self.items.get(&Trouble::Dead).into_iter().flatten();
         let dead: Vec<_> = dead.filter_map(|item| item.worker).collect();
@@ -259,7 +262,7 @@ impl Attention {
 }
 
 impl AttentionItem {
-    /// One that says this of a subject, with the names by which that is paused and resumed.
+    /// Creates an item about `subject`, including the names that clients need to pause or resume it.
     fn of(state: &State, subject: &Subject, says: &str) -> Self {
         let (kind, name, cron) = match subject {
             Subject::Action(action) => match action.strip_prefix(SENDER_PREFIX) {

@@ -1,4 +1,4 @@
-//! The operations on checks: jobs that run elsewhere and report in.
+//! Operations on checks, which monitor jobs that run outside stint.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::identity::Secret;
 use crate::limits::listed;
 use crate::parse::{quoted, shown_action};
 
-/// Where the URLs of checks begin. The name and the secret follow.
+/// The path prefix of check URLs, followed by `NAME/SECRET`.
 pub(crate) const PING_PATH: &str = "/ping/";
 
 /// A check as clients see it.
@@ -26,7 +26,7 @@ pub(crate) struct CheckView {
     pub(crate) health: Arc<Health>,
 }
 
-/// A report as it comes.
+/// An unvalidated check report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ReportForm {
     pub(crate) event: String,
@@ -35,7 +35,7 @@ pub(crate) struct ReportForm {
 }
 
 impl Api {
-    /// The checks behind this name, in the order of their names; a limit of 0 is all.
+    /// Lists the checks whose name sorts after `after`. A limit of 0 returns all.
     pub(crate) async fn list_checks(
         &self,
         caller: &Caller,
@@ -49,7 +49,6 @@ impl Api {
         .await
     }
 
-    /// Takes a report.
     pub(crate) async fn report_check(
         &self,
         caller: &Caller,
@@ -63,20 +62,21 @@ impl Api {
         self.replica.with_state(|state| CheckView::named(state, name))
     }
 
-    /// Draws the secret of a check, and tells the path that holds it: nobody ever can again.
+    /// Generates a new secret for a check and returns its URL path. Only the hash is stored.
     pub(crate) async fn create_check_url(
         &self,
         caller: &Caller,
         name: &str,
     ) -> Result<String, ApiError> {
         let check = self.find(caller, |state| CheckView::named(state, name)).await??.name;
-        let secret = Secret::draw()
-            .map_err(|error| ApiError::internal(&format!("no random number: {error}")))?;
+        let secret = Secret::draw().map_err(|error| {
+            ApiError::internal(&format!("failed to generate random bytes: {error}"))
+        })?;
         self.order(caller, Command::SetCheckSecret { check, hash: secret.hash() }).await?;
         Ok(format!("{PING_PATH}{name}/{}", secret.reveal()))
     }
 
-    /// Who has the URL of a check. Others do not learn whether there is such a check.
+    /// Authenticates a check URL. The error does not reveal whether the check exists.
     pub(crate) async fn holder_of_url(
         &self,
         whence: Whence,
@@ -84,7 +84,7 @@ impl Api {
         secret: &str,
     ) -> Result<Caller, ApiError> {
         let unknown = || {
-            let why = "no check has this URL: it is mistyped, or a newer one has replaced it";
+            let why = "no check has this URL: it is mistyped or was replaced by a newer one";
             ApiError::NoSuchCheck(why.to_owned())
         };
         let sent = Secret::parse(secret).ok_or_else(unknown)?.hash();
@@ -117,7 +117,7 @@ impl CheckView {
         found.ok_or_else(|| ApiError::undeclared(&key(shown_action(name))))
     }
 
-    /// How it stands, in one word.
+    /// Returns the check's status in the API.
     pub(crate) fn status(&self) -> &'static str {
         match &*self.health {
             Health { failing: Some(_), .. } => "failing",
@@ -136,7 +136,9 @@ impl ReportForm {
         let wrong = |expected, code| ApiError::field("exitCode", expected, format!("{code}"));
         match (event.as_str(), exit_code) {
             (_, Some(code @ 256..)) => Err(wrong("an integer from 0 to 255", code)),
-            ("start" | "success", Some(code @ 1..)) => Err(wrong("0, or the event failure", code)),
+            ("start" | "success", Some(code @ 1..)) => {
+                Err(wrong("0 unless the event is failure", code))
+            }
             ("start", _) => Ok(Report::Start),
             ("" | "success", None | Some(0)) => Ok(Report::Success),
             ("" | "failure", code) => {
@@ -147,7 +149,7 @@ impl ReportForm {
     }
 }
 
-/// As much of its end as is kept.
+/// Returns the last [`REPORT_OUTPUT_BYTES_MAX`] bytes of the output.
 fn end(output: &str) -> String {
     let from = output.ceil_char_boundary(output.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
     output.get(from..).unwrap_or_default().to_owned()

@@ -1,4 +1,4 @@
-//! What the cluster declares as one text: what it is, and how it becomes what a text says.
+//! Exports the cluster's declarations as TOML, and applies a TOML file to the cluster.
 
 use std::sync::Arc;
 
@@ -25,34 +25,32 @@ pub(crate) use plan::Difference;
 use plan::Plan;
 use there::There;
 
-/// What is to be declared.
+/// A request to apply declarations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct DeclareForm {
-    /// TOML.
+    /// The declarations in TOML.
     pub(crate) text: String,
-    /// The name of the set, in place of the one in the text.
+    /// Overrides the set name in the text.
     pub(crate) set: Option<String>,
-    /// Whether it is only said what would change.
     pub(crate) is_dry_run: bool,
-    /// What is removed because the text does not have it.
     pub(crate) prune: Prune,
     /// Whether declarations may be moved to or from an exclusive set.
     pub(crate) take_over: bool,
-    /// The fingerprint of the differences that somebody has agreed to; empty agrees to any.
+    /// The fingerprint of the differences that the user approved. Empty skips the check.
     pub(crate) plan: String,
 }
 
-/// What is removed of that which a set has declared, and a later text of it does not have.
+/// Which declarations of a set are removed when the new file no longer has them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Prune {
     Nothing,
-    /// Only what belongs to this action.
+    /// Only those that belong to this action.
     Action(String),
     All,
 }
 
 impl Prune {
-    /// What clients ask for: an action that is empty stands for all.
+    /// Converts the request fields `prune` and `action`. An empty action means all.
     pub(crate) fn of(is_wanted: bool, action: String) -> Self {
         match (is_wanted, action.is_empty()) {
             (false, _) => Self::Nothing,
@@ -61,7 +59,7 @@ impl Prune {
         }
     }
 
-    /// Whether what belongs to an action, or to none, may go.
+    /// Returns whether a declaration of this action, or of no action, may be pruned.
     fn takes(&self, action: Option<&str>) -> bool {
         match self {
             Self::Nothing => false,
@@ -71,26 +69,26 @@ impl Prune {
     }
 }
 
-/// What was changed, or would be.
+/// The result of applying declarations, or of a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Declared {
     pub(crate) set: String,
     pub(crate) is_dry_run: bool,
-    /// The first of them; none if nothing is different.
+    /// The differences, up to a size limit. Empty if nothing changes.
     pub(crate) differences: Vec<Difference>,
-    /// How many there are beyond those.
+    /// The number of omitted differences.
     pub(crate) left_out: u64,
-    /// The fingerprint of all of them.
+    /// The fingerprint of all differences.
     pub(crate) plan: String,
     /// Consequences that the caller may not intend.
     pub(crate) warnings: Vec<String>,
 }
 
-/// What a text is called where it is told what is wrong in it.
+/// The file name used in error messages.
 const NAME: &str = "text";
 
 impl Api {
-    /// What the cluster declares, or one set or action of it, as a text that can be declared.
+    /// Exports all declarations, or those of one set or action, as TOML that can be applied again.
     pub(crate) async fn declarations(
         &self,
         caller: &Caller,
@@ -106,8 +104,8 @@ impl Api {
         self.work(caller, write).await
     }
 
-    /// Makes the cluster as a text says, as a whole or not at all. What is so already is not touched, and
-    /// then nothing is written to the log.
+    /// Applies a file atomically. Unchanged declarations are not touched, and if nothing differs nothing is
+    /// written to the log.
     pub(crate) async fn declare(
         &self,
         caller: &Caller,
@@ -139,10 +137,10 @@ impl Api {
             };
             let (Plan { set, revision, differences, left_out, fingerprint, changes }, warnings) =
                 self.work(caller, plan).await?;
-            // Without changes it may be a request that is repeated because its answer was lost.
+            // With no changes left, this may be a retry of a request whose response was lost.
             if !agreed.is_empty() && agreed != fingerprint && !changes.is_empty() {
-                let why = "the declarations were changed meanwhile, and the differences are no longer those \
-                           that were shown; nothing was changed: look at them again";
+                let why = "the declarations have changed since the plan was shown, so nothing was applied; \
+                           review the new differences and apply again";
                 return Err(ApiError::Conflict(why.to_owned()));
             }
             let declared = Declared {
@@ -177,7 +175,7 @@ impl Api {
         Err(refusal.unwrap_or(Refusal::OtherDeclarations { revision }).into())
     }
 
-    /// Does what takes a while where nobody waits for it, in the caller's turn.
+    /// Runs CPU-heavy work on a blocking thread, in a page slot.
     async fn work<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -188,25 +186,25 @@ impl Api {
     }
 }
 
-/// Whether others have changed something since it was worked out what is to be done.
+/// Returns whether the refusal is due to a concurrent change since the plan was computed.
 fn is_of_others(refusal: &Refusal) -> bool {
     let cause: &Refusal =
         if let Refusal::Change { refusal, .. } = refusal { refusal } else { refusal };
     matches!(cause, Refusal::OtherDeclarations { .. } | Refusal::OtherTicks(_))
 }
 
-/// What a text says.
+/// Parses and validates the file.
 fn wanted(source: &Source, set: Option<String>) -> Result<File, ApiError> {
     let file = stint_declare::read(std::slice::from_ref(source)).map_err(|all| wrong(&all))?;
     let set = set.unwrap_or_else(|| file.set.clone());
     Ok(file.into_set(set))
 }
 
-/// All that is wrong in a text, a line for each, or as many as an answer has room for.
+/// Builds an error with one line per problem, up to a size limit.
 fn wrong(problems: &[Problem]) -> ApiError {
     let (mut lines, mut bytes) = (Vec::new(), 0);
     for problem in problems {
-        // It may repeat a whole script.
+        // A problem may quote a whole script.
         let line: String = problem.to_string().chars().take(limits::PROBLEM_CHARS_MAX).collect();
         bytes += line.len();
         if bytes > limits::PROBLEMS_BYTES_MAX {

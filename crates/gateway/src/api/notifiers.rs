@@ -1,4 +1,4 @@
-//! The operations on notifiers, and the notifications of a job.
+//! Operations on notifiers, and the lookup of a job's notifications.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,23 +17,23 @@ use crate::limits::{NOTIFICATIONS_SHOWN, REFUSAL_SHOWN_BYTES_MAX};
 use crate::offers;
 use crate::parse::shown_action;
 
-/// A notifier as clients see it. Where it sends is the administrator's, and not told.
+/// A notifier as clients see it. Its destination is for administrators only and is omitted.
 #[derive(Debug, Clone)]
 pub(crate) struct NotifierView {
     pub(crate) name: String,
     pub(crate) set: String,
     pub(crate) kind: &'static str,
-    /// That of its action.
+    /// The queue of the notifier's action.
     pub(crate) queue: QueueStatus,
-    /// The live workers that can send it.
+    /// The live workers that can send its notifications.
     pub(crate) workers: Vec<WorkerId>,
-    /// Why nothing is sent now.
+    /// The reason why notifications cannot be sent at the moment.
     pub(crate) problem: Option<String>,
     pub(crate) health: Option<Arc<Health>>,
 }
 
 impl Api {
-    /// All notifiers, in the order of their names.
+    /// Lists all notifiers by name.
     pub(crate) async fn list_notifiers(
         &self,
         caller: &Caller,
@@ -55,10 +55,11 @@ impl Api {
         self.created(caller, command, job).await
     }
 
-    /// The jobs that tell of a job, oldest first.
+    /// Returns the notification jobs for a job, oldest first.
     ///
-    /// No index has them, so that no job pays for one. Of each notifier one page is searched from when the job
-    /// was due, and if that is not all, one from its last change: its end, if it is over.
+    /// There is no index for this, because every job would pay for it. For each notifier, one page is
+    /// searched from the time the job was due and, if more remain, one from its last update, which is its end
+    /// if it has finished.
     pub(crate) async fn job_notifications(
         &self,
         caller: &Caller,
@@ -96,7 +97,7 @@ fn tells_of(job: &Job) -> Option<JobId> {
     Notification::from_parameters(job.spec.parameters.as_ref()?)?.job
 }
 
-/// The name and the set of each notifier, and itself. They are the first of all rules.
+/// Returns each notifier with its name and set. Notifiers sort before all other rules.
 pub(super) fn declared(state: &State) -> impl Iterator<Item = (&str, &str, &Notifier)> {
     state.rules().map_while(|declared| {
         let Rule::Notifier(name, notifier) = &declared.rule else { return None };
@@ -133,7 +134,7 @@ fn kind(state: &State, name: &str, action: &str) -> &'static str {
     }
 }
 
-/// Why no live worker runs an action, in the workers' own words; `None` if one does.
+/// Explains why no live worker can run an action, quoting the workers' reasons. Returns `None` if one can.
 pub(super) fn why_nobody_runs(state: &State, action: &str) -> Option<String> {
     if offers::is_offered(state, action) {
         return None;

@@ -1,4 +1,4 @@
-//! What needs somebody, checks and notifiers.
+//! The `Attention`, `Checks` and `Notifiers` services.
 
 use std::sync::Arc;
 

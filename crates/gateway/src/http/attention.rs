@@ -1,4 +1,4 @@
-//! What needs somebody, checks and notifiers.
+//! Handlers for `/attention`, `/checks`, `/notifiers` and a job's notifications.
 
 use axum::extract::Request;
 use axum::response::Response;

@@ -1,6 +1,6 @@
-//! The URL of a check: a report that `curl` in a crontab makes without a token, a header or JSON.
+//! Check URLs, at which `curl` in a crontab can report without a token, headers or JSON.
 //!
-//! Its secret is all that lets it in, so no answer and no line of the log repeats it.
+//! The secret in the URL is the only credential, so it never appears in a response or a log line.
 
 use axum::extract::Request;
 use axum::response::{IntoResponse as _, Response};
@@ -14,14 +14,14 @@ use crate::identity::Secret;
 use crate::operation::Operation;
 use crate::parse::shown;
 
-/// Answers a request whose path begins with [`PING_PATH`].
+/// Handles a request whose path begins with [`PING_PATH`].
 pub(crate) async fn receive(api: &Api, whence: Whence, request: Request) -> Response {
     let mut response = match report(api, whence, request).await {
         Ok(()) => "ok\n".into_response(),
         Err(error) => status::response(&error),
     };
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static("GET,HEAD,POST"));
-    // A proxy that answered a GET from its cache would swallow the report.
+    // A proxy that served a GET from its cache would drop the report.
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response.extensions_mut().insert(Operation::ReportCheck);
     response
@@ -34,7 +34,7 @@ async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiEr
     }
     let path = head.uri.path().strip_prefix(PING_PATH).unwrap_or_default();
     let (name, rest) = path.split_once('/').unwrap_or_default();
-    // A slash with nothing behind it is `URL/$CODE` with the variable unset, and no success.
+    // A trailing slash means `URL/$CODE` with the variable unset, which must not count as a success.
     let (secret, end) = rest.split_once('/').unwrap_or((rest, "0"));
     let caller = api.holder_of_url(whence, name, secret).await?;
     let (event, exit_code) = match (end, end.parse::<u8>()) {
@@ -60,7 +60,7 @@ async fn report(api: &Api, whence: Whence, request: Request) -> Result<(), ApiEr
     api.report_check(&caller, name, (form, run.as_bytes())).await.map(drop)
 }
 
-/// A path as the log may have it: up to what may be a secret, also in a URL that is mistyped.
+/// Truncates a path for logging before anything that may be a secret, even in a mistyped URL.
 pub(crate) fn without_secret(path: &str) -> &str {
     let end = path.find(Secret::PREFIX).map(|at| at + Secret::PREFIX.len());
     if path.starts_with(PING_PATH) {

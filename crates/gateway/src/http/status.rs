@@ -148,7 +148,7 @@ mod tests {
         let id = "abababab-abab-abab-abab-abababababab";
         let expected = format!(
             "{{\"errors\":[{{\"code\":\"NO_LEADER\",\"message\":\"outcome unknown: no quorum; it may \
-             or may not have been carried out; look for job {id} before you submit it again\",\
+             or may not have been carried out; check whether job {id} exists before you submit it again\",\
              \"detail\":{{\"outcome\":\"unknown\",\"jobID\":\"{id}\"}}}}]}}\n"
         );
         assert_eq!(text(response(&error).into_body()).await, expected);

@@ -1,7 +1,7 @@
-//! How the runs of schedules, checks and actions have ended, as gauges of the cluster's state.
+//! Gauges for the recent outcomes of schedules, checks and actions.
 //!
-//! A counter shows one failure only while a window passes over it, and forgets it at a restart. These show it
-//! until the next success.
+//! A counter reveals a failure only within a query window, and resets on restart. These gauges show it until
+//! the next success.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::process::number;
 use crate::limits::METRICS_HEALTHY_MAX;
 use crate::overdue::{Group, Overdue};
 
-/// What is taken from the state, so that the page is written without its lock.
+/// A copy of the health records, so that they can be rendered without the state lock.
 pub(super) struct Healths {
     shown: Vec<Arc<Health>>,
     left_out: usize,
@@ -21,7 +21,7 @@ pub(super) struct Healths {
 }
 
 impl Healths {
-    /// All that are troubled, and of each kind the first that are not.
+    /// Copies all unhealthy records, and the first healthy ones of each kind.
     pub(super) fn of(state: &State) -> Self {
         let (mut shown, mut left_out) = (Vec::new(), 0);
         let mut healthy = BTreeMap::<_, usize>::new();

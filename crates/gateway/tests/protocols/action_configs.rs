@@ -44,7 +44,7 @@ async fn action_config_lifecycle() {
             404,
             json!({"errors": [{
                 "code": "NO_SUCH_ACTION_CONFIG",
-                "message": "action \"noop\": it has no action config",
+                "message": "action \"noop\" has no action config",
                 "detail": {"action": "noop"},
             }]})
         )
@@ -108,7 +108,7 @@ async fn action_configs_match_on_both_protocols() {
         configs.get_action_config(get).await.expect_err("a refusal"),
     ] {
         assert_eq!(reason(&status), (Code::NotFound, "NO_SUCH_ACTION_CONFIG".to_owned()));
-        assert_eq!(status.message(), "action \"sleep\": it has no action config");
+        assert_eq!(status.message(), "action \"sleep\" has no action config");
     }
     let nameless = v0::PutActionConfigRequest::default();
     let status = configs.put_action_config(nameless).await.expect_err("a refusal");

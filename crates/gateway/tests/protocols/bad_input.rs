@@ -28,7 +28,7 @@ async fn errors_have_the_v0_shape_and_name_the_field() {
         response.body,
         concat!(
             r#"{"errors":[{"code":"NOT_FOUND","#,
-            r#""message":"/api/v0/nothing: there is nothing here","detail":null}]}"#
+            r#""message":"/api/v0/nothing: no such path","detail":null}]}"#
         )
     );
     let response = cluster.get(&format!("/api/v0/jobs/{UNKNOWN}")).await;

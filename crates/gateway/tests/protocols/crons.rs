@@ -90,7 +90,7 @@ async fn cron_lifecycle() {
             404,
             json!({"errors": [{
                 "code": "NO_SUCH_CRON",
-                "message": "action \"noop\": it has no cron",
+                "message": "action \"noop\" has no cron",
                 "detail": {"action": "noop"},
             }]})
         )
@@ -294,7 +294,7 @@ async fn crons_match_on_both_protocols() {
         crons.get_cron(get).await.expect_err("a refusal"),
     ] {
         assert_eq!(reason(&status), (Code::NotFound, "NO_SUCH_CRON".to_owned()));
-        assert_eq!(status.message(), "action \"sleep\": it has no cron");
+        assert_eq!(status.message(), "action \"sleep\" has no cron");
     }
     cluster.stop().await;
 }

@@ -1,4 +1,4 @@
-//! The schedules, checks, notifiers and actions whose runs fail or do not come.
+//! Attention items for schedules, checks, notifiers and actions whose runs fail or are missing.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::limits::FAILED_SHOWN_FOR;
 impl Attention {
     pub(super) fn add_runs(&mut self, state: &State) {
         let schedules = state.troubled().filter(|one| matches!(one.subject, Subject::Schedule(_)));
-        // That such an action has no success is said with its schedule.
+        // A missing success of these actions is reported with their schedule.
         let explained: BTreeSet<_> = schedules.filter_map(|one| one.subject.action()).collect();
         for health in state.troubled() {
             let Some(trouble) = trouble(health, self.at) else { continue };
@@ -25,7 +25,7 @@ impl Attention {
     }
 }
 
-/// The worst that is wrong with it.
+/// Returns the most severe problem, if any.
 fn trouble(health: &Health, now: Timestamp) -> Option<Trouble> {
     let is_by_hand =
         matches!(&health.subject, Subject::Action(name) if !name.starts_with(SENDER_PREFIX));

@@ -14,10 +14,11 @@ use super::there::There;
 use super::{Prune, wrong};
 use crate::api::ApiError;
 
-/// Sets that get a warning of their own, and declarations that each warning names. The differences list all.
+/// The number of sets that get their own warning, and of declarations named in each. The differences list
+/// all.
 const NAMED_MAX: usize = 5;
 
-/// A file that may be applied.
+/// A file that has passed the collision check.
 pub(super) struct Checked<'a> {
     /// The file with the rule that marks an exclusive set, and without the declarations that stay with other sets.
     pub(super) wanted: Cow<'a, File>,
@@ -75,7 +76,7 @@ fn taken<'a>(there: &'a There, wanted: &'a File, prune: &Prune) -> BTreeSet<(Sub
     let rules = there.rules().filter(|rule| rule.set != wanted.set);
     let rules = rules.filter(|rule| there.is_replaced(rule, wanted, prune));
     let rules = rules.map(|declared| (Subject::from(&declared.rule.key()), declared.set.as_str()));
-    // A cron that was put by hand belongs to no set.
+    // A cron that was created directly through the API belongs to no set.
     let others = super::plan::of_other_sets(there, wanted);
     others.filter_map(|(subject, set)| Some((subject, set?))).chain(rules).collect()
 }

@@ -1,4 +1,5 @@
-//! Whether a file fits this cluster: all that it names will be there, and nothing goes that others need.
+//! Checks a file's references against the cluster: everything that it names must exist afterwards, and it
+//! must not remove anything that other sets need.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use super::there::There;
 use super::wrong;
 use crate::api::ApiError;
 
-/// Refuses all that does not fit at once. `former` is what the file replaces or prunes.
+/// Reports all broken references in one error. `previous` is what the file replaces or prunes.
 pub(super) fn check(
     there: &There,
     former: &File,
@@ -46,18 +47,18 @@ pub(super) fn check(
     if then.wrongs.is_empty() { Ok(()) } else { Err(wrong(&source.problems(then.wrongs))) }
 }
 
-/// The cluster as it would be.
+/// Checks references against the declarations as they would be after the change.
 struct Then<'a> {
     there: &'a There,
     former: &'a File,
     wanted: &'a File,
-    /// Each with the keys that lead to it.
+    /// The problems found, each with the TOML keys that locate it.
     wrongs: BTreeSet<(Vec<&'a str>, String)>,
 }
 
 impl<'a> Then<'a> {
     fn wrong(&mut self, keys: &[&'a str], what: &str) {
-        // The name of a schedule leads to its line, and is no key.
+        // A schedule's name locates its line, but is not part of the key path.
         let path = match keys {
             ["actions", action, "schedules", _, rest @ ..] => {
                 [&["actions", action, "schedules"], rest].concat()
@@ -123,7 +124,7 @@ impl<'a> Then<'a> {
         }
     }
 
-    /// A rule that the file does not touch must keep what it needs.
+    /// Checks that a rule outside the file keeps everything that it refers to.
     fn rule_that_stays(&mut self, DeclaredRule { set, rule }: &'a DeclaredRule) {
         let gone = rule.needs().into_iter().filter(|needed| !self.has_rule(needed));
         let mut gone: Vec<_> = gone.map(|needed| needed.to_string()).collect();
@@ -171,7 +172,7 @@ impl<'a> Then<'a> {
         }
     }
 
-    /// What the parameters of an action may be, and those that its action config gives.
+    /// Returns an action's parameter declarations and the defaults from its action config.
     fn parameters(&self, action: &str) -> (Declarations, Parameters) {
         let left = self.there.action(action).filter(|_| !self.former.actions.contains_key(action));
         let offer = left.map(|left| &left.offer).or_else(|| self.there.own_offer(action));
@@ -181,7 +182,8 @@ impl<'a> Then<'a> {
         (declared.unwrap_or_default(), config.cloned().unwrap_or_default())
     }
 
-    /// Jobs without the parameter have one key, so a slip in its name would have all of them run in a row.
+    /// Checks that the parameters in a concurrency key exist. Jobs without the parameter share one key, so a
+    /// typo would serialize all of them.
     fn needs_key_filled(&mut self, action: &'a str, per_key: &PerKey, is_new: bool) {
         let (declared, config) = self.parameters(action);
         let all = &self.wanted.schedules;
@@ -194,7 +196,7 @@ impl<'a> Then<'a> {
             let why = if declared.parameters.contains_key(name) {
                 continue;
             } else if declared.is_closed {
-                "the action takes no such parameter"
+                "the action does not accept this parameter"
             } else if is_new && !is_given && schedules().next().is_some() {
                 "neither the action nor any of its schedules has this parameter"
             } else {
@@ -222,7 +224,7 @@ impl<'a> Then<'a> {
     }
 }
 
-/// Whether a job with these parameters and those of some notification keeps to the declarations.
+/// Checks that the action's parameter declarations accept at least some notification, together with `given`.
 fn takes_notifications(
     mut declared: Declarations,
     given: &Parameters,
@@ -233,7 +235,7 @@ fn takes_notifications(
     if declared.is_closed && !unknown.is_empty() {
         let unknown = unknown.join(", ");
         return Err(format!(
-            "it takes only declared parameters, and a notification also has {unknown}"
+            "it accepts only declared parameters, but notifications also pass {unknown}"
         ));
     }
     let events = Occasion::DECLARED.map(Occasion::name);
@@ -245,7 +247,7 @@ fn takes_notifications(
             "event" => &events,
             "kind" => &["action", "schedule", "check", "cluster"],
             "failing" => &["true", "false"],
-            // What the others will be is not known.
+            // The values of the other parameters are not known in advance.
             _ => continue,
         };
         let alone =
@@ -254,17 +256,17 @@ fn takes_notifications(
             keeps_to(alone.clone(), &[(name.to_owned(), (*value).to_owned())].into()).is_ok()
         };
         if !values.iter().any(fits) {
-            return Err(format!("its parameter \"{name}\" takes none of {}", values.join(", ")));
+            return Err(format!("its parameter \"{name}\" accepts none of {}", values.join(", ")));
         }
     }
     keeps_to(declared, given)
 }
 
-/// What is said of something that will not be there.
+/// Describes a reference that would not resolve.
 fn absent(what: &str, is_pruned: bool) -> String {
     if is_pruned {
-        format!("there is no {what} in this text, and the one in the cluster would be pruned")
+        format!("there is no {what} in this file, and the cluster's would be pruned")
     } else {
-        format!("there is no {what}, neither in this text nor in the cluster")
+        format!("there is no {what} in this file or in the cluster")
     }
 }

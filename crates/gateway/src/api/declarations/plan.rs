@@ -1,4 +1,4 @@
-//! What has to change for the cluster to be as a file says, in the order in which it is done.
+//! Computes the ordered list of changes that makes the cluster match a file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,39 +16,39 @@ use super::{Prune, affected, fit};
 use crate::api::ApiError;
 use crate::limits;
 
-/// Something that changes, as clients are told of it.
+/// One difference, as reported to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Difference {
     /// `add`, `change` or `remove`.
     pub(crate) change: &'static str,
     /// `set`, `cluster`, `defaults`, `notifier`, `limit`, `check`, `calendar`, `action`, `action_config` or `schedule`.
     pub(crate) kind: &'static str,
-    /// Empty for what belongs to none.
+    /// Empty if the declaration belongs to no action.
     pub(crate) action: String,
-    /// Its own, if it has one beside that of its action.
+    /// The declaration's own name, if it has one.
     pub(crate) name: Option<String>,
-    /// What it is, and below that the lines that go and come.
+    /// A heading, followed by the removed and added lines.
     pub(crate) text: String,
     /// The jobs that outlive a removed action or schedule, or that get other limits or alerts.
     pub(crate) unfinished_jobs: u64,
 }
 
-/// What is to be done.
+/// The changes that apply a file, and their description.
 pub(super) struct Plan {
     pub(super) set: String,
-    /// Of the state from which it was worked out.
+    /// The revision of the declarations that the plan is based on.
     pub(super) revision: u64,
-    /// The first of them.
+    /// The differences, up to a size limit.
     pub(super) differences: Vec<Difference>,
-    /// How many there are beyond those.
+    /// The number of omitted differences.
     pub(super) left_out: u64,
-    /// Of all differences. Unlike the revision it stays the same while others change what this does not touch.
+    /// A hash of all differences. Unlike the revision, it is not affected by unrelated changes.
     pub(super) fingerprint: String,
     pub(super) changes: Vec<DeclaredChange>,
 }
 
 impl Plan {
-    /// `source` is where the file stands, for what is wrong with it in this cluster.
+    /// Plans the changes. `source` provides the line numbers for errors.
     pub(super) fn new(
         there: &There,
         wanted: &File,
@@ -62,7 +62,7 @@ impl Plan {
         let removes = *prune != Prune::Nothing || wanted.exclusive == Some(false);
         let found = differences(&former, wanted, removes);
         let found = found.into_iter().map(|difference| (difference.subject.clone(), difference));
-        // Calendars and actions come before what needs them.
+        // The order of `Subject` puts calendars and actions before the declarations that refer to them.
         let mut found: BTreeMap<Subject, stint_declare::Difference> = found.collect();
         take_over(there, wanted, &mut found);
         let (mut told, mut left_out, mut bytes) = (Vec::new(), 0, 0);
@@ -85,14 +85,14 @@ impl Plan {
                 left_out += 1;
                 continue;
             }
-            // The jobs are not in the fingerprint: their number changes while somebody reads the differences.
+            // Job counts are not in the fingerprint, because they change while the user reviews the plan.
             let jobs = affected::jobs(there, (&former, wanted), &difference.subject);
             let difference = Difference::of(difference, jobs);
             bytes += difference.text.len();
             told.push(difference);
         }
         changes.extend(of_rules(there, &former, wanted));
-        // The schedules that have named them do so no more by then.
+        // Remove calendars last, when no schedule refers to them any more.
         changes.sort_by_key(|change| matches!(change, DeclaredChange::RemoveCalendar { .. }));
         let (set, revision) = (wanted.set.clone(), there.revision);
         let number =
@@ -129,7 +129,7 @@ impl Difference {
     }
 }
 
-/// Adds a difference to a fingerprint. No text has the byte that ends each of its parts.
+/// Adds a difference to a fingerprint. The separator 0xff never occurs in UTF-8.
 fn add_to(digest: &mut Sha256, difference: &stint_declare::Difference) {
     let subject = difference.subject.to_string();
     for text in [Some(&subject), difference.now.as_ref(), difference.wanted.as_ref()] {
@@ -138,7 +138,7 @@ fn add_to(digest: &mut Sha256, difference: &stint_declare::Difference) {
     }
 }
 
-/// The rules that go, and those that come, change or become this set's.
+/// Returns the changes for rules that are removed, added, modified or moved into this set.
 fn of_rules(there: &There, former: &File, wanted: &File) -> impl Iterator<Item = DeclaredChange> {
     let gone = former.rules.keys().filter(|key| !wanted.rules.contains_key(key));
     let new = wanted.rules.iter().filter(|(key, rule)| {
@@ -148,13 +148,13 @@ fn of_rules(there: &There, former: &File, wanted: &File) -> impl Iterator<Item =
     gone.cloned().map(DeclaredChange::RemoveRule).chain(new)
 }
 
-/// Has all that goes over to the set of the file be a difference, with lines that name the sets.
+/// Adds a difference for each declaration that moves into the file's set, with lines that name both sets.
 fn take_over(
     there: &There,
     wanted: &File,
     found: &mut BTreeMap<Subject, stint_declare::Difference>,
 ) {
-    // The sets that it comes from, and whether more than its rules do.
+    // For each subject, its previous sets and whether more than its rules is moved.
     let mut taken: BTreeMap<Subject, (BTreeSet<&str>, bool)> = of_other_sets(there, wanted)
         .map(|(subject, set)| (subject, (set.into_iter().collect(), true)))
         .collect();
@@ -183,7 +183,7 @@ fn take_over(
     }
 }
 
-/// What the file takes over from another set, or from whoever has put it by hand, rules aside.
+/// Returns the actions, schedules and calendars in the file that currently belong to another set or to none.
 pub(super) fn of_other_sets<'a>(
     there: &'a There,
     wanted: &'a File,
@@ -208,7 +208,8 @@ fn subject(schedule: &Schedule) -> Subject {
     Subject::Schedule { action: schedule.action.clone(), name: schedule.name.clone() }
 }
 
-/// What makes one thing as the file has it, rules aside; of what it does not have, that it goes.
+/// Returns the change that makes one subject match the file, or removes it if the file lacks it. Rules are
+/// handled separately.
 fn change(
     there: &There,
     wanted: &File,
@@ -275,7 +276,7 @@ fn change(
     }))
 }
 
-/// By schedule and time zone. Of many thousands most run at the same times.
+/// A cache of first runs by schedule and time zone. Thousands of crons usually share a few schedules.
 type FirstRuns = BTreeMap<(String, Option<String>), Result<Timestamp, ScheduleError>>;
 
 fn new_cron(
@@ -297,7 +298,7 @@ fn new_cron(
     Ok(NewCron {
         id: CronId::from_bytes(Uuid::now_v7().into_bytes()),
         name: wanted.name.clone(),
-        // The state says it: it is that of all the changes.
+        // The state machine takes the set from the enclosing command.
         set: None,
         paused: wanted.paused,
         spec: JobSpec {
@@ -317,10 +318,10 @@ fn new_cron(
     })
 }
 
-/// The ticks of a cron that nothing has decided, with no more of those to come than will be due while the
-/// declarations are under way: there may be many crons.
+/// Returns a cron's undecided ticks. Future ticks are limited to those that can become due while the command
+/// is in flight, because a file may change many crons.
 fn undecided(cron: &Cron, now: Timestamp) -> Option<Firing> {
-    // A schedule of a later build may mean nothing here.
+    // A schedule written by a newer version may not parse here.
     let mut named = stint_schedule::undecided(cron, now).ok().flatten()?;
     let until = now.plus(limits::DECLARE_AHEAD);
     let is_soon = |tick: &&Timestamp| cron.put_off(**tick) <= until;

@@ -1,5 +1,5 @@
-//! An export of several sets is one set, with one `[defaults]`. What the defaults of the others said is written
-//! into their actions, schedules and checks, so that applying it does not change who is told.
+//! Preserves notification targets in an export of several sets. The export is a single set with one
+//! `[defaults]`, so the other sets' defaults are written into their actions, schedules and checks.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use stint_declare::{File, OCCASIONS_OF_A_CHECK};
 
 use super::there::There;
 
-/// Adds `notify` wherever others would be told once everything in the file belongs to its set.
+/// Adds an explicit `notify` wherever moving a subject into the file's set would change its notifiers.
 pub(super) fn keep(there: &There, file: &mut File) {
     if !there.rules().any(|declared| matches!(declared.rule, Rule::Default(..))) {
         return;
@@ -22,7 +22,7 @@ pub(super) fn keep(there: &There, file: &mut File) {
         let now: Vec<_> = own.chain(sets.map(default)).flatten().collect();
         let defaults = [Some(file.set.as_str()), Some(SET_DEFAULT)].map(default);
         let is_check = subject.action().is_none();
-        // Failures come first, which alarms follow.
+        // Failure comes first, because the alarms fall back to it.
         for occasion in Occasion::DECLARED {
             let own = keys.iter().map(|key| notify(file.rules.get(key)?));
             let then: Vec<_> = own.chain(defaults).flatten().collect();
@@ -40,7 +40,7 @@ pub(super) fn keep(there: &There, file: &mut File) {
     }
 }
 
-/// All that has a table in the file; actions before the schedules, which go by them.
+/// Returns every subject with a table in the file. Actions sort before the schedules that inherit from them.
 fn subjects(file: &File) -> BTreeSet<Subject> {
     let of_rules = file.rules.keys().filter_map(|key| match key {
         RuleKey::Limits(action) => Some(Subject::Action(action.clone())),
@@ -55,7 +55,7 @@ fn subjects(file: &File) -> BTreeSet<Subject> {
     file.actions.keys().cloned().map(Subject::Action).chain(schedules).chain(of_rules).collect()
 }
 
-/// The set whose defaults hold for it, as `core/state/rules.rs` decides.
+/// Returns the set whose defaults apply to the subject. Mirrors `core/state/rules.rs`.
 fn set_of<'a>(there: &'a There, subject: &Subject) -> Option<&'a str> {
     let of_rule = |key: RuleKey| there.rule(&key).map(|rule| rule.set.as_str());
     let own = match subject {
@@ -80,7 +80,7 @@ fn notify(rule: &Rule) -> Option<&Notify> {
     }
 }
 
-/// Who is told by the first of these that says it; `None` is nobody.
+/// Returns the notifiers from the first table that configures the occasion, or `None` if there are none.
 fn told<'a>(all: &[&'a Notify], occasion: Occasion) -> Option<&'a BTreeSet<String>> {
     let said = |occasion| all.iter().find_map(|notify| notify.get(&occasion));
     let is_alarm = matches!(occasion, Occasion::Late | Occasion::Slow | Occasion::Missing);
