@@ -200,8 +200,10 @@ fn an_older_version_restores_no_newer_backup(
 ) {
     let file = cluster.dir().join("stint.backup");
     let name = file.to_str().expect("a name");
-    let run = stint_of(new, &["backup", name, "--address", &cluster.replicas[i].address]);
+    // The older program can take the backup that it cannot restore.
+    let run = stint_of(old, &["backup", name, "--address", &cluster.replicas[i].address]);
     assert_eq!(run.code, Some(0), "{run:?}");
+    assert!(run.err.contains("feature level 7"), "{run:?}");
     let config = cluster.dir().join("restored.toml");
     let text = fs::read_to_string(&cluster.replicas[0].config).expect("a configuration");
     let dir = cluster.dir().join("restored");

@@ -23,7 +23,7 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
     }
     let partial = partial(file);
     let taken = take(caller, &partial).await;
-    let info = match taken.and_then(|()| Ok(stint_consensus::read_backup(&partial)?)) {
+    let info = match taken.and_then(|()| Ok(stint_consensus::verify_backup(&partial)?)) {
         Ok(info) => info,
         Err(error) => {
             // The partial file is useless, and failing to remove it must not hide the real error.
@@ -34,6 +34,13 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
     fs::rename(&partial, file)
         .and_then(|()| File::open(directory(file))?.sync_all())
         .with_context(|| format!("{}: cannot rename the backup into place", file.display()))?;
+    if info.level > stint_core::Level::NEWEST {
+        print::note(&format!(
+            "the cluster is newer than this program: restoring the backup needs feature level {}, as in stint {}",
+            info.level.get(),
+            info.version
+        ));
+    }
     say(&info, caller.printer.0)?;
     Ok(Exit::Done)
 }
