@@ -14,6 +14,7 @@ use crate::harness::{Cluster, Options, wait_for};
 
 mod calendars;
 mod exclusive;
+mod limits;
 mod rules;
 
 const GREET: &str = r#"

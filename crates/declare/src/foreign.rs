@@ -54,7 +54,7 @@ pub fn foreign(text: &str) -> Option<Foreign> {
 fn is_entry(line: &str) -> bool {
     let names =
         ["reboot", "hourly", "daily", "midnight", "weekly", "monthly", "yearly", "annually"];
-    let words: Vec<_> = line.split_whitespace().collect();
+    let words: Vec<_> = line.split_whitespace().take(6).collect();
     let is_field = |word: &&&str| {
         word.starts_with(|c: char| c.is_ascii_digit() || c == '*')
             && !word.contains([':', '"', '='])

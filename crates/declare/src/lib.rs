@@ -10,7 +10,10 @@ mod confinement;
 mod container;
 mod file;
 mod foreign;
+#[cfg(test)]
+mod fuzz;
 mod limits;
+mod memory;
 mod names;
 mod parameters;
 mod places;
@@ -30,6 +33,7 @@ pub use file::{
     read, write,
 };
 pub use foreign::{Foreign, foreign};
+pub use memory::memory_to_read;
 pub use names::{capacity, is_name};
 pub use parameters::keeps_to;
 pub use problem::Problem;

@@ -82,3 +82,13 @@ pub(crate) const EVENT_NAMES_PER_DAY_MAX: usize = 3;
 
 /// The length to which each of those names is truncated.
 pub(crate) const EVENT_NAME_CHARS_MAX: usize = 60;
+
+/// Memory for reading one text. 10,000 actions with 50,000 schedules need about 300 MiB.
+pub(crate) const READ_MEMORY_MAX: u64 = 1024 * 1024 * 1024;
+
+/// Memory of one parsed action, schedule or calendar, which is copied while it is checked: about 170,000 values.
+/// None that the cluster would accept has as many.
+pub(crate) const TABLE_MEMORY_MAX: u64 = 16 * 1024 * 1024;
+
+/// Bytes of a text in which all syntax errors are reported, not only the first. Each byte can be an error.
+pub(crate) const ALL_ERRORS_BYTES_MAX: usize = 64 * 1024;

@@ -21,6 +21,8 @@ mod dkron;
 mod duplicates;
 mod duration;
 mod error;
+#[cfg(test)]
+mod fuzz;
 mod kubernetes;
 mod limits;
 mod literal;

@@ -19,7 +19,8 @@ use super::tables::{Read, split_off, table};
 use super::{File, Schedule, calendar};
 use crate::action::{Choice, Placed, Written};
 use crate::foreign::foreign;
-use crate::limits::PROBLEMS_MAX;
+use crate::limits::{ALL_ERRORS_BYTES_MAX, PROBLEMS_MAX};
+use crate::memory::memory_to_read;
 use crate::names::{is_label, is_name};
 use crate::parameters::Rules;
 use crate::problem::Problem;
@@ -110,8 +111,10 @@ const KEYS_OF_A_REPLICA: &[&str] =
 impl Reading {
     fn source(&mut self, source: &Source) {
         let mut wrongs = Vec::new();
-        let (root, errors) = DeTable::parse_recoverable(&source.text);
-        let mut root = root.into_inner();
+        if let Err(why) = memory_to_read(&source.text) {
+            return self.problems.push(Problem::of_file(&source.name, why));
+        }
+        let (mut root, errors) = parse(&source.text);
         let is_known = |key: &str| KEYS.contains(&key);
         let is_all_known = errors.is_empty() && root.keys().all(|key| is_known(key.get_ref()));
         if !is_all_known && let Some(found) = foreign(&source.text) {
@@ -385,6 +388,18 @@ impl Reading {
             rules: self.rules,
             senders: self.senders,
         })
+    }
+}
+
+/// Parses TOML, and returns its syntax errors: all of a short text, the first of a long one.
+fn parse(text: &str) -> (DeTable<'_>, Vec<toml::de::Error>) {
+    if text.len() <= ALL_ERRORS_BYTES_MAX {
+        let (root, errors) = DeTable::parse_recoverable(text);
+        return (root.into_inner(), errors);
+    }
+    match DeTable::parse(text) {
+        Ok(root) => (root.into_inner(), Vec::new()),
+        Err(error) => (DeTable::new(), vec![error]),
     }
 }
 

@@ -7,6 +7,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
 use crate::limits::PROBLEMS_MAX;
+use crate::memory::may_be_copied;
 use crate::wrong::Wrong;
 
 /// A deserialized table, and whether invalid keys had to be dropped from it.
@@ -23,6 +24,11 @@ pub(super) fn table<T: DeserializeOwned>(
 ) -> Option<Read<T>> {
     if !value.get_ref().is_table() {
         wrongs.push(Wrong::new(&value.span(), &format!("{path}: expected a table")));
+        return None;
+    }
+    if !may_be_copied(value.get_ref()) {
+        let what = format!("{path}: it has too many keys and values; split it");
+        wrongs.push(Wrong::new(&value.span(), &what));
         return None;
     }
     let mut is_partial = false;
