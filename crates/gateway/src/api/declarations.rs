@@ -116,8 +116,12 @@ impl Api {
             return Err(ApiError::field("text", "actions and schedules in TOML", "nothing"));
         }
         let source = Arc::new(Source::of_text(NAME, &text));
-        let read = Arc::clone(&source);
-        let wanted = Arc::new(self.work(caller, move || wanted(&read, set)).await?);
+        let (read, replica) = (Arc::clone(&source), self.replica.clone());
+        let parse = move || {
+            guard::check_memory(&read.text, replica.memory())?;
+            wanted(&read, set)
+        };
+        let wanted = Arc::new(self.work(caller, parse).await?);
         let prune = Arc::new(prune);
         let needs = wanted.needs_level();
         let mut refusal = None;

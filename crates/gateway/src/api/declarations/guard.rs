@@ -1,5 +1,6 @@
 //! Checks that do not depend on the differences: memory to parse a text, and the refusals of a dry run.
 
+use stint_consensus::Filling;
 use stint_core::{Command, Declare, Refusal, State};
 
 use crate::api::{Api, ApiError, Caller};
@@ -19,4 +20,23 @@ impl Api {
         let replica = self.replica.clone();
         self.work(caller, move || Ok(replica.with_state(State::dry_run)(*new))).await
     }
+}
+
+/// Refuses a text that would take this replica past its memory limit while it is parsed.
+pub(super) fn check_memory(text: &str, memory: Filling) -> Result<(), ApiError> {
+    let needed = stint_declare::memory_to_read(text)
+        .map_err(|why| ApiError::InvalidParameters(format!("text: {why}")))?;
+    if needed <= memory.limit_bytes.saturating_sub(memory.used_bytes) {
+        return Ok(());
+    }
+    let message = format!(
+        "reading these declarations needs about {} MiB, and this replica uses {memory}: split them into \
+         several sets, or give the replicas more memory",
+        needed.div_ceil(1 << 20)
+    );
+    Err(if needed > memory.limit_bytes {
+        ApiError::InvalidParameters(message)
+    } else {
+        ApiError::TooManyRequests(message)
+    })
 }
