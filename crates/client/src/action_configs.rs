@@ -6,7 +6,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists all action configs, sorted by action.
@@ -25,7 +25,7 @@ impl Client {
         loop {
             let which = &request;
             let part = self
-                .call(Repeat::Harmless, |channel| async {
+                .call(Retry::Safe, |channel| async {
                     client::action_configs(channel).list_action_configs(which.clone()).await
                 })
                 .await?;
@@ -50,7 +50,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchActionConfig`](crate::Code::NoSuchActionConfig) if the action has none.
     pub async fn get_action_config(&self, action: &str) -> Result<v0::ActionConfig, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::GetActionConfigRequest { action: action.to_owned() };
             client::action_configs(channel).get_action_config(request).await
         })
@@ -74,7 +74,7 @@ impl Client {
         parameters: BTreeMap<String, String>,
     ) -> Result<v0::ActionConfig, Error> {
         let parameters = &parameters;
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let parameters = Some(v0::StringMap { entries: parameters.clone() });
             let request = v0::PutActionConfigRequest { action: action.to_owned(), parameters };
             client::action_configs(channel).put_action_config(request).await
@@ -96,7 +96,7 @@ impl Client {
     /// [`Error::OutcomeUnknown`] if the request was sent but no response arrived. It is not retried, because
     /// that could delete a config that was created in the meantime.
     pub async fn delete_action_config(&self, action: &str) -> Result<(), Error> {
-        self.change(Repeat::Harmful, |channel| async {
+        self.change(Retry::Unsafe, |channel| async {
             let request = v0::DeleteActionConfigRequest { action: action.to_owned() };
             client::action_configs(channel).delete_action_config(request).await
         })

@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists the actions that the cluster's workers offer.
@@ -23,7 +23,7 @@ impl Client {
         loop {
             let which = &request;
             let part = self
-                .call(Repeat::Harmless, |channel| async {
+                .call(Retry::Safe, |channel| async {
                     client::actions(channel).list_actions(which.clone()).await
                 })
                 .await?;
@@ -50,7 +50,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchAction`](crate::Code::NoSuchAction) if no worker offers the action.
     pub async fn get_action(&self, name: &str) -> Result<v0::Action, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::GetActionRequest { action: name.to_owned() };
             client::actions(channel).get_action(request).await
         })

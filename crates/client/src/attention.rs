@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Returns the items that need attention, most severe first.
@@ -18,8 +18,8 @@ impl Client {
     /// # }
     /// ```
     pub async fn attention(&self) -> Result<v0::GetAttentionResponse, Error> {
-        self.call(Repeat::Harmless, |line| async {
-            client::attention(line).get_attention(v0::GetAttentionRequest {}).await
+        self.call(Retry::Safe, |channel| async {
+            client::attention(channel).get_attention(v0::GetAttentionRequest {}).await
         })
         .await
     }
@@ -36,8 +36,9 @@ impl Client {
         let mut list = Vec::new();
         let mut request = v0::ListChecksRequest::default();
         loop {
-            let ask = |line| async { client::checks(line).list_checks(request.clone()).await };
-            let part = self.call(Repeat::Harmless, ask).await?;
+            let rpc =
+                |channel| async { client::checks(channel).list_checks(request.clone()).await };
+            let part = self.call(Retry::Safe, rpc).await?;
             list.extend(part.checks);
             if part.next.is_empty() {
                 return Ok(list);
@@ -62,8 +63,8 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn report_check(&self, report: v0::ReportCheckRequest) -> Result<v0::Check, Error> {
-        let ask = |line| async { client::checks(line).report_check(report.clone()).await };
-        self.change(Repeat::Harmless, ask).await
+        let rpc = |channel| async { client::checks(channel).report_check(report.clone()).await };
+        self.change(Retry::Safe, rpc).await
     }
 
     /// Reports like [`Client::report_check`], for one of several runs that may overlap. Pass the same random
@@ -85,12 +86,12 @@ impl Client {
         report: v0::ReportCheckRequest,
         run: u64,
     ) -> Result<v0::Check, Error> {
-        let ask = |line| async {
+        let rpc = |channel| async {
             let mut request = tonic::Request::new(report.clone());
             request.metadata_mut().insert("stint-run-id", run.into());
-            client::checks(line).report_check(request).await
+            client::checks(channel).report_check(request).await
         };
-        self.change(Repeat::Harmless, ask).await
+        self.change(Retry::Safe, rpc).await
     }
 
     /// Creates a URL for reporting to a check without a token. Any previous URL stops working. The URL has
@@ -106,11 +107,11 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchCheck`] if the check is not declared.
     pub async fn create_check_url(&self, name: &str) -> Result<String, Error> {
-        let ask = |line| async {
+        let rpc = |channel| async {
             let request = v0::CreateCheckUrlRequest { name: name.to_owned() };
-            client::checks(line).create_check_url(request).await
+            client::checks(channel).create_check_url(request).await
         };
-        let path = self.change(Repeat::Harmful, ask).await?.path;
+        let path = self.change(Retry::Unsafe, rpc).await?.path;
         let replica = &self.endpoints().get(self.endpoints().last_good()).url;
         Ok(format!("{}{path}", replica.trim_end_matches('/')))
     }
@@ -124,10 +125,10 @@ impl Client {
     /// # }
     /// ```
     pub async fn list_notifiers(&self) -> Result<Vec<v0::Notifier>, Error> {
-        let ask = |line| async {
-            client::notifiers(line).list_notifiers(v0::ListNotifiersRequest {}).await
+        let rpc = |channel| async {
+            client::notifiers(channel).list_notifiers(v0::ListNotifiersRequest {}).await
         };
-        Ok(self.call(Repeat::Harmless, ask).await?.notifiers)
+        Ok(self.call(Retry::Safe, rpc).await?.notifiers)
     }
 
     /// Creates a job that sends a test message through a notifier.
@@ -143,11 +144,11 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchNotifier`] if the notifier is not declared.
     pub async fn test_notifier(&self, name: &str) -> Result<v0::Job, Error> {
-        let ask = |line| async {
+        let rpc = |channel| async {
             let request = v0::TestNotifierRequest { name: name.to_owned() };
-            client::notifiers(line).test_notifier(request).await
+            client::notifiers(channel).test_notifier(request).await
         };
-        self.change(Repeat::Harmful, ask).await
+        self.change(Retry::Unsafe, rpc).await
     }
 
     /// Lists the notification jobs about a job, oldest first.
@@ -162,10 +163,10 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_notifications(&self, id: &str) -> Result<Vec<v0::Job>, Error> {
-        let ask = |line| async {
+        let rpc = |channel| async {
             let request = v0::ListJobNotificationsRequest { id: id.to_owned() };
-            client::jobs(line).list_job_notifications(request).await
+            client::jobs(channel).list_job_notifications(request).await
         };
-        Ok(self.call(Repeat::Harmless, ask).await?.jobs)
+        Ok(self.call(Retry::Safe, rpc).await?.jobs)
     }
 }

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists the audit records that match the request, newest first.
@@ -40,8 +40,8 @@ impl Client {
         loop {
             let asked = &which;
             let page = self
-                .call(Repeat::Harmless, |line| async {
-                    client::audit(line).list_audit(asked.clone()).await
+                .call(Retry::Safe, |channel| async {
+                    client::audit(channel).list_audit(asked.clone()).await
                 })
                 .await?;
             records.extend(page.records);

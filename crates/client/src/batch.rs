@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Submits up to 10,000 jobs (at most 4 MiB) atomically, and returns their IDs in the same order.
@@ -34,9 +34,9 @@ impl Client {
         let batch = &batch;
         let has_keys = !batch.idempotency_key.is_empty()
             || batch.jobs.iter().all(|job| !job.idempotency_key.is_empty());
-        let repeat = if has_keys { Repeat::Harmless } else { Repeat::Harmful };
-        let ask = |channel| async { client::jobs(channel).submit_jobs(batch.clone()).await };
-        Ok(self.change_within(limits::BATCH_TIMEOUT, repeat, ask).await?.jobs)
+        let policy = if has_keys { Retry::Safe } else { Retry::Unsafe };
+        let rpc = |channel| async { client::jobs(channel).submit_jobs(batch.clone()).await };
+        Ok(self.change_within(limits::BATCH_TIMEOUT, policy, rpc).await?.jobs)
     }
 
     /// Like [`Client::submit_jobs`], without an idempotency key for the whole batch.

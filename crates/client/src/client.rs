@@ -27,7 +27,7 @@ use crate::endpoints::{Endpoint, Endpoints};
 use crate::error::Error;
 use crate::limits;
 use crate::reason::Reason;
-use crate::retry::{AttemptError, Failover, Repeat, Timeouts};
+use crate::retry::{AttemptError, Failover, Retry, Timeouts};
 
 /// A client for one cluster. Clones share their connections.
 #[derive(Debug, Clone)]
@@ -84,7 +84,7 @@ impl Client {
     }
 
     /// Returns an authenticated channel to this replica.
-    pub(crate) fn line(&self, endpoint: &Endpoint) -> Authorized {
+    pub(crate) fn channel(&self, endpoint: &Endpoint) -> Authorized {
         Authorized::new(endpoint.channel(), self.inner.bearer.clone())
     }
 
@@ -95,46 +95,46 @@ impl Client {
     /// Tries the replicas in turn until one responds, or until a retry would be unsafe.
     pub(crate) async fn call<T, F>(
         &self,
-        repeat: Repeat,
-        ask: impl Fn(Authorized) -> F,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.send(self.failover(), limits::ATTEMPT_TIMEOUT, repeat, ask).await
+        self.send(self.failover(), limits::ATTEMPT_TIMEOUT, policy, rpc).await
     }
 
     /// Like `call`, with a custom timeout for each attempt.
     pub(crate) async fn call_within<T, F>(
         &self,
         longest: Duration,
-        repeat: Repeat,
-        ask: impl Fn(Authorized) -> F,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.send(self.failover(), longest, repeat, ask).await
+        self.send(self.failover(), longest, policy, rpc).await
     }
 
     /// Sends a write, starting at the leader.
     pub(crate) async fn change<T, F>(
         &self,
-        repeat: Repeat,
-        ask: impl Fn(Authorized) -> F,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
     {
-        self.change_within(limits::ATTEMPT_TIMEOUT, repeat, ask).await
+        self.change_within(limits::ATTEMPT_TIMEOUT, policy, rpc).await
     }
 
     /// Like `change`, with a custom timeout for each attempt.
     pub(crate) fn change_within<T, F>(
         &self,
         longest: Duration,
-        repeat: Repeat,
-        ask: impl Fn(Authorized) -> F,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F,
     ) -> impl Future<Output = Result<T, Error>>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -143,15 +143,15 @@ impl Client {
         if self.inner.prefers_leader {
             failover.prefer_leader(self.endpoints());
         }
-        self.send(failover, longest, repeat, ask)
+        self.send(failover, longest, policy, rpc)
     }
 
     async fn send<T, F>(
         &self,
         mut failover: Failover,
         longest: Duration,
-        repeat: Repeat,
-        ask: impl Fn(Authorized) -> F,
+        policy: Retry,
+        rpc: impl Fn(Authorized) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<Response<T>, Status>>,
@@ -163,7 +163,7 @@ impl Client {
             let attempt_timeout = failover.attempt_timeout(longest);
             let was_connected = endpoint.dialer.connection_probe();
             // Box the future, because it has kilobytes that every enclosing future would copy.
-            let asked = Box::pin(ask(self.line(endpoint)));
+            let asked = Box::pin(rpc(self.channel(endpoint)));
             let answer = tokio::time::timeout(attempt_timeout, asked).await;
             let failure = match answer {
                 Ok(Ok(response)) => {
@@ -184,7 +184,7 @@ impl Client {
                     let endpoint = endpoint.url.clone();
                     return Err(Error::Refused { code, message, endpoint, is_repetition });
                 }
-                AttemptError::Unknown(reason) if repeat == Repeat::Harmful => {
+                AttemptError::Unknown(reason) if policy == Retry::Unsafe => {
                     failover.record_failure(endpoints, &reason);
                     let (endpoint, reason) = (endpoint.url.clone(), reason.text);
                     return Err(Error::OutcomeUnknown { endpoint, reason });
@@ -199,62 +199,62 @@ impl Client {
     }
 }
 
-pub(crate) fn jobs(line: Authorized) -> JobsClient<Authorized> {
-    JobsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn jobs(channel: Authorized) -> JobsClient<Authorized> {
+    JobsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn events(line: Authorized) -> EventsClient<Authorized> {
-    EventsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn events(channel: Authorized) -> EventsClient<Authorized> {
+    EventsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn workers(line: Authorized) -> WorkersClient<Authorized> {
-    WorkersClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn workers(channel: Authorized) -> WorkersClient<Authorized> {
+    WorkersClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn queues(line: Authorized) -> QueuesClient<Authorized> {
-    QueuesClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn queues(channel: Authorized) -> QueuesClient<Authorized> {
+    QueuesClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn crons(line: Authorized) -> CronsClient<Authorized> {
-    CronsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn crons(channel: Authorized) -> CronsClient<Authorized> {
+    CronsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn action_configs(line: Authorized) -> ActionConfigsClient<Authorized> {
-    ActionConfigsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn action_configs(channel: Authorized) -> ActionConfigsClient<Authorized> {
+    ActionConfigsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn actions(line: Authorized) -> ActionsClient<Authorized> {
-    ActionsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn actions(channel: Authorized) -> ActionsClient<Authorized> {
+    ActionsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn declarations(line: Authorized) -> DeclarationsClient<Authorized> {
-    DeclarationsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn declarations(channel: Authorized) -> DeclarationsClient<Authorized> {
+    DeclarationsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn settings(line: Authorized) -> SettingsClient<Authorized> {
-    SettingsClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn settings(channel: Authorized) -> SettingsClient<Authorized> {
+    SettingsClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn cluster(line: Authorized) -> ClusterClient<Authorized> {
-    ClusterClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn cluster(channel: Authorized) -> ClusterClient<Authorized> {
+    ClusterClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn audit(line: Authorized) -> AuditClient<Authorized> {
-    AuditClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn audit(channel: Authorized) -> AuditClient<Authorized> {
+    AuditClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn tokens(line: Authorized) -> TokensClient<Authorized> {
-    TokensClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn tokens(channel: Authorized) -> TokensClient<Authorized> {
+    TokensClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn attention(line: Authorized) -> AttentionClient<Authorized> {
-    AttentionClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn attention(channel: Authorized) -> AttentionClient<Authorized> {
+    AttentionClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn checks(line: Authorized) -> ChecksClient<Authorized> {
-    ChecksClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn checks(channel: Authorized) -> ChecksClient<Authorized> {
+    ChecksClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }
 
-pub(crate) fn notifiers(line: Authorized) -> NotifiersClient<Authorized> {
-    NotifiersClient::new(line).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
+pub(crate) fn notifiers(channel: Authorized) -> NotifiersClient<Authorized> {
+    NotifiersClient::new(channel).max_decoding_message_size(limits::RESPONSE_BYTES_MAX)
 }

@@ -8,7 +8,7 @@ use tonic::Streaming;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Returns the cluster status as seen by the responding replica.
@@ -21,7 +21,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn cluster_status(&self) -> Result<v0::GetClusterStatusResponse, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::cluster(channel).get_cluster_status(v0::GetClusterStatusRequest {}).await
         })
         .await
@@ -44,7 +44,7 @@ impl Client {
         &self,
         since: Option<prost_types::Timestamp>,
     ) -> Result<v0::GetStatisticsResponse, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::GetStatisticsRequest { since };
             client::cluster(channel).get_statistics(request).await
         })
@@ -62,7 +62,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn diagnostics(&self) -> Result<v0::DiagnosticsResponse, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::cluster(channel).get_diagnostics(v0::GetDiagnosticsRequest {}).await
         })
         .await
@@ -82,7 +82,7 @@ impl Client {
         &self,
         expires_in: &str,
     ) -> Result<v0::InviteReplicaResponse, Error> {
-        self.change(Repeat::Harmful, |channel| async {
+        self.change(Retry::Unsafe, |channel| async {
             let request = v0::InviteReplicaRequest { expires_in: expires_in.to_owned() };
             client::cluster(channel).invite_replica(request).await
         })
@@ -102,7 +102,7 @@ impl Client {
     /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
     /// [`Conflict`](crate::Code::Conflict) if the cluster would have no quorum without it.
     pub async fn remove_replica(&self, id: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::RemoveReplicaRequest { id: id.to_owned() };
             client::cluster(channel).remove_replica(request).await
         })
@@ -123,7 +123,7 @@ impl Client {
     /// [`NoSuchMember`](crate::Code::NoSuchMember) if the replica is not a member, and
     /// [`Conflict`](crate::Code::Conflict) if it is unreachable or not yet a voter.
     pub async fn transfer_leader(&self, id: &str) -> Result<(), Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::TransferLeaderRequest { id: id.to_owned() };
             client::cluster(channel).transfer_leader(request).await
         })
@@ -149,7 +149,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn backup(&self) -> Result<Backup, Error> {
-        let pieces = self.call(Repeat::Harmless, |channel| async {
+        let pieces = self.call(Retry::Safe, |channel| async {
             client::cluster(channel).backup(v0::BackupRequest {}).await
         });
         Ok(Backup { pieces: pieces.await? })

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::level;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 mod one;
 
@@ -46,7 +46,7 @@ impl Client {
         loop {
             let which = &request;
             let part = self
-                .call(Repeat::Harmless, |channel| async {
+                .call(Retry::Safe, |channel| async {
                     client::crons(channel).list_crons(which.clone()).await
                 })
                 .await?;
@@ -116,7 +116,7 @@ impl Client {
             self.needs_level(level::PLACEMENT, "crons that run everywhere").await?;
         }
         let cron = &cron;
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             client::crons(channel).put_cron(cron.clone()).await
         })
         .await
@@ -252,7 +252,7 @@ impl Client {
         request: v0::PreviewScheduleRequest,
     ) -> Result<v0::PreviewScheduleResponse, Error> {
         let request = &request;
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::crons(channel).preview_schedule(request.clone()).await
         })
         .await

@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::limits;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Exports the declarations of one set as TOML, or all of them if `set` is empty. Requires the `admin`
@@ -19,7 +19,7 @@ impl Client {
     /// ```
     pub async fn declarations(&self, set: &str) -> Result<String, Error> {
         let request = &v0::GetDeclarationsRequest { set: set.to_owned(), ..Default::default() };
-        let answer = self.call_within(limits::DECLARE_TIMEOUT, Repeat::Harmless, |channel| async {
+        let answer = self.call_within(limits::DECLARE_TIMEOUT, Retry::Safe, |channel| async {
             client::declarations(channel).get_declarations(request.clone()).await
         });
         Ok(answer.await?.text)
@@ -49,7 +49,7 @@ impl Client {
     ) -> Result<v0::DeclareResponse, Error> {
         let declarations = &declarations;
         // Applying the same declarations twice changes nothing, so a retry is safe.
-        self.change_within(limits::DECLARE_TIMEOUT, Repeat::Harmless, |channel| async {
+        self.change_within(limits::DECLARE_TIMEOUT, Retry::Safe, |channel| async {
             client::declarations(channel).declare(declarations.clone()).await
         })
         .await

@@ -6,7 +6,7 @@ use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::level;
 use crate::limits;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Submits a job, and returns it once it is durably committed.
@@ -39,8 +39,8 @@ impl Client {
         }
         let submission = &submission;
         let has_key = !submission.idempotency_key.is_empty();
-        let repeat = if has_key { Repeat::Harmless } else { Repeat::Harmful };
-        self.change(repeat, |channel| async {
+        let policy = if has_key { Retry::Safe } else { Retry::Unsafe };
+        self.change(policy, |channel| async {
             client::jobs(channel).submit_job(submission.clone()).await
         })
         .await
@@ -59,7 +59,7 @@ impl Client {
     /// # Errors
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn get_job(&self, id: &str) -> Result<v0::Job, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::jobs(channel).get_job(v0::GetJobRequest { id: id.to_owned() }).await
         })
         .await
@@ -131,7 +131,7 @@ impl Client {
         which: v0::ListJobsRequest,
     ) -> Result<v0::ListJobsResponse, Error> {
         let which = &which;
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::jobs(channel).list_jobs(which.clone()).await
         })
         .await
@@ -152,7 +152,7 @@ impl Client {
     /// # Errors
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn list_job_attempts(&self, id: &str) -> Result<v0::ListJobAttemptsResponse, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             let request = v0::ListJobAttemptsRequest { id: id.to_owned() };
             client::jobs(channel).list_job_attempts(request).await
         })
@@ -176,8 +176,8 @@ impl Client {
     /// [`Code::Conflict`] if the job is unfinished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn retry_job(&self, id: &str, idempotency_key: &str) -> Result<v0::Job, Error> {
         let has_key = !idempotency_key.is_empty();
-        let repeat = if has_key { Repeat::Harmless } else { Repeat::Harmful };
-        self.change(repeat, |channel| async {
+        let policy = if has_key { Retry::Safe } else { Retry::Unsafe };
+        self.change(policy, |channel| async {
             let (id, idempotency_key) = (id.to_owned(), idempotency_key.to_owned());
             client::jobs(channel).retry_job(v0::RetryJobRequest { id, idempotency_key }).await
         })
@@ -213,8 +213,8 @@ impl Client {
         let bulk = &bulk;
         let has_key = !bulk.next.is_empty() || !bulk.idempotency_key.is_empty();
         let is_repeatable = bulk.dry_run || has_key || bulk.operation != "retry";
-        let repeat = if is_repeatable { Repeat::Harmless } else { Repeat::Harmful };
-        self.change(repeat, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
+        let policy = if is_repeatable { Retry::Safe } else { Retry::Unsafe };
+        self.change(policy, |channel| async { client::jobs(channel).bulk_jobs(bulk.clone()).await })
             .await
     }
 
@@ -231,7 +231,7 @@ impl Client {
     /// [`Code::Conflict`] if the job has finished, and [`Code::NoSuchJob`] if it does not exist.
     pub async fn cancel_job(&self, id: &str) -> Result<(), Error> {
         let canceled = self
-            .change(Repeat::Harmless, |channel| async {
+            .change(Retry::Safe, |channel| async {
                 client::jobs(channel).cancel_job(v0::CancelJobRequest { id: id.to_owned() }).await
             })
             .await;
@@ -256,7 +256,7 @@ impl Client {
     /// [`Code::NoSuchJob`] if the job does not exist.
     pub async fn delete_job(&self, id: &str) -> Result<(), Error> {
         let deleted = self
-            .change(Repeat::Harmless, |channel| async {
+            .change(Retry::Safe, |channel| async {
                 client::jobs(channel).delete_job(v0::DeleteJobRequest { id: id.to_owned() }).await
             })
             .await;

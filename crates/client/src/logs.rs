@@ -123,9 +123,9 @@ impl Logs {
     async fn open(&mut self) -> Result<(), Error> {
         let LogRange { follow: stream, offset, limit } = self.range;
         let request = v0::GetJobLogsRequest { id: self.id.clone(), stream, offset, limit };
-        let line = self.client.line(self.failover.endpoint(self.client.endpoints()));
+        let channel = self.client.channel(self.failover.endpoint(self.client.endpoints()));
         let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
-        let mut jobs = client::jobs(line);
+        let mut jobs = client::jobs(channel);
         match timeout(attempt_timeout, jobs.get_job_logs(request)).await {
             Ok(Ok(response)) => {
                 self.failover.record_response(self.client.endpoints());

@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists the queues of all known actions.
@@ -23,7 +23,7 @@ impl Client {
         loop {
             let which = &request;
             let part = self
-                .call(Repeat::Harmless, |channel| async {
+                .call(Retry::Safe, |channel| async {
                     client::queues(channel).list_queues(which.clone()).await
                 })
                 .await?;
@@ -48,7 +48,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn pause_queue(&self, action: &str, reason: &str) -> Result<v0::Queue, Error> {
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let (action, reason) = (action.to_owned(), reason.to_owned());
             client::queues(channel).pause_queue(v0::PauseQueueRequest { action, reason }).await
         })
@@ -67,7 +67,7 @@ impl Client {
     /// # Errors
     /// [`crate::Code::NoSuchAction`] if the cluster does not know the action.
     pub async fn resume_queue(&self, action: &str) -> Result<v0::Queue, Error> {
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let action = action.to_owned();
             client::queues(channel).resume_queue(v0::ResumeQueueRequest { action }).await
         })

@@ -19,11 +19,11 @@ use crate::reason::{FailureKind, Reason, TLS_ONLY, causes};
 
 /// Whether a call is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Repeat {
+pub(crate) enum Retry {
     /// Repeating it has no additional effect.
-    Harmless,
+    Safe,
     /// Repeating it could apply it twice, so it is only retried if it certainly had no effect.
-    Harmful,
+    Unsafe,
 }
 
 /// How an attempt failed.

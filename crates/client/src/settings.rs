@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Returns the cluster settings.
@@ -17,7 +17,7 @@ impl Client {
     /// # }
     /// ```
     pub async fn settings(&self) -> Result<v0::ClusterSettings, Error> {
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::settings(channel).get_settings(v0::GetSettingsRequest {}).await
         })
         .await
@@ -44,7 +44,7 @@ impl Client {
         change: v0::ChangeSettingsRequest,
     ) -> Result<v0::ClusterSettings, Error> {
         let change = &change;
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             client::settings(channel).change_settings(change.clone()).await
         })
         .await

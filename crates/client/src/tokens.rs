@@ -4,7 +4,7 @@ use stint_proto::v0;
 
 use crate::client::{self, Client};
 use crate::error::Error;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists all tokens, including expired ones, without their secrets.
@@ -19,8 +19,8 @@ impl Client {
     /// ```
     pub async fn list_tokens(&self) -> Result<Vec<v0::Token>, Error> {
         let list = self
-            .call(Repeat::Harmless, |line| async {
-                client::tokens(line).list_tokens(v0::ListTokensRequest {}).await
+            .call(Retry::Safe, |channel| async {
+                client::tokens(channel).list_tokens(v0::ListTokensRequest {}).await
             })
             .await?;
         Ok(list.tokens)
@@ -36,8 +36,8 @@ impl Client {
     /// # }
     /// ```
     pub async fn caller(&self) -> Result<v0::Caller, Error> {
-        self.call(Repeat::Harmless, |line| async {
-            client::tokens(line).get_caller(v0::GetCallerRequest {}).await
+        self.call(Retry::Safe, |channel| async {
+            client::tokens(channel).get_caller(v0::GetCallerRequest {}).await
         })
         .await
     }
@@ -59,8 +59,8 @@ impl Client {
         new: v0::CreateTokenRequest,
     ) -> Result<v0::CreateTokenResponse, Error> {
         let new = &new;
-        self.change(Repeat::Harmful, |line| async {
-            client::tokens(line).create_token(new.clone()).await
+        self.change(Retry::Unsafe, |channel| async {
+            client::tokens(channel).create_token(new.clone()).await
         })
         .await
     }
@@ -78,8 +78,8 @@ impl Client {
     /// [`NoSuchToken`](crate::Code::NoSuchToken) if the token does not exist, and
     /// [`Conflict`](crate::Code::Conflict) if no token that can manage tokens would remain.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
-        self.change(Repeat::Harmful, |line| async {
-            client::tokens(line).revoke_token(v0::RevokeTokenRequest { id: id.to_owned() }).await
+        self.change(Retry::Unsafe, |channel| async {
+            client::tokens(channel).revoke_token(v0::RevokeTokenRequest { id: id.to_owned() }).await
         })
         .await?;
         Ok(())

@@ -122,9 +122,9 @@ impl Watch {
 
     async fn open(&mut self) -> Result<(), Error> {
         let (WatchRange { from, kinds }, all) = (self.range.clone(), self.is_all);
-        let line = self.client.line(self.failover.endpoint(self.client.endpoints()));
+        let channel = self.client.channel(self.failover.endpoint(self.client.endpoints()));
         let attempt_timeout = self.failover.attempt_timeout(limits::ATTEMPT_TIMEOUT);
-        let mut events = client::events(line);
+        let mut events = client::events(channel);
         match timeout(
             attempt_timeout,
             events.watch(v0::WatchRequest { from, kinds, all, from_index: None }),

@@ -7,7 +7,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::{Code, Error};
 use crate::level;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 impl Client {
     /// Lists all workers, including dead ones.
@@ -68,7 +68,7 @@ impl Client {
             self.needs_level(level::PLACEMENT, "worker labels").await?;
         }
         let which = &which;
-        self.call(Repeat::Harmless, |channel| async {
+        self.call(Retry::Safe, |channel| async {
             client::workers(channel).list_workers(which.clone()).await
         })
         .await
@@ -91,7 +91,7 @@ impl Client {
         terms: v0::InviteWorkerRequest,
     ) -> Result<v0::InviteWorkerResponse, Error> {
         let terms = &terms;
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             client::workers(channel).invite_worker(terms.clone()).await
         })
         .await
@@ -111,11 +111,11 @@ impl Client {
     /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if its lease has not
     /// expired.
     pub async fn confirm_worker_off(&self, id: &str) -> Result<(), Error> {
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let request = v0::ConfirmWorkerOffRequest { id: id.to_owned() };
             client::workers(channel).confirm_worker_off(request).await
         };
-        self.change(Repeat::Harmful, ask).await.map(drop)
+        self.change(Retry::Unsafe, rpc).await.map(drop)
     }
 
     /// Permanently revokes a remote worker.
@@ -131,12 +131,12 @@ impl Client {
     /// [`Code::NoSuchWorker`] if the worker does not exist, and [`Code::Conflict`] if it belongs to a
     /// replica.
     pub async fn revoke_worker(&self, id: &str) -> Result<(), Error> {
-        let ask = |channel| async {
+        let rpc = |channel| async {
             client::workers(channel)
                 .revoke_worker(v0::RevokeWorkerRequest { id: id.to_owned() })
                 .await
         };
-        match self.change(Repeat::Harmless, ask).await {
+        match self.change(Retry::Safe, rpc).await {
             // An earlier attempt whose response was lost may have removed it.
             Ok(_) | Err(Error::Refused { code: Code::NoSuchWorker, is_repetition: true, .. }) => {
                 Ok(())
@@ -162,7 +162,7 @@ impl Client {
         capacity: BTreeMap<String, i64>,
     ) -> Result<(), Error> {
         let capacity = &capacity;
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let capacity_map = Some(v0::CapacityMap { entries: capacity.clone() });
             let request = v0::SetWorkerCapacityRequest { id: id.to_owned(), capacity_map };
             client::workers(channel).set_worker_capacity(request).await
@@ -184,7 +184,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn drain_worker(&self, id: &str, limit: &str) -> Result<(), Error> {
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let request = v0::DrainWorkerRequest { id: id.to_owned(), limit: limit.to_owned() };
             client::workers(channel).drain_worker(request).await
         })
@@ -204,7 +204,7 @@ impl Client {
     /// # Errors
     /// [`NoSuchWorker`](crate::Code::NoSuchWorker) if the worker does not exist.
     pub async fn resume_worker(&self, id: &str) -> Result<(), Error> {
-        self.change(Repeat::Harmless, |channel| async {
+        self.change(Retry::Safe, |channel| async {
             let request = v0::ResumeWorkerRequest { id: id.to_owned() };
             client::workers(channel).resume_worker(request).await
         })

@@ -22,8 +22,8 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
         bail!("{}: file already exists; choose another name", file.display());
     }
     let partial = partial(file);
-    let taken = take(caller, &partial).await;
-    let info = match taken.and_then(|()| Ok(stint_consensus::verify_backup(&partial)?)) {
+    let downloaded = download(caller, &partial).await;
+    let info = match downloaded.and_then(|()| Ok(stint_consensus::verify_backup(&partial)?)) {
         Ok(info) => info,
         Err(error) => {
             // The partial file is useless, and failing to remove it must not hide the real error.
@@ -41,7 +41,7 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
             info.version
         ));
     }
-    say(&info, caller.printer.0)?;
+    print_summary(&info, caller.printer.0)?;
     Ok(Exit::Done)
 }
 
@@ -49,19 +49,19 @@ pub(crate) async fn run(caller: &Caller, args: &Backup) -> anyhow::Result<Exit> 
 pub(crate) fn check(args: &Backup, output: Output) -> anyhow::Result<Exit> {
     let info = stint_consensus::read_backup(&args.file)
         .with_context(|| args.file.display().to_string())?;
-    say(&info, output)?;
+    print_summary(&info, output)?;
     Ok(Exit::Done)
 }
 
-async fn take(caller: &Caller, file: &Path) -> anyhow::Result<()> {
+async fn download(caller: &Caller, file: &Path) -> anyhow::Result<()> {
     let mut backup = caller.client.backup().await?;
     let written = || format!("{}: cannot write the backup", file.display());
     // It has the parameters and output of all jobs. A leftover file would keep its mode and its readers.
     drop(fs::remove_file(file));
     let opened = File::options().write(true).create_new(true).mode(0o600).open(file);
     let mut to = BufWriter::new(opened.with_context(written)?);
-    while let Some(piece) = backup.next().await? {
-        to.write_all(&piece).with_context(written)?;
+    while let Some(chunk) = backup.next().await? {
+        to.write_all(&chunk).with_context(written)?;
     }
     let to = to.into_inner().map_err(std::io::IntoInnerError::into_error);
     to.and_then(|file| file.sync_all()).with_context(written)
@@ -80,7 +80,7 @@ fn directory(file: &Path) -> &Path {
 /// The JSON summary of a backup.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Shape<'a> {
+struct Summary<'a> {
     cluster_id: String,
     #[serde(rename = "replicaID")]
     replica_id: String,
@@ -95,10 +95,10 @@ struct Shape<'a> {
     bytes: u64,
 }
 
-fn say(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
+fn print_summary(info: &BackupInfo, output: Output) -> Result<(), print::Error> {
     match output {
         Output::Table => print::text(&text(info)),
-        Output::Json => print::json(&Shape {
+        Output::Json => print::json(&Summary {
             cluster_id: init::hex(info.cluster),
             replica_id: format!("{:012x}", info.replica),
             version: &info.version,

@@ -11,7 +11,7 @@ use stint_tls::{Notice, PeerName, Peers, Server, Urgency};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::config::Config;
-use crate::limits::{CERTIFICATES_LOOK, CERTIFICATES_TOLD};
+use crate::limits::{CERTIFICATE_WARNING_INTERVAL, CERTIFICATES_POLL_INTERVAL};
 
 /// A replica's TLS state. `None` means that the listener uses plain text.
 #[derive(Debug, Clone)]
@@ -68,7 +68,7 @@ impl LoggedNotices {
     fn log_if_due(&mut self, notices: &[Notice]) {
         let files: Vec<_> =
             notices.iter().map(|notice| (notice.file.clone(), notice.urgency)).collect();
-        let is_old = self.at.is_none_or(|at| at.elapsed() >= CERTIFICATES_TOLD);
+        let is_old = self.at.is_none_or(|at| at.elapsed() >= CERTIFICATE_WARNING_INTERVAL);
         if files == self.files && !is_old {
             return;
         }
@@ -89,7 +89,7 @@ pub(crate) async fn keep_fresh(
     mut hang_ups: Signal,
 ) -> Infallible {
     let mut logged = LoggedNotices::default();
-    let mut checks = tokio::time::interval(CERTIFICATES_LOOK);
+    let mut checks = tokio::time::interval(CERTIFICATES_POLL_INTERVAL);
     checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         let is_forced = tokio::select! {

@@ -39,7 +39,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
 
 /// Default time that a script keeps retrying refused connections, enough to outlast a replica restart.
 /// Interactive calls fail immediately.
-const ABSENCE_MAX: Duration = Duration::from_secs(3);
+const REFUSED_RETRY_MAX: Duration = Duration::from_secs(3);
 
 /// The client and output settings shared by all subcommands.
 pub(crate) struct Caller {
@@ -50,7 +50,7 @@ pub(crate) struct Caller {
     /// The API token, if any.
     pub(crate) token: Option<String>,
     /// How long to wait for a job. `None` waits indefinitely.
-    pub(crate) patience: Option<Duration>,
+    pub(crate) wait_timeout: Option<Duration>,
 }
 
 impl Caller {
@@ -66,7 +66,7 @@ impl Caller {
             ca: global.ca.clone(),
             printer: Printer(global.output),
             token,
-            patience: global.timeout,
+            wait_timeout: global.timeout,
         })
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn client(
     builder = builder.prefer_leader(addresses != crate::args::ADDRESSES);
     if timeout.is_none() {
         let is_watched = io::stderr().is_terminal();
-        builder = builder.absence(if is_watched { Duration::ZERO } else { ABSENCE_MAX });
+        builder = builder.absence(if is_watched { Duration::ZERO } else { REFUSED_RETRY_MAX });
     }
     if let Some(ca) = ca {
         builder = builder.ca_certificate(ca);
@@ -107,13 +107,13 @@ pub(crate) fn parameters(given: Vec<(String, String)>) -> Result<BTreeMap<String
 }
 
 /// Returns whether the user can be prompted on a terminal.
-fn is_somebody_there() -> bool {
+fn is_interactive() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
 /// Asks for confirmation on a terminal. Non-interactive calls proceed without asking.
-fn is_agreed(question: &str) -> anyhow::Result<bool> {
-    if !is_somebody_there() {
+fn confirm(question: &str) -> anyhow::Result<bool> {
+    if !is_interactive() {
         return Ok(true);
     }
     print::note(question);

@@ -5,9 +5,8 @@
 //! defines the file format, and [`Config`] is the validated result.
 
 mod actions;
-mod apart;
+mod actions_file;
 mod check;
-mod feasible;
 mod file;
 mod fixed;
 #[cfg(test)]
@@ -16,8 +15,9 @@ mod keys;
 mod layers;
 mod levels;
 mod machine;
-mod place;
+mod preflight;
 mod show;
+mod source;
 mod text;
 mod tls;
 mod traces;
@@ -33,17 +33,17 @@ use stint_core::{TokenHash, WorkerId};
 use stint_storage::Identity;
 use stint_worker::Action;
 
-pub(crate) use feasible::{Found, look};
 pub(crate) use file::LogFormat;
 pub(crate) use fixed::fixed;
-pub(crate) use layers::{Layers, nearly_variables, variables};
+pub(crate) use layers::{Layers, misspelled_variables, variables};
 pub(crate) use machine::Machine;
-pub(crate) use place::Error;
+pub(crate) use preflight::{Findings, preflight};
+pub(crate) use source::Error;
 pub(crate) use text::AdminTokenHash;
 pub(crate) use tls::Tls;
 
-use place::Source;
 use show::Reader;
+use source::Source;
 
 /// The validated configuration of a replica.
 #[derive(Debug)]
@@ -105,20 +105,20 @@ impl Config {
 /// Renders the effective configuration as one file, with defaults and the source of each value. Secrets are
 /// hidden unless `with_secrets` is set.
 pub(crate) fn show(layers: &Layers, with_secrets: bool) -> Result<String, Error> {
-    if layers.is_of_a_machine()? {
+    if layers.is_remote_worker()? {
         Machine::load(layers)?;
     } else {
         Config::load(layers)?;
     }
-    shown_to(layers, if with_secrets { Reader::Program } else { Reader::Operator })
+    render_for(layers, if with_secrets { Reader::Program } else { Reader::Operator })
 }
 
 /// Like [`show()`], but redacted further for debug bundles.
-pub(crate) fn told(layers: &Layers) -> Result<String, Error> {
-    shown_to(layers, Reader::Helper)
+pub(crate) fn for_bundle(layers: &Layers) -> Result<String, Error> {
+    render_for(layers, Reader::Bundle)
 }
 
-fn shown_to(layers: &Layers, reader: Reader) -> Result<String, Error> {
+fn render_for(layers: &Layers, reader: Reader) -> Result<String, Error> {
     let mut text = layers.read()?;
     text.add_defaults()?;
     show::text(text.source(), reader)
@@ -129,11 +129,11 @@ fn shown_to(layers: &Layers, reader: Reader) -> Result<String, Error> {
 pub(crate) fn all_actions(layers: &Layers) -> Result<BTreeMap<String, Action>, Error> {
     let text = layers.read()?;
     let source = text.source();
-    if source.is_of_a_replica()? {
+    if source.is_replica()? {
         check::config(source)?;
         let file::File { worker, webhook, actions, .. } = source.parse()?;
-        let apart = apart::Apart::of(source, worker.actions_file.as_ref())?;
-        return Ok(actions::all(source, apart.as_ref(), webhook, actions)?.0);
+        let separate = actions_file::ActionsFile::of(source, worker.actions_file.as_ref())?;
+        return Ok(actions::all(source, separate.as_ref(), webhook, actions)?.0);
     }
     Ok(Machine::load(layers)?.worker.actions)
 }
@@ -152,7 +152,7 @@ fn read(path: &Path) -> Result<String, Error> {
     let unreadable = |reason| Error::Unreadable { file: file(), reason };
     let text = stint_text::read(path).map_err(|error| match error {
         stint_text::Error::Wrong { line, column, reason } => {
-            Error::Wrong { file: file(), line, column, message: reason }
+            Error::Invalid { file: file(), line, column, message: reason }
         }
         stint_text::Error::Unreadable(error) => unreadable(error.to_string()),
         stint_text::Error::TooLarge => unreadable(error.to_string()),

@@ -21,13 +21,13 @@ use crate::print;
 pub(crate) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Generates a token, writes it to `file`, and stores its hash in `data_dir`.
-pub(crate) fn draw(file: &Path, data_dir: &Path) -> anyhow::Result<()> {
-    let secret = draw_secret(file)?;
+pub(crate) fn generate(file: &Path, data_dir: &Path) -> anyhow::Result<()> {
+    let secret = generate_secret(file)?;
     write_hash(&hash_path(data_dir), secret.hash())
 }
 
 /// Generates a token and writes it to `file`, or to standard output for `-`.
-pub(crate) fn draw_secret(file: &Path) -> anyhow::Result<Secret> {
+pub(crate) fn generate_secret(file: &Path) -> anyhow::Result<Secret> {
     let secret = Secret::draw().map_err(|error| anyhow!("cannot generate a token: {error}"))?;
     if file == Path::new("-") {
         print::line(&secret.reveal())?;
@@ -83,7 +83,7 @@ fn hash_path(data_dir: &Path) -> PathBuf {
 }
 
 /// Commits the first token as soon as there is a leader, which turns on authentication. Never returns.
-pub(crate) async fn close(replica: &Replica, hash: Option<TokenHash>) -> anyhow::Error {
+pub(crate) async fn commit(replica: &Replica, hash: Option<TokenHash>) -> anyhow::Error {
     if let Some(hash) = hash {
         while !replica.with_state(State::is_closed) {
             // The command is never refused, so only errors need handling. The loop condition checks the

@@ -26,7 +26,7 @@ pub(crate) fn run(args: &Init) -> anyhow::Result<Exit> {
     }
     prepare(&config)?;
     if let Some(file) = &args.admin_token_file {
-        first_token::draw(file, &config.data_dir)?;
+        first_token::generate(file, &config.data_dir)?;
     }
     // Standard output may be reserved for the token.
     print::note(&format!(

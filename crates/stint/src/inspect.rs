@@ -7,11 +7,11 @@ use crate::exit::Exit;
 use crate::{init, logging, machine, print};
 
 pub(crate) fn run(command: Command) -> anyhow::Result<Exit> {
-    for note in config::nearly_variables() {
+    for note in config::misspelled_variables() {
         print::note(&note);
     }
     match command {
-        Command::Check(layered) if layered.layers()?.is_of_a_machine()? => check_machine(&layered),
+        Command::Check(layered) if layered.layers()?.is_remote_worker()? => check_machine(&layered),
         Command::Check(layered) => check(&layered),
         Command::Show { layered, secrets } => {
             print::text(&config::show(&layered.layers()?, secrets)?)?;
@@ -73,20 +73,20 @@ fn check_machine(layered: &Layered) -> anyhow::Result<Exit> {
 fn check_actions(layers: &Layers) -> anyhow::Result<()> {
     // systemd sets this for `ExecReload=`, so units of earlier releases need no flag.
     if std::env::var_os("MAINPID").is_none() {
-        return nothing_is_missing(layers);
+        return preflight(layers);
     }
-    let config::Found { missing, doubts } = config::look(layers)?;
-    for problem in doubts.iter().chain(&missing) {
+    let config::Findings { missing, warnings } = config::preflight(layers)?;
+    for problem in warnings.iter().chain(&missing) {
         print::note(&format!("warning: {problem}"));
     }
     Ok(())
 }
 
 /// Fails if an action cannot run on this host, listing everything that is missing.
-pub(crate) fn nothing_is_missing(layers: &Layers) -> anyhow::Result<()> {
-    let config::Found { mut missing, doubts } = config::look(layers)?;
-    for doubt in doubts {
-        print::note(&doubt.to_string());
+pub(crate) fn preflight(layers: &Layers) -> anyhow::Result<()> {
+    let config::Findings { mut missing, warnings } = config::preflight(layers)?;
+    for warning in warnings {
+        print::note(&warning.to_string());
     }
     let Some(last) = missing.pop() else { return Ok(()) };
     for error in missing {

@@ -20,16 +20,16 @@ pub(crate) const SNAPSHOT_PACE_MIN: u64 = 1 << 20;
 
 /// How often to check for changed certificates. They are renewed days before they expire, and SIGHUP forces
 /// an immediate check.
-pub(crate) const CERTIFICATES_LOOK: Duration = Duration::from_secs(10);
+pub(crate) const CERTIFICATES_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How often to repeat a warning about an expiring or expired certificate.
-pub(crate) const CERTIFICATES_TOLD: Duration = Duration::from_hours(24);
+pub(crate) const CERTIFICATE_WARNING_INTERVAL: Duration = Duration::from_hours(24);
 
 /// Maximum allowed CORS origins. Every request scans the list.
 pub(crate) const ORIGINS_MAX: usize = 64;
 
 /// How often the command line polls for something that it is waiting for.
-pub(crate) const LOOK_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Size limits of a webhook secret. A shorter one could be guessed, and a longer one is probably the wrong
 /// file.
@@ -41,7 +41,7 @@ pub(crate) const SECRET_BYTES_MAX: u64 = 4_096;
 pub(crate) const MEMORY_MIN: u64 = 64 << 20;
 
 /// How long `notifier test` waits for a worker to accept the notifier, which may have just been declared.
-pub(crate) const NOTIFIER_PATIENCE: Duration = Duration::from_secs(3);
+pub(crate) const NOTIFIER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long `stint check` waits for remaining output after the command exits.
 pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
@@ -51,16 +51,16 @@ pub(crate) const LAST_OUTPUT_WAIT: Duration = Duration::from_secs(2);
 pub(crate) const APPLY_READ_FIRST_BYTES_MAX: usize = 1024 * 1024;
 
 /// Runtime threads of a remote worker, regardless of the CPU count. The CPUs are for its jobs.
-pub(crate) const MACHINE_THREADS: usize = 2;
+pub(crate) const WORKER_THREADS: usize = 2;
 
 /// How long a remote worker's background tasks get to finish at exit.
-pub(crate) const MACHINE_LINGER: Duration = Duration::from_secs(1);
+pub(crate) const WORKER_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The delay between a remote worker's attempts to join.
-pub(crate) const JOIN_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How often a remote worker checks for new replica addresses to save.
-pub(crate) const ADDRESSES_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const ADDRESSES_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Maximum addresses that a remote worker saves: enough for a full cluster and its replacement.
 pub(crate) const ADDRESSES_KEPT: usize = 2 * MEMBERS_MAX;
@@ -79,7 +79,7 @@ pub(crate) const BATCH_BYTES_MAX: usize = 4_000_000;
 
 /// Invalid jobs reported for a file; the rest are only counted. A bad file usually has the same error on
 /// every line.
-pub(crate) const WRONG_JOBS_SHOWN: usize = 10;
+pub(crate) const INVALID_JOBS_SHOWN: usize = 10;
 
 /// How long the new program of an upgrade has to check the configuration and, for a worker, the connection.
 pub(crate) const UPGRADE_CHECK_MAX: Duration = Duration::from_secs(30);

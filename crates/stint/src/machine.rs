@@ -1,9 +1,9 @@
 //! `stint worker run`: a remote worker, which stores no cluster data. It joins once, then runs until it is
 //! stopped or revoked.
 
-mod entry;
-mod home;
-mod way;
+mod data_dir;
+mod enroll;
+mod routing;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use stint_worker::Worker;
 
 use crate::config::{self, Layers, LogFormat, Machine};
 use crate::exit::{Exit, Usage};
-use crate::limits::{MACHINE_LINGER, MACHINE_THREADS, UPGRADE_CONNECT_MAX};
+use crate::limits::{UPGRADE_CONNECT_MAX, WORKER_SHUTDOWN_TIMEOUT, WORKER_THREADS};
 use crate::reload::Reload;
-use crate::stops::Reasons;
+use crate::stops::StopRequests;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
 use crate::{args, certificates, logging, supervisor};
-use entry::Entry;
-use home::{Home, Saved, Stage};
+use data_dir::{DataDir, Saved, Stage};
+use enroll::Enrollment;
 
-pub(crate) use entry::draw;
+pub(crate) use enroll::generate_identity;
 
 /// `stint worker run`.
 #[derive(Debug, Args)]
@@ -84,11 +84,11 @@ pub(crate) fn run(args: &Run) -> anyhow::Result<Exit> {
 /// Runs the checks that precede connecting. Returns a note if the worker still needs an invitation.
 pub(crate) fn check(config: &Machine) -> anyhow::Result<Option<String>> {
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
-    let entry = Entry { config, given: None };
+    let enrollment = Enrollment { config, given: None };
     let dir = &config.worker.data_dir;
     Ok(match Saved::read(dir)?.filter(|saved| saved.stage == Stage::Joined) {
-        Some(saved) => entry.resume(saved).map(|_| None)?,
-        None if entry.invitation()?.is_some() => None,
+        Some(saved) => enrollment.resume(saved).map(|_| None)?,
+        None if enrollment.invitation()?.is_some() => None,
         None => Some(format!(
             "{}: the worker has not joined; it needs an invitation from: stint worker invite",
             dir.display()
@@ -101,7 +101,8 @@ async fn check_connection(config: &Machine) -> anyhow::Result<()> {
     let dir = &config.worker.data_dir;
     let saved = Saved::read(dir)?;
     let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
-    let mut link = stint_dispatch::connect(way::route(config, &saved.addresses), saved.identity);
+    let mut link =
+        stint_dispatch::connect(routing::route(config, &saved.addresses), saved.identity);
     match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.news.recv()).await {
         Ok(Some(News::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
         Ok(Some(_)) => Ok(()),
@@ -111,55 +112,55 @@ async fn check_connection(config: &Machine) -> anyhow::Result<()> {
 
 fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> {
     let resumed = Resumed::inherit()?;
-    for note in config::nearly_variables() {
+    for note in config::misspelled_variables() {
         tracing::warn!("{note}");
     }
     config.tls.as_ref().map(stint_dispatch::Tls::load).transpose()?;
     // The previous program has read standard input to its end.
     let given = if resumed.is_some() && args.is_piped() { None } else { args.invitation()? };
-    let given = given.map(|text| entry::parse("the invitation", &text)).transpose()?;
-    let home = Home::open(&config.worker.data_dir)?;
+    let given = given.map(|text| enroll::parse("the invitation", &text)).transpose()?;
+    let dir = DataDir::open(&config.worker.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(MACHINE_THREADS)
+        .worker_threads(WORKER_THREADS)
         .enable_all()
         .build()
         .context("cannot start the async runtime")?;
-    let entry = Entry { config, given };
+    let enrollment = Enrollment { config, given };
     let outcome = runtime.block_on(async {
-        let reasons = Reasons::listen(args.stop_on_stdin_eof)?;
+        let stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
         tokio::select! {
-            outcome = Box::pin(work(layers, &entry, &home, reasons, resumed)) => outcome,
+            outcome = Box::pin(work(layers, &enrollment, &dir, stop_requests, resumed)) => outcome,
             never = supervisor::keep_alive() => match never {},
         }
     });
-    runtime.shutdown_timeout(MACHINE_LINGER);
+    runtime.shutdown_timeout(WORKER_SHUTDOWN_TIMEOUT);
     outcome?.finish()
 }
 
 /// Joins and runs the worker, and joins again whenever the cluster has forgotten it.
 async fn work(
     layers: &Layers,
-    entry: &Entry<'_>,
-    home: &Home,
-    mut reasons: Reasons,
+    enrollment: &Enrollment<'_>,
+    dir: &DataDir,
+    mut stop_requests: StopRequests,
     mut resumed: Option<Resumed>,
 ) -> anyhow::Result<End> {
-    let (config, fixed) = (entry.config, config::fixed(layers)?);
+    let (config, fixed) = (enrollment.config, config::fixed(layers)?);
     let mut is_forgotten = false;
     loop {
         let hang_ups = certificates::hang_ups()?;
         stint_worker::unblock_signals()?;
         let mut saved = tokio::select! {
-            saved = entry.enter(home, is_forgotten) => saved?,
-            why = reasons.next() => {
+            saved = enrollment.enroll(dir, is_forgotten) => saved?,
+            why = stop_requests.next() => {
                 tracing::info!(why, "stopped before joining");
                 return Ok(End::Exit(Exit::Done));
             }
         };
         let data_dir = config.worker.data_dir.clone();
         tracing::info!(worker = %saved.identity.worker, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
-        let route = way::route(config, &saved.addresses);
-        let page_url = way::page_url(&route);
+        let route = routing::route(config, &saved.addresses);
+        let page_url = routing::page_url(&route);
         // Keep reloaded settings after rejoining.
         let latest = Machine::load(layers).map_or_else(|_| config.worker.clone(), |new| new.worker);
         let mut latest = stint_worker::Config { data_dir, ..latest };
@@ -172,18 +173,18 @@ async fn work(
         supervisor::ready();
         let reload = Reload::of_machine(layers.clone(), fixed.clone(), worker.reloader(), page_url);
         let asked = tokio::select! {
-            why = reasons.next() => Ok(why),
+            why = stop_requests.next() => Ok(why),
             error = worker.failed() => Err(error),
-            switch = upgrades.next(Some(&worker)) => return Ok(End::Upgrade(switch, reasons)),
+            switch = upgrades.next(Some(&worker)) => return Ok(End::Upgrade(switch, stop_requests)),
             never = Requester::answer(requester) => match never {},
             never = reload.on(hang_ups) => match never {},
-            never = way::remember(&cluster, home, &mut saved) => match never {},
+            never = routing::save_new_addresses(&cluster, dir, &mut saved) => match never {},
         };
         match asked {
-            Ok(why) => return stop(worker, why, reasons).await.map(End::Exit),
+            Ok(why) => return stop(worker, why, stop_requests).await.map(End::Exit),
             Err(Stopped(Forgotten)) => is_forgotten = true,
             Err(Stopped(Revoked)) => {
-                home.save(&Saved { stage: Stage::Revoked, ..saved })?;
+                dir.save(&Saved { stage: Stage::Revoked, ..saved })?;
                 bail!(Usage(Revoked.to_string()));
             }
             Err(Stopped(Refused(why))) => {
@@ -194,12 +195,12 @@ async fn work(
     }
 }
 
-async fn stop(worker: Worker, why: &str, mut reasons: Reasons) -> anyhow::Result<Exit> {
+async fn stop(worker: Worker, why: &str, mut stop_requests: StopRequests) -> anyhow::Result<Exit> {
     supervisor::stopping();
     tracing::info!(why, "stopping; a second signal exits immediately");
     tokio::select! {
         () = worker.shutdown() => tracing::info!("stopped"),
-        signal = reasons.second_signal() => bail!("{signal} while stopping: exiting immediately"),
+        signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
     Ok(Exit::Done)
 }

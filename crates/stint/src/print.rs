@@ -112,7 +112,7 @@ pub(crate) fn table_of<const N: usize>(
 }
 
 /// Detects whether standard output is a terminal.
-fn place() -> table::Medium {
+fn medium() -> table::Medium {
     let Ok(size) = rustix::termios::tcgetwinsize(io::stdout()) else {
         return table::Medium::Elsewhere;
     };
@@ -134,7 +134,7 @@ pub(crate) fn counted<N: Copy + Display + PartialEq + From<u8>>(count: N, what: 
 }
 
 /// Summarizes a bulk operation.
-pub(crate) fn bulk_in_words(total: &stint_client::v0::BulkJobsResponse) -> String {
+pub(crate) fn bulk_summary(total: &stint_client::v0::BulkJobsResponse) -> String {
     let (operation, matched) = (&total.operation, counted(total.matched, "job"));
     if total.dry_run {
         return format!("{operation}: {matched}; nothing was changed (--dry-run)");
@@ -227,10 +227,10 @@ impl Printer {
         match self.0 {
             Output::Table if total.dry_run => {
                 total.ids.iter().try_for_each(|id| line(id))?;
-                note(&bulk_in_words(total));
+                note(&bulk_summary(total));
                 Ok(())
             }
-            Output::Table => line(&bulk_in_words(total)),
+            Output::Table => line(&bulk_summary(total)),
             Output::Json => json(total),
         }
     }
@@ -248,7 +248,7 @@ impl Printer {
                 note("no jobs");
                 Ok(())
             }
-            Output::Table => line(&table::jobs(jobs, place(), SystemTime::now())),
+            Output::Table => line(&table::jobs(jobs, medium(), SystemTime::now())),
             Output::Json => json(&under("jobs", jobs)),
         }
     }
@@ -370,13 +370,13 @@ impl Printer {
     /// Prints upcoming ticks.
     pub(crate) fn preview(
         self,
-        foretold: &stint_client::v0::PreviewScheduleResponse,
+        upcoming: &stint_client::v0::PreviewScheduleResponse,
     ) -> Result<(), Error> {
         match self.0 {
-            Output::Table if io::stdout().is_terminal() => line(&table::preview(foretold)),
+            Output::Table if io::stdout().is_terminal() => line(&table::preview(upcoming)),
             // Scripts read one RFC 3339 time per line.
-            Output::Table => foretold.ticks.iter().try_for_each(|tick| line(&tick.to_string())),
-            Output::Json => json(foretold),
+            Output::Table => upcoming.ticks.iter().try_for_each(|tick| line(&tick.to_string())),
+            Output::Json => json(upcoming),
         }
     }
 
@@ -425,10 +425,10 @@ impl Printer {
         }
     }
 
-    pub(crate) fn cluster(self, seen: &crate::command::cluster::Seen) -> Result<(), Error> {
+    pub(crate) fn cluster(self, view: &crate::command::cluster::ClusterView) -> Result<(), Error> {
         match self.0 {
-            Output::Table => line(&table::cluster(seen)),
-            Output::Json => json(&seen.status),
+            Output::Table => line(&table::cluster(view)),
+            Output::Json => json(&view.status),
         }
     }
 

@@ -95,7 +95,7 @@ impl Reload {
         failpoint!("stint::reload::read").map_err(|why| why.to_string())?;
         let config = self.worker_config().map_err(|error| error.to_string())?;
         let fixed = config::fixed(&self.layers).map_err(|error| error.to_string())?;
-        let told = config::told(&self.layers).map_err(|error| error.to_string())?;
+        let redacted = config::for_bundle(&self.layers).map_err(|error| error.to_string())?;
         for (key, is) in &self.fixed {
             let would_be = fixed.get(key).map_or("", String::as_str);
             if is != would_be {
@@ -108,7 +108,7 @@ impl Reload {
             tracing::info!(actions, "SIGHUP: reloaded the worker configuration");
         }
         if let Owner::Replica(_, process_info) = &self.owner {
-            process_info.configured(told);
+            process_info.configured(redacted);
         }
         self.warn_of_missing();
         Ok(())
@@ -128,7 +128,7 @@ impl Reload {
     /// Warns about actions that cannot run on this host. May block on the system's user database.
     fn warn_of_missing(&self) {
         // Errors in reading the configuration have already been reported.
-        for error in config::look(&self.layers).unwrap_or_default().missing {
+        for error in config::preflight(&self.layers).unwrap_or_default().missing {
             tracing::warn!(%error, "this action cannot run on this host");
         }
     }

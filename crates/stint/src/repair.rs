@@ -208,20 +208,20 @@ fn member(own: &Survivor) -> Option<Member> {
 }
 
 /// Copies the data directory next to itself or to `--copy-to`, and returns the copy's path.
-fn copy_data_dir(dir: &Path, place: Option<&Path>) -> anyhow::Result<PathBuf> {
-    if let Some(place) = place
-        && fs::canonicalize(place)
-            .with_context(|| format!("--copy-to {}; nothing was changed", place.display()))?
+fn copy_data_dir(dir: &Path, parent: Option<&Path>) -> anyhow::Result<PathBuf> {
+    if let Some(parent) = parent
+        && fs::canonicalize(parent)
+            .with_context(|| format!("--copy-to {}; nothing was changed", parent.display()))?
             .starts_with(fs::canonicalize(dir)?)
     {
         bail!(
             "--copy-to {}: the path is inside the data directory; nothing was changed",
-            place.display()
+            parent.display()
         );
     }
     let mut name = dir.file_name().context("the data directory has no name")?.to_owned();
     name.push(format!(".before-repair-{}", now().as_ms()));
-    let to = place.or_else(|| dir.parent()).unwrap_or_else(|| Path::new("")).join(name);
+    let to = parent.or_else(|| dir.parent()).unwrap_or_else(|| Path::new("")).join(name);
     copy(dir, &to).with_context(|| {
         format!(
             "{}: cannot copy the data directory; nothing was changed. Use --copy-to with a \

@@ -44,7 +44,7 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
         ),
         None => bail!("{}: there is no data of replica {id}; nothing was changed", dir.display()),
     }
-    let secret = first_token::draw_secret(&args.admin_token_file)?;
+    let secret = first_token::generate_secret(&args.admin_token_file)?;
     first_token::write_hash(&path(dir), secret.hash())?;
     print::note(&format!(
         "restart replica {id} to activate token {} for user {}; this needs a leader. Then \
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &ResetAdmin) -> anyhow::Result<Exit> {
 }
 
 /// Returns the pending token hash in the data directory, if there is one.
-pub(crate) fn waiting(data_dir: &Path) -> anyhow::Result<Option<TokenHash>> {
+pub(crate) fn pending_hash(data_dir: &Path) -> anyhow::Result<Option<TokenHash>> {
     first_token::read_hash(&path(data_dir))
 }
 
@@ -66,7 +66,7 @@ fn path(data_dir: &Path) -> PathBuf {
 
 /// Commits the token as soon as there is a leader, then deletes its hash so that a later start cannot bring
 /// it back after a revocation. Only returns on an error.
-pub(crate) async fn carry_out(
+pub(crate) async fn commit(
     replica: &Replica,
     data_dir: &Path,
     hash: Option<TokenHash>,

@@ -22,17 +22,17 @@ use crate::config::{Config, LogFormat};
 use crate::exit::Exit;
 use crate::limits::{UPGRADE_GATEWAY_MAX, UPGRADE_REPLICA_MAX, UPGRADE_TRACES_MAX};
 use crate::reload::Reload;
-use crate::stops::Reasons;
+use crate::stops::StopRequests;
 use crate::upgrade::{self, End, Pinned, Requester, Resumed, Upgrades};
 use crate::{
     cluster_alerts, config, first_token, init, logging, ownership, reset_admin, supervisor,
 };
 
 /// How long background tasks get to finish at exit.
-const LINGER: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a failed replica keeps answering pending requests. Another replica is the leader by then.
-const LAST_ANSWERS: Duration = Duration::from_secs(1);
+const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The pause between two attempts to reach a leader after an upgrade.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(20);
@@ -41,7 +41,7 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
     let config = Config::load(&args.layered.layers()?)?;
     if args.check_upgrade {
         logging::filter(&config.log)?;
-        is_prepared(&config, args)?;
+        check_initialized(&config, args)?;
         Certificates::load(&config)?;
         first_token::hash(&config)?;
         return upgrade::accept(&Pinned::of_replica(&config));
@@ -61,26 +61,26 @@ pub(crate) fn run(args: &Serve) -> anyhow::Result<Exit> {
 
 fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> anyhow::Result<Exit> {
     let resumed = Resumed::inherit()?;
-    is_prepared(&config, args)?;
+    check_initialized(&config, args)?;
     let layers = args.layered.layers()?;
     let fixed = config::fixed(&layers)?;
-    for note in config::nearly_variables() {
+    for note in config::misspelled_variables() {
         tracing::warn!("{note}");
     }
-    process_info.configured(config::told(&layers)?);
+    process_info.configured(config::for_bundle(&layers)?);
     config.gateway.process_info = Arc::clone(&process_info);
     let certificates = Certificates::load(&config)?;
     stint_gateway::raise_open_files();
     let clients = bind("client_address", config.client_address)?;
     let peers = bind("peer_address", config.peer_address)?;
     let opened = Store::open(&config.data_dir, config.identity());
-    let store = opened.map_err(|error| on_disk(config.id, error))?;
+    let store = opened.map_err(|error| storage_error(config.id, error))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .context("cannot start the async runtime")?;
     let outcome = runtime.block_on(async {
-        let mut reasons = Reasons::listen(args.stop_on_stdin_eof)?;
+        let mut stop_requests = StopRequests::listen(args.stop_on_stdin_eof)?;
         let hang_ups = certificates::hang_ups()?;
         let more_hang_ups = certificates::hang_ups()?;
         let (pinned, is_resumed) = (Pinned::of_replica(&config), resumed.is_some());
@@ -89,7 +89,7 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
             parts = start(config, certificates.clone(), (clients, peers), store, resumed) => parts?,
             // After an upgrade the watchdog is running already.
             never = supervisor::keep_alive(), if is_resumed => match never {},
-            why = reasons.next() => {
+            why = stop_requests.next() => {
                 tracing::info!(why, "stopped during startup");
                 return Ok(End::Exit(Exit::Done));
             }
@@ -102,15 +102,15 @@ fn serve(mut config: Config, args: &Serve, process_info: Arc<ProcessInfo>) -> an
         let alerts = cluster_alerts::run(parts.replica.clone(), sender, parts.data_dir.clone());
         let (replica, watched) = (parts.replica.clone(), parts.replica.clone());
         tokio::select! {
-            outcome = until_stopped(parts, reasons, &upgrades) => outcome,
+            outcome = until_stopped(parts, stop_requests, &upgrades) => outcome,
             never = Requester::answer(requester) => match never {},
             never = Box::pin(alerts) => match never {},
             never = reload.on(more_hang_ups) => match never {},
-            never = supervisor::keep_watched(watched) => match never {},
+            never = supervisor::keep_replica_alive(watched) => match never {},
             never = certificates::keep_fresh(certificates, replica, hang_ups) => match never {},
         }
     });
-    runtime.shutdown_timeout(LINGER);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     outcome?.finish()
 }
 
@@ -139,9 +139,9 @@ impl Parts {
         tokio::select! {
             error = self.replica.failed() => error.into(),
             error = worker => error.into(),
-            error = crate::traces::tell(&self.replica, &self.traces) => error.into(),
-            error = first_token::close(&self.replica, self.first_token) => error,
-            outcome = reset_admin::carry_out(&self.replica, &self.data_dir, self.reset_token) => {
+            error = crate::traces::export(&self.replica, &self.traces) => error.into(),
+            error = first_token::commit(&self.replica, self.first_token) => error,
+            outcome = reset_admin::commit(&self.replica, &self.data_dir, self.reset_token) => {
                 match outcome {
                     Ok(never) => match never {},
                     Err(error) => error,
@@ -159,11 +159,11 @@ async fn start(
     resumed: Option<Resumed>,
 ) -> anyhow::Result<(Parts, Option<Requester>)> {
     let first_token = first_token::hash(&config)?;
-    let reset_token = reset_admin::waiting(&config.data_dir)?;
+    let reset_token = reset_admin::pending_hash(&config.data_dir)?;
     let is_open = config.gateway.is_open && first_token.is_none();
     let (id, data_dir) = (config.id, config.data_dir);
     tracing::info!(replica = %id, data_dir = %data_dir.display(), version = stint_consensus::VERSION, "starting");
-    let taking_part = stint_consensus::Config {
+    let consensus_config = stint_consensus::Config {
         id,
         cluster: config.cluster,
         founders: config.founders,
@@ -174,8 +174,8 @@ async fn start(
         timing: config.timing,
         keep: stint_consensus::Keep::default(),
     };
-    let replica = match Replica::start(taking_part, store).await {
-        Err(stint_consensus::Error::Storage(error)) => return Err(on_disk(id, error)),
+    let replica = match Replica::start(consensus_config, store).await {
+        Err(stint_consensus::Error::Storage(error)) => return Err(storage_error(id, error)),
         started => started?,
     };
     if is_open {
@@ -190,9 +190,9 @@ async fn start(
     let traces = config.traces.as_ref().map(Traces::start).transpose()?.unwrap_or_default();
     let dispatcher = Dispatcher::start(replica.clone());
     let workers = Some(dispatcher.service());
-    let served =
+    let gateway_config =
         stint_gateway::Config { is_open, workers, traces: traces.clone(), ..config.gateway };
-    let gateway = Gateway::start(clients, replica.clone(), served, certificates.clients)?;
+    let gateway = Gateway::start(clients, replica.clone(), gateway_config, certificates.clients)?;
     if resumed.is_some() {
         catch_up(&replica).await?;
     }
@@ -217,38 +217,43 @@ async fn catch_up(replica: &Replica) -> anyhow::Result<()> {
 /// Runs until a stop is requested, then shuts down gracefully unless a second signal arrives.
 async fn until_stopped(
     parts: Parts,
-    mut reasons: Reasons,
+    mut stop_requests: StopRequests,
     upgrades: &Upgrades,
 ) -> anyhow::Result<End> {
-    let asked = tokio::select! {
-        why = reasons.next() => Ok(why),
+    let requested = tokio::select! {
+        why = stop_requests.next() => Ok(why),
         error = parts.failed() => Err(error),
         switch = upgrades.next(parts.worker.as_ref()) => {
             stop_for_upgrade(parts).await;
-            return Ok(End::Upgrade(switch, reasons));
+            return Ok(End::Upgrade(switch, stop_requests));
         }
     };
-    let why = match asked {
+    let why = match requested {
         Ok(why) => why,
         Err(error) => {
-            break_off(parts).await;
-            let says_so = matches!(error.downcast_ref(), Some(stint_consensus::Error::Failed(_)));
-            return Err(if says_so { error } else { error.context("this replica has failed") });
+            abort(parts).await;
+            let is_described =
+                matches!(error.downcast_ref(), Some(stint_consensus::Error::Failed(_)));
+            return Err(if is_described {
+                error
+            } else {
+                error.context("this replica has failed")
+            });
         }
     };
     supervisor::stopping();
     tracing::info!(why, "stopping; a second signal exits immediately");
     tokio::select! {
         outcome = stop(parts) => outcome.map(End::Exit),
-        signal = reasons.second_signal() => bail!("{signal} while stopping: exiting immediately"),
+        signal = stop_requests.second_signal() => bail!("{signal} while stopping: exiting immediately"),
     }
 }
 
 /// Kills a failed replica's jobs immediately, and answers pending requests with an unknown outcome.
-async fn break_off(parts: Parts) {
+async fn abort(parts: Parts) {
     let Parts { gateway, worker, .. } = parts;
     drop(worker);
-    if timeout(LAST_ANSWERS, gateway.shutdown()).await.is_err() {
+    if timeout(ABORT_TIMEOUT, gateway.shutdown()).await.is_err() {
         tracing::warn!("exiting with unanswered requests");
     }
 }
@@ -285,7 +290,7 @@ async fn stop_for_upgrade(parts: Parts) {
 
 /// Checks that the data directory is initialized. It is never created here, because a replica with a lost or
 /// unmounted disk would forget its votes and acknowledged entries.
-fn is_prepared(config: &Config, args: &Serve) -> anyhow::Result<()> {
+fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
     ownership::may_write(&config.data_dir)?;
     if init::owner(&config.data_dir)?.is_some() {
         return Ok(());
@@ -306,7 +311,7 @@ fn is_prepared(config: &Config, args: &Serve) -> anyhow::Result<()> {
 }
 
 /// Converts a storage error at startup, adding recovery advice if the data is damaged.
-fn on_disk(replica: WorkerId, error: stint_storage::Error) -> anyhow::Error {
+fn storage_error(replica: WorkerId, error: stint_storage::Error) -> anyhow::Error {
     if error.is_damage() {
         return anyhow::anyhow!("{}", stint_consensus::damage_in_words(&error, replica));
     }

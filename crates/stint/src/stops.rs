@@ -17,11 +17,11 @@ pub(crate) struct Signals {
 impl Signals {
     /// Installs handlers for SIGTERM, SIGINT and SIGHUP, replacing their default action.
     pub(crate) fn listen() -> anyhow::Result<Self> {
-        Ok(Self { hang_up: Some(listen(SignalKind::hangup())?), ..Self::but_hang_up()? })
+        Ok(Self { hang_up: Some(listen(SignalKind::hangup())?), ..Self::without_hang_up()? })
     }
 
     /// Installs handlers for SIGTERM and SIGINT only.
-    pub(crate) fn but_hang_up() -> anyhow::Result<Self> {
+    pub(crate) fn without_hang_up() -> anyhow::Result<Self> {
         let terminate = listen(SignalKind::terminate())?;
         let interrupt = listen(SignalKind::interrupt())?;
         Ok(Self { terminate, interrupt, hang_up: None })
@@ -48,7 +48,7 @@ fn listen(kind: SignalKind) -> anyhow::Result<Signal> {
 }
 
 /// Everything that can ask a replica or worker to stop.
-pub(crate) struct Reasons {
+pub(crate) struct StopRequests {
     signals: Signals,
     /// Completes when standard input closes. `None` if that is not watched or has already happened.
     stdin: Option<oneshot::Receiver<()>>,
@@ -56,11 +56,11 @@ pub(crate) struct Reasons {
     is_signaled: bool,
 }
 
-impl Reasons {
+impl StopRequests {
     /// Starts listening for signals, and for the end of standard input if `with_stdin` is set.
     pub(crate) fn listen(with_stdin: bool) -> anyhow::Result<Self> {
         let stdin = if with_stdin { Some(end_of_stdin()?) } else { None };
-        Ok(Self { signals: Signals::but_hang_up()?, stdin, is_signaled: false })
+        Ok(Self { signals: Signals::without_hang_up()?, stdin, is_signaled: false })
     }
 
     /// Waits for the next request to stop and describes it.

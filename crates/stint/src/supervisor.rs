@@ -26,7 +26,7 @@ pub(crate) fn stopping() {
 
 /// Sends keepalives as long as the runtime is responsive and the state can be read. systemd restarts a
 /// replica that hangs.
-pub(crate) async fn keep_watched(replica: Replica) -> Infallible {
+pub(crate) async fn keep_replica_alive(replica: Replica) -> Infallible {
     let mut keepalives = keepalives().await;
     loop {
         keepalives.tick().await;

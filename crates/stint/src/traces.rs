@@ -4,7 +4,7 @@ use stint_consensus::{Error, Replica};
 use stint_trace::Traces;
 
 /// Exports applied events while this replica is the leader. Only returns on an error.
-pub(crate) async fn tell(replica: &Replica, traces: &Traces) -> Error {
+pub(crate) async fn export(replica: &Replica, traces: &Traces) -> Error {
     if !traces.is_on() {
         return std::future::pending().await;
     }

@@ -14,11 +14,11 @@ use stint_client::v0::Job;
 
 use crate::cells::{Row, View};
 use crate::command::Command;
+use crate::data::{ClusterData, Update};
 use crate::filter::Filter;
 use crate::limits;
 use crate::operation::{CronName, Operation};
 use crate::output::Output;
-use crate::picture::{Picture, Update};
 use crate::screen;
 
 /// A top-level list.
@@ -88,7 +88,7 @@ impl Now {
 /// The complete state of the user interface.
 #[derive(Debug, Clone)]
 pub(crate) struct App {
-    pub(crate) picture: Picture,
+    pub(crate) data: ClusterData,
     pub(crate) tab: Tab,
     pub(crate) views: BTreeMap<Tab, View>,
     /// How many workers to request.
@@ -114,7 +114,7 @@ pub(crate) struct App {
 impl App {
     pub(crate) fn new(user: String, may_change: bool, has_colours: bool, now: Now) -> Self {
         Self {
-            picture: Picture::default(),
+            data: ClusterData::default(),
             tab: Tab::Jobs,
             views: Tab::ALL.into_iter().map(|tab| (tab, View::default())).collect(),
             workers_limit: limits::WORKERS_STEP,
@@ -151,7 +151,7 @@ impl App {
             return;
         }
         let update = self.take_output(update);
-        if let Some(text) = self.picture.take(update, now) {
+        if let Some(text) = self.data.take(update, now) {
             self.note = Some((text, now));
         }
     }
@@ -222,7 +222,7 @@ impl App {
 
     /// Returns the current tab's rows, filtered and sorted.
     pub(crate) fn rows(&self) -> Vec<Row> {
-        self.view().arrange(screen::rows(self.tab, &self.picture, self.now.wall))
+        self.view().arrange(screen::rows(self.tab, &self.data, self.now.wall))
     }
 
     /// Returns the name or ID of the selected row.
@@ -239,7 +239,7 @@ impl App {
     }
 
     fn subject_is(&self, fits: impl Fn(&Job) -> bool) -> bool {
-        self.subject().is_some_and(|id| self.picture.job(&id).is_some_and(fits))
+        self.subject().is_some_and(|id| self.data.job(&id).is_some_and(fits))
     }
 
     /// Returns whether a command applies now. Commands that the cluster would refuse are not offered.
@@ -283,10 +283,10 @@ impl App {
     /// Returns the operation that `p` performs on the selected row.
     fn pause_operation(&self) -> Option<Operation> {
         let name = self.selection()?;
-        let picture = &self.picture;
+        let data = &self.data;
         match self.tab {
             Tab::Queues => {
-                let queue = picture.queues.iter().find(|queue| queue.action == name)?;
+                let queue = data.queues.iter().find(|queue| queue.action == name)?;
                 Some(if queue.paused {
                     Operation::ResumeQueue(name)
                 } else {
@@ -294,7 +294,7 @@ impl App {
                 })
             }
             Tab::Crons => {
-                let cron = picture.crons.iter().find(|cron| cron.id == name)?;
+                let cron = data.crons.iter().find(|cron| cron.id == name)?;
                 let name = CronName { action: cron.action.clone(), name: cron.name.clone() };
                 Some(if cron.is_paused {
                     Operation::ResumeCron(name)
@@ -303,7 +303,7 @@ impl App {
                 })
             }
             Tab::Workers => {
-                let worker = picture.workers.workers.iter().find(|worker| worker.id == name)?;
+                let worker = data.workers.workers.iter().find(|worker| worker.id == name)?;
                 Some(if worker.draining {
                     Operation::ResumeWorker(name)
                 } else {
@@ -316,7 +316,7 @@ impl App {
 
     /// Returns the time since the last update, if it exceeds the limit.
     pub(crate) fn stale_for(&self) -> Option<std::time::Duration> {
-        let heard = self.picture.updated_at?;
+        let heard = self.data.updated_at?;
         Some(self.now.steady.saturating_duration_since(heard))
             .filter(|length| *length > limits::STALE_AFTER)
     }

@@ -129,15 +129,15 @@ fn list(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
 /// Returns the lines below the current list.
 fn below(app: &App) -> Vec<(String, Tone)> {
     match app.tab {
-        Tab::Cluster => screen::cluster_lines(&app.picture),
-        Tab::Workers => screen::worker_lines(&app.picture),
+        Tab::Cluster => screen::cluster_lines(&app.data),
+        Tab::Workers => screen::worker_lines(&app.data),
         Tab::Jobs | Tab::Queues | Tab::Crons => Vec::new(),
     }
 }
 
 fn empty_message(app: &App) -> &'static str {
     match app.tab {
-        _ if app.picture.updated_at.is_none() => "loading ...",
+        _ if app.data.updated_at.is_none() => "loading ...",
         Tab::Jobs if !app.view().filter.is_empty() => "no matching jobs; esc clears the filter",
         Tab::Jobs => "no jobs",
         Tab::Workers | Tab::Queues | Tab::Crons | Tab::Cluster if !app.view().filter.is_empty() => {
@@ -215,7 +215,7 @@ fn draw_row(
 fn details(app: &mut App, buffer: &mut Buffer, area: Rect, theme: Theme) {
     app.height = usize::from(area.height);
     let Some((id, first)) = &mut app.job else { return };
-    let Some(detail) = app.picture.job.as_ref().filter(|detail| detail.job.id == *id) else {
+    let Some(detail) = app.data.job.as_ref().filter(|detail| detail.job.id == *id) else {
         return put(buffer, area, 0, &format!("job {id}: loading ..."), theme.style(Tone::Faint));
     };
     let lines = screen::details::lines(detail, app.now.wall);

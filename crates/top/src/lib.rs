@@ -8,6 +8,7 @@
 mod app;
 mod cells;
 mod command;
+mod data;
 mod draw;
 mod error;
 mod filter;
@@ -15,7 +16,6 @@ mod limits;
 mod once;
 mod operation;
 mod output;
-mod picture;
 mod run;
 mod screen;
 mod source;

@@ -17,7 +17,7 @@ pub(crate) use workers::lines as worker_lines;
 
 use crate::app::Tab;
 use crate::cells::{Column, Row, Tone};
-use crate::picture::Picture;
+use crate::data::ClusterData;
 
 /// Returns a tab's columns.
 pub(crate) const fn columns(tab: Tab) -> &'static [Column] {
@@ -31,13 +31,13 @@ pub(crate) const fn columns(tab: Tab) -> &'static [Column] {
 }
 
 /// Returns a tab's rows, before filtering and sorting.
-pub(crate) fn rows(tab: Tab, picture: &Picture, now: SystemTime) -> Vec<Row> {
+pub(crate) fn rows(tab: Tab, data: &ClusterData, now: SystemTime) -> Vec<Row> {
     match tab {
-        Tab::Jobs => jobs::rows(picture, now),
-        Tab::Workers => workers::rows(picture, now),
-        Tab::Queues => queues::rows(picture, now),
-        Tab::Crons => crons::rows(picture, now),
-        Tab::Cluster => cluster::rows(picture),
+        Tab::Jobs => jobs::rows(data, now),
+        Tab::Workers => workers::rows(data, now),
+        Tab::Queues => queues::rows(data, now),
+        Tab::Crons => crons::rows(data, now),
+        Tab::Cluster => cluster::rows(data),
     }
 }
 

@@ -13,8 +13,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::app::{Query, Tab};
+use crate::data::{Topic, Update};
 use crate::operation::Operation;
-use crate::picture::{Topic, Update};
 use crate::{Options, limits};
 use changes::Changes;
 pub(crate) use fetcher::Fetcher;

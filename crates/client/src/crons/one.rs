@@ -5,7 +5,7 @@ use stint_proto::v0;
 use crate::client::{self, Client};
 use crate::error::Error;
 use crate::level;
-use crate::retry::Repeat;
+use crate::retry::Retry;
 
 /// A handle to one cron, created by [`Client::cron`]. Every method fails with
 /// [`NoSuchCron`](crate::Code::NoSuchCron) if the cron does not exist.
@@ -41,11 +41,11 @@ impl OneCron {
     /// ```
     pub async fn get(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             client::crons(channel).get_cron(v0::GetCronRequest { action, name }).await
         };
-        self.client.call(Repeat::Harmless, ask).await
+        self.client.call(Retry::Safe, rpc).await
     }
 
     /// Deletes the cron, like [`Client::delete_cron`].
@@ -58,11 +58,11 @@ impl OneCron {
     /// ```
     pub async fn delete(&self) -> Result<(), Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             client::crons(channel).delete_cron(v0::DeleteCronRequest { action, name }).await
         };
-        self.client.change(Repeat::Harmful, ask).await.map(drop)
+        self.client.change(Retry::Unsafe, rpc).await.map(drop)
     }
 
     /// Pauses the cron, like [`Client::pause_cron`].
@@ -75,11 +75,11 @@ impl OneCron {
     /// ```
     pub async fn pause(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             client::crons(channel).pause_cron(v0::PauseCronRequest { action, name }).await
         };
-        self.client.change(Repeat::Harmless, ask).await
+        self.client.change(Retry::Safe, rpc).await
     }
 
     /// Resumes the cron, like [`Client::resume_cron`].
@@ -92,11 +92,11 @@ impl OneCron {
     /// ```
     pub async fn resume(&self) -> Result<v0::Cron, Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             client::crons(channel).resume_cron(v0::ResumeCronRequest { action, name }).await
         };
-        self.client.change(Repeat::Harmless, ask).await
+        self.client.change(Retry::Safe, rpc).await
     }
 
     /// Creates a job from the cron now, like [`Client::run_cron`].
@@ -110,11 +110,11 @@ impl OneCron {
     /// ```
     pub async fn run(&self) -> Result<v0::Job, Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             client::crons(channel).run_cron(v0::RunCronRequest { action, name }).await
         };
-        self.client.change(Repeat::Harmful, ask).await
+        self.client.change(Retry::Unsafe, rpc).await
     }
 
     /// Returns the cron's recent ticks and their outcomes, newest first.
@@ -129,12 +129,12 @@ impl OneCron {
     /// ```
     pub async fn history(&self) -> Result<Vec<v0::CronTick>, Error> {
         self.check().await?;
-        let ask = |channel| async {
+        let rpc = |channel| async {
             let (action, name) = self.names();
             let request = v0::GetCronHistoryRequest { action, name };
             client::crons(channel).get_cron_history(request).await
         };
-        Ok(self.client.call(Repeat::Harmless, ask).await?.history)
+        Ok(self.client.call(Retry::Safe, rpc).await?.history)
     }
 }
 

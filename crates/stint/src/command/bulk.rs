@@ -56,7 +56,7 @@ pub(super) async fn run(caller: &Caller, operation: Operation, many: Many) -> an
             Ok(done) => done,
             Err(error) => {
                 if total.matched > 0 {
-                    print::note(&format!("{} before this error:", print::bulk_in_words(&total)));
+                    print::note(&format!("{} before this error:", print::bulk_summary(&total)));
                 }
                 return Err(error.into());
             }
@@ -115,7 +115,7 @@ fn filter(filter: Filter) -> v0::JobFilter {
         ended_since: filter.ended_since,
         ended_until: filter.ended_until,
         parent: filter.parent,
-        cron: ids::whole(&filter.cron).unwrap_or(filter.cron),
+        cron: ids::canonical(&filter.cron).unwrap_or(filter.cron),
         text: filter.text,
         priority: filter.priority,
         unique_key: filter.unique,

@@ -12,11 +12,11 @@ use crate::exit::Exit;
 use crate::print;
 
 /// Timeout for the other replicas once one has responded.
-const OTHERS_MAX: Duration = Duration::from_secs(2);
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cluster status, as reported by every reachable replica.
 #[derive(Debug)]
-pub(crate) struct Seen {
+pub(crate) struct ClusterView {
     /// The status from the leader, or else from the first replica that responded.
     pub(crate) status: GetClusterStatusResponse,
     /// Each replica's own status by ID, which is the best source for its health.
@@ -27,7 +27,7 @@ pub(crate) struct Seen {
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
     match command {
-        Command::Status => caller.printer.cluster(&look(caller).await?)?,
+        Command::Status => caller.printer.cluster(&gather_status(caller).await?)?,
         Command::Statistics { since } => {
             caller.printer.statistics(&caller.client.statistics(Some(since)).await?)?;
         }
@@ -38,7 +38,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             let id = ids::worker(&id);
             caller.client.remove_replica(&id).await?;
             caller.printer.done(&format!("removed replica {id}"));
-            note_even(caller).await;
+            warn_of_even_voters(caller).await;
         }
         Command::TransferLeader { id } => {
             let id = ids::worker(&id);
@@ -51,7 +51,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
 }
 
 /// Warns if the cluster now has an even number of voters.
-async fn note_even(caller: &Caller) {
+async fn warn_of_even_voters(caller: &Caller) {
     if let Ok(status) = caller.client.cluster_status().await {
         let voters = status.members.iter().filter(|member| member.is_voter).count();
         if let Some(warning) = stint_consensus::even_voters(voters) {
@@ -61,24 +61,27 @@ async fn note_even(caller: &Caller) {
 }
 
 /// Gets the status from one replica, then from every member that it lists.
-pub(super) async fn look(caller: &Caller) -> Result<Seen, stint_client::Error> {
+pub(super) async fn gather_status(caller: &Caller) -> Result<ClusterView, stint_client::Error> {
     let status = caller.client.cluster_status().await?;
     let others = status.members.iter().filter(|member| member.id != status.replica);
-    let asked = join_all(others.map(|member| ask(caller, &member.client_address)));
-    let workers = tokio::time::timeout(OTHERS_MAX, caller.client.list_workers());
-    let (answers, workers) = tokio::join!(asked, workers);
-    let mut own: BTreeMap<_, _> =
-        answers.into_iter().flatten().map(|answer| (answer.replica.clone(), answer)).collect();
+    let requests = join_all(others.map(|member| replica_status(caller, &member.client_address)));
+    let workers = tokio::time::timeout(OTHERS_TIMEOUT, caller.client.list_workers());
+    let (responses, workers) = tokio::join!(requests, workers);
+    let mut own: BTreeMap<_, _> = responses
+        .into_iter()
+        .flatten()
+        .map(|response| (response.replica.clone(), response))
+        .collect();
     own.insert(status.replica.clone(), status.clone());
     // Only the leader knows which replicas are reachable and how far they lag.
     let by_leader = own.get(&status.leader).cloned();
     let workers = workers.ok().and_then(Result::ok).unwrap_or_default();
-    Ok(Seen { status: by_leader.unwrap_or(status), own, workers })
+    Ok(ClusterView { status: by_leader.unwrap_or(status), own, workers })
 }
 
 /// Returns the status of the replica at `address`, if it is reachable.
-async fn ask(caller: &Caller, address: &String) -> Option<GetClusterStatusResponse> {
+async fn replica_status(caller: &Caller, address: &String) -> Option<GetClusterStatusResponse> {
     let (ca, token) = (caller.ca.as_deref(), caller.token.as_deref());
-    let client = client(std::slice::from_ref(address), ca, token, Some(OTHERS_MAX)).ok()?;
+    let client = client(std::slice::from_ref(address), ca, token, Some(OTHERS_TIMEOUT)).ok()?;
     client.cluster_status().await.ok()
 }

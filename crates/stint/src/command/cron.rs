@@ -22,9 +22,9 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.cron(&cron)?;
         }
         Command::Put(args) => {
-            let is_agreed = args.yes;
+            let is_confirmed = args.yes;
             let wanted = wanted(*args)?;
-            if !change::is_wanted(caller, &wanted, is_agreed).await? {
+            if !change::is_wanted(caller, &wanted, is_confirmed).await? {
                 bail!("nothing was changed");
             }
             let cron = caller.client.put_cron(wanted).await?;
@@ -52,8 +52,8 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
             caller.printer.ticks(&ticks)?;
         }
         Command::Next(args) => {
-            let foretold = caller.client.foretell(preview(args)).await?;
-            caller.printer.preview(&foretold)?;
+            let upcoming = caller.client.foretell(preview(args)).await?;
+            caller.printer.preview(&upcoming)?;
         }
     }
     Ok(Exit::Done)

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use stint_client::Timestamp;
 use stint_client::v0::{DiagnosticsResponse, GetClusterStatusResponse, Member};
 
-use super::cluster::{self, Seen};
+use super::cluster::{self, ClusterView};
 use super::{Caller, client};
 use crate::args::debug::Command;
 use crate::exit::Exit;
@@ -58,26 +58,26 @@ async fn bundle(caller: &Caller, file: Option<PathBuf>) -> anyhow::Result<Exit> 
 
 /// Collects all parts: the summary, the cluster-wide state and each replica's diagnostics.
 async fn gather(caller: &Caller, at: &str) -> anyhow::Result<Vec<Part>> {
-    let seen = cluster::look(caller).await.context(
+    let view = cluster::gather_status(caller).await.context(
         "cannot get the member list from any replica; check the replicas' logs (journalctl -u \
          stint) and their configuration (`stint config show`)",
     )?;
     let replicas =
-        join_all(seen.status.members.iter().map(|member| replica(caller, &seen, member)));
-    let (replicas, cluster_parts) = tokio::join!(replicas, cluster_parts(caller, &seen));
+        join_all(view.status.members.iter().map(|member| replica(caller, &view, member)));
+    let (replicas, cluster_parts) = tokio::join!(replicas, cluster_parts(caller, &view));
     let mut parts: Vec<_> = cluster_parts;
     parts.extend(replicas.into_iter().flatten());
-    parts.insert(0, Part::collected("SUMMARY.txt", summary(at, &seen, &parts)));
+    parts.insert(0, Part::collected("SUMMARY.txt", summary(at, &view, &parts)));
     Ok(parts)
 }
 
 /// Collects the cluster-wide state, which any replica can provide.
-async fn cluster_parts(caller: &Caller, seen: &Seen) -> Vec<Part> {
-    let address = seen.own.get(&seen.status.replica).map(|own| own.replica.as_str());
-    let member = seen.status.members.iter().find(|member| Some(member.id.as_str()) == address);
+async fn cluster_parts(caller: &Caller, view: &ClusterView) -> Vec<Part> {
+    let address = view.own.get(&view.status.replica).map(|own| own.replica.as_str());
+    let member = view.status.members.iter().find(|member| Some(member.id.as_str()) == address);
     let mut parts = vec![
-        Part::collected("cluster.txt", documents::cluster_table(seen)),
-        Part::collected("cluster.json", documents::cluster(&seen.status)),
+        Part::collected("cluster.txt", documents::cluster_table(view)),
+        Part::collected("cluster.json", documents::cluster(&view.status)),
     ];
     let request = member.map_or_else(|| Ok(caller.client.clone()), |member| direct(caller, member));
     let client = match request {
@@ -103,11 +103,11 @@ async fn cluster_parts(caller: &Caller, seen: &Seen) -> Vec<Part> {
 }
 
 /// Collects one replica's status and diagnostics.
-async fn replica(caller: &Caller, seen: &Seen, member: &Member) -> Vec<Part> {
+async fn replica(caller: &Caller, view: &ClusterView, member: &Member) -> Vec<Part> {
     let dir = format!("replicas/{}", file_name(&member.id));
     let status = Part::of(
         format!("{dir}/status.json"),
-        seen.own
+        view.own
             .get(&member.id)
             .map(documents::cluster)
             .ok_or_else(|| "it did not report its status".to_owned()),
@@ -167,8 +167,8 @@ async fn with_timeout<T>(
 }
 
 /// Returns the text of `SUMMARY.txt`, which lists the collected and the missing parts.
-fn summary(at: &str, seen: &Seen, parts: &[Part]) -> String {
-    let GetClusterStatusResponse { replica, leader, .. } = &seen.status;
+fn summary(at: &str, view: &ClusterView, parts: &[Part]) -> String {
+    let GetClusterStatusResponse { replica, leader, .. } = &view.status;
     let leader = if leader.is_empty() { "none" } else { leader };
     let mut text = format!(
         "Collected by stint {} at {at}.\nMember list from replica {replica}; leader: {leader}.\n",

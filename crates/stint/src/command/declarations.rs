@@ -7,7 +7,7 @@ use anyhow::{anyhow, bail};
 use stint_client::{Code, Error, v0};
 use stint_declare::{Calendar, File, Problem, Source};
 
-use super::{Caller, is_agreed, is_somebody_there};
+use super::{Caller, confirm, is_interactive};
 use crate::args::Output;
 use crate::args::declarations::{Apply, Export};
 use crate::exit::Exit;
@@ -28,7 +28,7 @@ pub(crate) async fn export(caller: &Caller, args: Export) -> anyhow::Result<Exit
 }
 
 pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
-    match applied(caller, args).await {
+    match try_apply(caller, args).await {
         // Scripts read exit code 2 as "the dry run found changes", so usage errors must not use it.
         Err(error) if Exit::of_error(&error) == Exit::Usage => {
             print::error(&error);
@@ -38,28 +38,29 @@ pub(crate) async fn apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> 
     }
 }
 
-async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
+async fn try_apply(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
     let Apply { file, dry_run, yes, prune, take_over, set } = args;
-    let texts = Texts::load(&file).map_err(|problems| refused(&problems))?;
+    let texts = Texts::load(&file).map_err(|problems| report_problems(&problems))?;
     let set = set.unwrap_or_default();
     duplicates::warn(caller, &texts.sent, prune.then_some(set.as_str())).await;
     // A file typed on standard input needs no confirmation, and standard input is already at its end.
-    let is_asked = !dry_run && !yes && file != Path::new("-") && is_somebody_there();
+    let needs_confirmation = !dry_run && !yes && file != Path::new("-") && is_interactive();
     let text = texts.sent.text.clone();
-    let wanted = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
-    let is_for_people = caller.printer.0 == Output::Table;
-    let declared = if is_asked {
-        agreed(caller, &wanted, &texts).await?
+    let request = v0::DeclareRequest { text, set, dry_run, prune, take_over, ..Default::default() };
+    let is_table = caller.printer.0 == Output::Table;
+    let declared = if needs_confirmation {
+        apply_confirmed(caller, &request, &texts).await?
     } else {
-        let declared = texts.declare(caller, wanted).await.map_err(|error| texts.explain(error))?;
-        if is_for_people {
+        let declared =
+            texts.declare(caller, request).await.map_err(|error| texts.explain(error))?;
+        if is_table {
             show(caller, &declared)?;
         } else {
             warn(&declared);
         }
         declared
     };
-    if !is_for_people {
+    if !is_table {
         print::json(&declared)?;
     } else if declared.changed && !dry_run {
         print::note(&format!("done: {}", summary(&declared)));
@@ -68,23 +69,24 @@ async fn applied(caller: &Caller, args: Apply) -> anyhow::Result<Exit> {
 }
 
 /// Shows the plan, asks for confirmation, and applies exactly that plan. Asks again if the plan has changed.
-async fn agreed(
+async fn apply_confirmed(
     caller: &Caller,
-    wanted: &v0::DeclareRequest,
+    request: &v0::DeclareRequest,
     texts: &Texts,
 ) -> anyhow::Result<v0::DeclareResponse> {
     loop {
-        let planned = texts.declare(caller, v0::DeclareRequest { dry_run: true, ..wanted.clone() });
+        let planned =
+            texts.declare(caller, v0::DeclareRequest { dry_run: true, ..request.clone() });
         let planned = planned.await.map_err(|error| texts.explain(error))?;
         show(caller, &planned)?;
         if !planned.changed {
             return Ok(planned);
         }
-        if !is_agreed("Apply these changes? Type yes to confirm:")? {
+        if !confirm("Apply these changes? Type yes to confirm:")? {
             bail!("nothing was changed");
         }
         match texts
-            .declare(caller, v0::DeclareRequest { plan: planned.plan, ..wanted.clone() })
+            .declare(caller, v0::DeclareRequest { plan: planned.plan, ..request.clone() })
             .await
         {
             Err(error) if error.code() == Some(&Code::Conflict) => {
@@ -116,12 +118,12 @@ impl Texts {
     /// Loads the input. A single file is sent unchanged, unless it refers to local calendar files.
     fn load(path: &Path) -> Result<Self, Vec<Problem>> {
         let sources = Source::load(path)?;
-        if let Some(sent) = sent_unread(&sources).cloned() {
+        if let Some(sent) = sent_unparsed(&sources).cloned() {
             return Ok(Self { sent, sources, calendars: BTreeMap::new() });
         }
         let file = stint_declare::read(&sources)?;
         let sent = match sources.as_slice() {
-            [only] if is_whole(&file, only) => only.clone(),
+            [only] if is_self_contained(&file, only) => only.clone(),
             _ => Source::of_text("", &stint_declare::write(&file)),
         };
         Ok(Self { sent, sources, calendars: file.calendars })
@@ -146,10 +148,10 @@ impl Texts {
 
     /// Prints the cluster's validation errors with their original files and lines.
     fn explain(&self, error: Error) -> anyhow::Error {
-        if sent_unread(&self.sources).is_some()
+        if sent_unparsed(&self.sources).is_some()
             && let Err(problems) = stint_declare::read(&self.sources)
         {
-            return refused(&problems);
+            return report_problems(&problems);
         }
         let Error::Refused { message, .. } = &error else { return error.into() };
         if !message.starts_with("text:") {
@@ -174,24 +176,24 @@ impl Texts {
 
 /// Returns a large, self-contained file. The cluster validates it anyway, so it is only parsed locally if
 /// that fails.
-fn sent_unread(sources: &[Source]) -> Option<&Source> {
+fn sent_unparsed(sources: &[Source]) -> Option<&Source> {
     let [only] = sources else { return None };
     (only.text.len() > APPLY_READ_FIRST_BYTES_MAX && !only.text.contains("calendars"))
         .then_some(only)
 }
 
 /// Parses one line of the cluster's error, such as `text:3:11: actions.backup.uses: ...`.
-fn problem(said: &str) -> Problem {
-    let said = said.strip_prefix("text:").unwrap_or(said);
-    let placed = said.split_once(": ").and_then(|(place, message)| {
-        let (line, column) = place.split_once(':')?;
+fn problem(text: &str) -> Problem {
+    let text = text.strip_prefix("text:").unwrap_or(text);
+    let located = text.split_once(": ").and_then(|(location, message)| {
+        let (line, column) = location.split_once(':')?;
         Some((line.parse().ok()?, column.parse().ok()?, message))
     });
-    let (line, column, message) = placed.unwrap_or((0, 0, said.trim_start()));
+    let (line, column, message) = located.unwrap_or((0, 0, text.trim_start()));
     Problem { file: String::new(), line, column, message: print::plain(message) }
 }
 
-fn refused(problems: &[Problem]) -> anyhow::Error {
+fn report_problems(problems: &[Problem]) -> anyhow::Error {
     for problem in problems {
         print::note(&problem.to_string());
     }
@@ -199,7 +201,7 @@ fn refused(problems: &[Problem]) -> anyhow::Error {
 }
 
 /// Returns whether the source is self-contained, that is, it refers to no calendar files.
-fn is_whole(file: &File, source: &Source) -> bool {
+fn is_self_contained(file: &File, source: &Source) -> bool {
     let alone = || stint_declare::read(&[Source::of_text(&source.name, &source.text)]);
     file.calendars.is_empty() || alone().is_ok()
 }
@@ -236,10 +238,10 @@ fn summary(planned: &v0::DeclareResponse) -> String {
     let count = |change: &str| {
         planned.differences.iter().filter(|difference| difference.change == change).count()
     };
-    let (new, changed, gone) = (count("add"), count("change"), count("remove"));
+    let (new, changed, removed) = (count("add"), count("change"), count("remove"));
     let left = match planned.left_out {
         0 => String::new(),
         more => format!(", {more} more"),
     };
-    format!("{new} new, {changed} changed, {gone} removed{left}")
+    format!("{new} new, {changed} changed, {removed} removed{left}")
 }

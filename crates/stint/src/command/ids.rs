@@ -12,7 +12,7 @@ const HYPHENS: [usize; 4] = [8, 12, 16, 20];
 
 /// Resolves a job ID. The cluster expands an unambiguous prefix.
 pub(super) async fn job(caller: &Caller, text: &str) -> Result<String, Error> {
-    match whole(text) {
+    match canonical(text) {
         Some(id) => Ok(id),
         None => Ok(caller.client.get_job(stint_text::word(text)).await?.id),
     }
@@ -24,7 +24,7 @@ pub(super) async fn job_or_none(caller: &Caller, text: &str) -> Result<String, E
 }
 
 /// Returns the canonical form of a full ID, or `None` if `text` is not one.
-pub(super) fn whole(text: &str) -> Option<String> {
+pub(super) fn canonical(text: &str) -> Option<String> {
     let digits: Vec<char> = text.trim().chars().filter(|c| *c != '-').collect();
     if digits.len() != DIGITS || !digits.iter().all(char::is_ascii_hexdigit) {
         return None;
@@ -50,10 +50,10 @@ mod tests {
     fn full_id_is_normalized() {
         let id = "0198f3a2-7c41-7bbb-8839-5dcb631b2f7b";
         for text in [id, &id.to_uppercase(), &id.replace('-', ""), &format!(" {id}\n")] {
-            assert_eq!(whole(text).as_deref(), Some(id), "{text}");
+            assert_eq!(canonical(text).as_deref(), Some(id), "{text}");
         }
         for text in ["", "0198f3a2", &format!("{id}0"), &id.replace('f', "g")] {
-            assert_eq!(whole(text), None, "{text}");
+            assert_eq!(canonical(text), None, "{text}");
         }
     }
 }

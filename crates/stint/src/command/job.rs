@@ -53,7 +53,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         Command::Delete(many) => bulk::run(caller, bulk::Operation::Delete, many).await?,
         Command::Wait(one) if one.children => {
             let id = ids::job(caller, &one.id).await?;
-            let job = caller.client.wait_children(&id, caller.patience).await?;
+            let job = caller.client.wait_children(&id, caller.wait_timeout).await?;
             return Ok(Exit::of_children(&job));
         }
         Command::Wait(one) => {
@@ -137,7 +137,7 @@ fn list_request(args: List) -> v0::ListJobsRequest {
         ended_since: filter.ended_since,
         ended_until: filter.ended_until,
         parent: filter.parent,
-        cron: ids::whole(&filter.cron).unwrap_or(filter.cron),
+        cron: ids::canonical(&filter.cron).unwrap_or(filter.cron),
         text: filter.text,
         priority: filter.priority,
         unique_key: filter.unique,
@@ -180,11 +180,11 @@ async fn truncation_note(
 /// Prints a job's output lines as they arrive.
 pub(super) async fn logs(caller: &Caller, id: &str, range: LogRange) -> anyhow::Result<()> {
     let began = Instant::now();
-    let patience = caller.patience.filter(|_| range.follow);
+    let wait_timeout = caller.wait_timeout.filter(|_| range.follow);
     let mut logs = caller.client.job_logs(id, range);
     loop {
-        let next = match patience {
-            Some(patience) => timeout_at(began + patience, logs.next()).await,
+        let next = match wait_timeout {
+            Some(wait_timeout) => timeout_at(began + wait_timeout, logs.next()).await,
             None => Ok(logs.next().await),
         };
         match next {
@@ -210,7 +210,7 @@ pub(super) async fn wait(caller: &Caller, id: &str) -> Result<v0::Job, Error> {
             last_printed = text;
         }
     };
-    let job = caller.client.wait_job_with(id, caller.patience, progress).await?;
+    let job = caller.client.wait_job_with(id, caller.wait_timeout, progress).await?;
     if job.status == "error" && job.retries_left > 0 {
         print::note(&format!(
             "job {id} will be retried as a new job; see `stint job list --action {}`",

@@ -8,7 +8,7 @@ use super::{Caller, job};
 use crate::args::Output;
 use crate::args::notifier::Command;
 use crate::exit::Exit;
-use crate::limits::{LOOK_PAUSE, NOTIFIER_PATIENCE};
+use crate::limits::{NOTIFIER_TIMEOUT, POLL_INTERVAL};
 use crate::print::{self, plain};
 
 pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exit> {
@@ -45,9 +45,9 @@ async fn can_send(caller: &Caller, name: &str) -> anyhow::Result<()> {
         let Some(stuck) = all.find(|one| one.name == name && !one.problem.is_empty()) else {
             return Ok(());
         };
-        if stuck.paused || began.elapsed() >= caller.patience.unwrap_or(NOTIFIER_PATIENCE) {
+        if stuck.paused || began.elapsed() >= caller.wait_timeout.unwrap_or(NOTIFIER_TIMEOUT) {
             bail!("notifier \"{name}\" cannot send: {}", plain(&stuck.problem));
         }
-        sleep(LOOK_PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -10,20 +10,20 @@ use tokio::time::Instant;
 use super::{Caller, ids};
 use crate::args::worker::{Call, Invite, List};
 use crate::exit::{Exit, Usage};
-use crate::limits::LOOK_PAUSE;
+use crate::limits::POLL_INTERVAL;
 use crate::print;
 
 pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> {
     match command {
         Call::List(List { selector, status, limit, after }) => {
-            let which = v0::ListWorkersRequest {
+            let request = v0::ListWorkersRequest {
                 after: ids::worker(&after.unwrap_or_default()),
                 r#where: selector.unwrap_or_default(),
                 limit,
                 status: status.unwrap_or_default(),
                 id: String::new(),
             };
-            caller.printer.workers(&caller.client.workers_where(which).await?)?;
+            caller.printer.workers(&caller.client.workers_where(request).await?)?;
         }
         Call::Invite(args) => invite(caller, args).await?,
         Call::Revoke { id } => {
@@ -58,8 +58,9 @@ pub(crate) async fn run(caller: &Caller, command: Call) -> anyhow::Result<Exit> 
 
 async fn invite(caller: &Caller, args: Invite) -> anyhow::Result<()> {
     let labels = Some(v0::StringMap { entries: labels(&args.labels)? });
-    let terms = v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
-    let invited = caller.client.invite_worker(terms).await?;
+    let request =
+        v0::InviteWorkerRequest { labels, uses: Some(args.uses), expires_in: args.expires };
+    let invited = caller.client.invite_worker(request).await?;
     let replicas = Invitation::parse(&invited.invitation).map(|it| it.peers).unwrap_or_default();
     let is_local = replicas.iter().all(|(_, address)| {
         address.starts_with("localhost:")
@@ -84,13 +85,19 @@ fn labels(given: &[String]) -> Result<BTreeMap<String, String>, Usage> {
 }
 
 /// Gets one worker, if it exists. Older replicas ignore the filter and return all workers.
-async fn one(caller: &Caller, id: &str) -> Result<Option<v0::Worker>, Error> {
-    let which = v0::ListWorkersRequest { id: id.to_owned(), ..Default::default() };
-    Ok(caller.client.workers_where(which).await?.workers.into_iter().find(|worker| worker.id == id))
+async fn get(caller: &Caller, id: &str) -> Result<Option<v0::Worker>, Error> {
+    let request = v0::ListWorkersRequest { id: id.to_owned(), ..Default::default() };
+    Ok(caller
+        .client
+        .workers_where(request)
+        .await?
+        .workers
+        .into_iter()
+        .find(|worker| worker.id == id))
 }
 
 async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
-    one(caller, id).await?.ok_or_else(|| Error::Refused {
+    get(caller, id).await?.ok_or_else(|| Error::Refused {
         code: Code::NoSuchWorker,
         message: format!("no such worker: {id}"),
         endpoint: String::new(),
@@ -100,26 +107,26 @@ async fn find(caller: &Caller, id: &str) -> Result<v0::Worker, Error> {
 
 /// Waits until a worker is idle or gone.
 async fn until_idle(caller: &Caller, id: &str) -> anyhow::Result<()> {
-    let began = Instant::now();
-    let mut said = None;
+    let started = Instant::now();
+    let mut last_reported = None;
     loop {
-        let running = one(caller, id).await?.map_or(0, |w| w.running);
+        let running = get(caller, id).await?.map_or(0, |w| w.running);
         if running == 0 {
             return Ok(());
         }
-        let waited = began.elapsed();
-        if caller.patience.is_some_and(|patience| waited >= patience) {
+        let waited = started.elapsed();
+        if caller.wait_timeout.is_some_and(|wait_timeout| waited >= wait_timeout) {
             let (id, status) =
                 (id.to_owned(), format!("running {}", print::counted(running, "job")));
             return Err(Error::StillWaiting { id, status, waited }.into());
         }
-        if said.replace(running) != Some(running) {
+        if last_reported.replace(running) != Some(running) {
             print::note(&format!(
                 "worker {id} is still running {}",
                 print::counted(running, "job")
             ));
         }
-        tokio::time::sleep(LOOK_PAUSE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -10,10 +10,10 @@ use stint_declare::{WrittenAction, capacity, is_name, page_url};
 use stint_worker::{Accepts, Action, Config, Containers, Rule, Webhooks};
 use toml::Spanned;
 
-use super::apart::Apart;
-use super::check::beside;
+use super::actions_file::ActionsFile;
+use super::check::relative_to;
 use super::file;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 use super::webhook::webhooks;
 
 pub(super) type Actions = BTreeMap<Spanned<String>, Spanned<WrittenAction>>;
@@ -30,11 +30,11 @@ pub(super) fn worker(
     let mut config = Config::new(data_dir.to_owned());
     if let Some(ttl) = &worker.lease_ttl {
         config.ttl = ttl.get_ref().0;
-        whole_config(source, "worker.lease_ttl", &ttl.span(), &config)?;
+        check_so_far(source, "worker.lease_ttl", &ttl.span(), &config)?;
     }
     if let Some(runs_max) = &worker.runs_max {
         config.runs_max = usize::try_from(*runs_max.get_ref()).unwrap_or(usize::MAX);
-        whole_config(source, "worker.runs_max", &runs_max.span(), &config)?;
+        check_so_far(source, "worker.runs_max", &runs_max.span(), &config)?;
     }
     if let Some(limit) = &worker.drain_limit {
         config.drain_limit = limit.get_ref().0;
@@ -43,30 +43,30 @@ pub(super) fn worker(
         worker.declared_actions.map_or(Accepts::Nothing, |which| accepts(source, which));
     config.notifiers = worker.notifiers;
     if let Some(url) = &worker.page_url {
-        let wrong = |why| source.wrong(&url.span(), &format!("worker.page_url: {why}"));
-        config.page_url = Some(page_url(url.get_ref()).map_err(wrong)?);
+        let invalid = |why| source.error_at(&url.span(), &format!("worker.page_url: {why}"));
+        config.page_url = Some(page_url(url.get_ref()).map_err(invalid)?);
     }
-    config.secrets_dir = worker.secrets_dir.map(|dir| beside(source.file, dir.get_ref()));
-    config.results_dir = worker.results_dir.map(|dir| beside(source.file, &dir));
+    config.secrets_dir = worker.secrets_dir.map(|dir| relative_to(source.file, dir.get_ref()));
+    config.results_dir = worker.results_dir.map(|dir| relative_to(source.file, &dir));
     for (name, value) in worker.labels {
         let place = name.span();
         config.labels.insert(name.into_inner(), value);
         check_labels(&config.labels)
-            .map_err(|why| source.wrong(&place, &format!("worker.labels: {why}")))?;
-        whole_config(source, "worker.labels", &place, &config)?;
+            .map_err(|why| source.error_at(&place, &format!("worker.labels: {why}")))?;
+        check_so_far(source, "worker.labels", &place, &config)?;
     }
     if let Some(written) = worker.containers {
         config.containers = containers(source, written)?;
     }
     config.capacity =
-        capacity("worker.capacity", worker.capacity).map_err(|wrong| source.at(&wrong))?;
-    let apart = Apart::of(source, worker.actions_file.as_ref())?;
-    let (actions, webhooks) = all(source, apart.as_ref(), webhook, actions)?;
+        capacity("worker.capacity", worker.capacity).map_err(|invalid| source.at(&invalid))?;
+    let separate = ActionsFile::of(source, worker.actions_file.as_ref())?;
+    let (actions, webhooks) = all(source, separate.as_ref(), webhook, actions)?;
     (config.actions, config.webhooks) = (actions, Arc::new(webhooks));
     if let Some(user) = default_user(source, worker.default_user)? {
         config.set_default_user(user);
     }
-    whole_config(source, "actions", &(0..0), &config)?;
+    check_so_far(source, "actions", &(0..0), &config)?;
     Ok(worker.enabled.is_none_or(Spanned::into_inner).then_some(config))
 }
 
@@ -76,10 +76,8 @@ fn default_user(
     written: Option<Spanned<String>>,
 ) -> Result<Option<String>, Error> {
     match written {
-        Some(user) if user.get_ref().trim().is_empty() => {
-            Err(source
-                .wrong(&user.span(), "worker.default_user: write a user's name, or leave it out"))
-        }
+        Some(user) if user.get_ref().trim().is_empty() => Err(source
+            .error_at(&user.span(), "worker.default_user: write a user's name, or leave it out")),
         Some(user) => Ok(Some(user.into_inner())),
         None => Ok(std::env::var("STINT_DEFAULT_USER").ok().filter(|user| !user.is_empty())),
     }
@@ -91,7 +89,7 @@ fn containers(source: Source<'_>, written: Spanned<file::Containers>) -> Result<
         written.into_inner();
     let keep_images = keep_images.map_or(Containers::default().keep_images, |length| length.0);
     let containers = Containers { socket, volumes, networks, keep_images, require_fencing };
-    containers.check().map_err(|why| source.wrong(&place, &why))?;
+    containers.check().map_err(|why| source.error_at(&place, &why))?;
     Ok(containers)
 }
 
@@ -100,50 +98,51 @@ fn accepts(source: Source<'_>, written: file::DeclaredActions) -> Accepts {
         file::DeclaredActions::AllOrNone(false) => Accepts::Nothing,
         file::DeclaredActions::AllOrNone(true) => Accepts::Everything,
         file::DeclaredActions::Some(file::DeclaredRule { users, directories }) => {
-            let directories = directories
-                .map(|all| all.iter().map(|directory| beside(source.file, directory)).collect());
+            let directories = directories.map(|all| {
+                all.iter().map(|directory| relative_to(source.file, directory)).collect()
+            });
             Accepts::Only(Rule { users, directories })
         }
     }
 }
 
 /// Validates the configuration built so far, and attributes any error to `key`.
-fn whole_config(
+fn check_so_far(
     source: Source<'_>,
     key: &str,
     place: &Range<usize>,
     config: &Config,
 ) -> Result<(), Error> {
-    config.check().map_err(|error| source.wrong(place, &format!("{key}: {error}")))
+    config.check().map_err(|error| source.error_at(place, &format!("{key}: {error}")))
 }
 
 /// Merges the actions of the main file and of `worker.actions_file`. Only one of the two may have a
 /// `[webhook]` table.
 pub(super) fn all(
     source: Source<'_>,
-    apart: Option<&Apart>,
+    separate: Option<&ActionsFile>,
     webhook: file::Webhook,
     actions: Actions,
 ) -> Result<(BTreeMap<String, Action>, Webhooks), Error> {
     let mut all = read(source, actions)?;
-    let Some(apart) = apart.map(Apart::source) else {
+    let Some(separate) = separate.map(ActionsFile::source) else {
         return Ok((all, webhooks(source, webhook)?));
     };
-    let theirs: file::Actions = apart.parse()?;
+    let theirs: file::Actions = separate.parse()?;
     let here = source.file.display();
     if let Some(name) = theirs.actions.keys().find(|name| all.contains_key(name.get_ref())) {
         let message = format!("the action \"{}\" is also defined in {here}", name.get_ref());
-        return Err(apart.wrong(&name.span(), &message));
+        return Err(separate.error_at(&name.span(), &message));
     }
-    all.extend(read(apart, theirs.actions)?);
+    all.extend(read(separate, theirs.actions)?);
     let none = file::Webhook::default();
     let webhooks = if theirs.webhook == none {
         webhooks(source, webhook)?
     } else if webhook == none {
-        webhooks(apart, theirs.webhook)?
+        webhooks(separate, theirs.webhook)?
     } else {
         let message = format!("webhook: this table is also defined in {here}; remove one of them");
-        return Err(apart.wrong(&(0..0), &message));
+        return Err(separate.error_at(&(0..0), &message));
     };
     Ok((all, webhooks))
 }
@@ -154,15 +153,15 @@ fn read(source: Source<'_>, actions: Actions) -> Result<BTreeMap<String, Action>
     for (name, written) in actions {
         let place = name.span();
         let name = name.into_inner();
-        is_name("action", &name, &place).map_err(|wrong| source.at(&wrong))?;
+        is_name("action", &name, &place).map_err(|invalid| source.at(&invalid))?;
         if BUILT_IN_ACTIONS.contains(&name.as_str()) {
             let message = format!("\"{name}\" is built in; choose another name for this action");
-            return Err(source.wrong(&place, &message));
+            return Err(source.error_at(&place, &message));
         }
         let action = action(source, &name, written)?;
         let mut alone = Config::new(source.file.to_owned());
         alone.actions.insert(name.clone(), action.clone());
-        alone.check().map_err(|error| source.wrong(&place, &error.to_string()))?;
+        alone.check().map_err(|error| source.error_at(&place, &error.to_string()))?;
         read.insert(name, action);
     }
     Ok(read)
@@ -174,11 +173,11 @@ pub(super) fn action(
     name: &str,
     written: Spanned<WrittenAction>,
 ) -> Result<Action, Error> {
-    let mut action = stint_declare::action(name, written).map_err(|wrongs| {
+    let mut action = stint_declare::action(name, written).map_err(|errors| {
         // Configuration errors are reported one at a time.
-        let first = wrongs.first().expect("the list of errors is never empty");
+        let first = errors.first().expect("the list of errors is never empty");
         source.at(first)
     })?;
-    action.working_dir = action.working_dir.map(|dir| beside(source.file, &dir));
+    action.working_dir = action.working_dir.map(|dir| relative_to(source.file, &dir));
     Ok(action)
 }

@@ -13,7 +13,7 @@ use stint_gateway::Origin;
 use toml::Spanned;
 
 use super::file::{self, File};
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 use super::text::{Address, AllowedOrigin};
 use super::{Config, Log, actions, levels, tls, traces};
 use crate::limits;
@@ -32,7 +32,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
     let is_open = is_open(source, &replica, &cluster)?;
     let allowed_origins = allowed_origins(source, replica.allowed_origins.as_ref())?;
     let gateway = stint_gateway::Config { is_open, allowed_origins, ..gateway(source, &limits)? };
-    let data_dir = beside(source.file, replica.data_dir.get_ref());
+    let data_dir = relative_to(source.file, replica.data_dir.get_ref());
     let mut worker = actions::worker(source, &data_dir, worker, webhook, actions)?;
     if let Some(worker) = &mut worker {
         worker.ca.clone_from(&tls.client_ca);
@@ -60,7 +60,7 @@ pub(super) fn config(source: Source<'_>) -> Result<Config, Error> {
 
 /// Resolves a path relative to the configuration file. The result is absolute, because jobs run in other
 /// directories.
-pub(super) fn beside(file: &Path, path: &Path) -> PathBuf {
+pub(super) fn relative_to(file: &Path, path: &Path) -> PathBuf {
     let path = file.parent().map_or_else(|| path.to_owned(), |dir| dir.join(path));
     std::path::absolute(&path).unwrap_or(path)
 }
@@ -72,7 +72,7 @@ fn members(
     if members.get_ref().len() > limits::MEMBERS_MAX {
         let message =
             format!("cluster.members: at most {} members are allowed", limits::MEMBERS_MAX);
-        return Err(source.wrong(&members.span(), &message));
+        return Err(source.error_at(&members.span(), &message));
     }
     let mut founders = BTreeMap::new();
     let mut peers = BTreeMap::new();
@@ -84,13 +84,13 @@ fn members(
         {
             if let Some(other) = seen.insert(address.get_ref().0.clone(), id) {
                 let message = format!("member {id} has the same address as member {other}");
-                return Err(source.wrong(&address.span(), &message));
+                return Err(source.error_at(&address.span(), &message));
             }
         }
         match founders.entry(id) {
             Entry::Occupied(_) => {
                 let message = format!("member {id} is listed twice; each replica needs its own ID");
-                return Err(source.wrong(&member.id.span(), &message));
+                return Err(source.error_at(&member.id.span(), &message));
             }
             Entry::Vacant(entry) => entry.insert(Member {
                 peer_address: member.peer_address.get_ref().0.clone(),
@@ -118,7 +118,7 @@ fn member(
              including this one, and be identical on all of them. Omit the list for a replica \
              that joins later (`stint cluster join`)"
         );
-        return Err(source.wrong(&replica.id.span(), &message));
+        return Err(source.error_at(&replica.id.span(), &message));
     };
     let same = |key: &str, advertised: Option<&Spanned<Address>>, listed: &str| match advertised {
         Some(address) if address.get_ref().0 != listed => {
@@ -126,7 +126,7 @@ fn member(
                 "{key} differs from this replica's entry in cluster.members, which is \
                  \"{listed}\"; change one of them"
             );
-            Err(source.wrong(&address.span(), &message))
+            Err(source.error_at(&address.span(), &message))
         }
         _ => Ok(()),
     };
@@ -144,7 +144,7 @@ fn joining(source: Source<'_>, replica: &file::Replica) -> Result<Member, Error>
              advertise_client and advertise_peer"
         );
         let address = address.map(|address| address.get_ref().0.clone());
-        address.ok_or_else(|| source.wrong(&replica.id.span(), &message))
+        address.ok_or_else(|| source.error_at(&replica.id.span(), &message))
     };
     Ok(Member {
         client_address: advertised("advertise_client", replica.advertise_client.as_ref())?,
@@ -160,7 +160,7 @@ fn memory(source: Source<'_>, replica: &file::Replica) -> Result<Option<u64>, Er
         let least = limits::MEMORY_MIN >> 20;
         let message =
             format!("replica.memory: must be at least {least}MiB to leave space for jobs");
-        return Err(source.wrong(&given.span(), &message));
+        return Err(source.error_at(&given.span(), &message));
     }
     Ok(Some(bytes))
 }
@@ -179,7 +179,7 @@ fn is_open(
     }
     let message = "insecure_open = true disables authentication, but admin_token_hash enables \
          it; remove one of them";
-    Err(source.wrong(&open.span(), message))
+    Err(source.error_at(&open.span(), message))
 }
 
 /// Validates the origins that are allowed to make cross-origin requests.
@@ -191,7 +191,7 @@ fn allowed_origins(
     if origins.get_ref().len() > limits::ORIGINS_MAX {
         let message =
             format!("allowed_origins: at most {} origins are allowed", limits::ORIGINS_MAX);
-        return Err(source.wrong(&origins.span(), &message));
+        return Err(source.error_at(&origins.span(), &message));
     }
     Ok(origins.get_ref().iter().map(|AllowedOrigin(origin)| origin.clone()).collect())
 }
@@ -205,7 +205,7 @@ fn gateway(source: Source<'_>, limits: &file::Limits) -> Result<stint_gateway::C
             let message = format!(
                 "limits.{key}: must be at least 1; omit it to use the default of {default}"
             );
-            source.wrong(&given.span(), &message)
+            source.error_at(&given.span(), &message)
         })
     };
     let file::Limits { requests_per_second, requests_at_once, connections_per_address } = limits;
@@ -243,13 +243,13 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
         snapshot_bytes_per_second: snapshot_pace(source, raft, default.snapshot_bytes_per_second)?,
     };
     let Timing { heartbeat, election_min, election_max, request, .. } = timing;
-    let wrong = |given: &[&Option<Spanned<Length>>], message: String| {
+    let invalid = |given: &[&Option<Spanned<Length>>], message: String| {
         let place = given.iter().find_map(|given| given.as_ref()).map_or(0..0, Spanned::span);
-        Err(source.wrong(&place, &message))
+        Err(source.error_at(&place, &message))
     };
     if heartbeat < limits::HEARTBEAT_MIN {
         let message = format!("raft.heartbeat: must be at least {:?}", limits::HEARTBEAT_MIN);
-        return wrong(&[&raft.heartbeat], message);
+        return invalid(&[&raft.heartbeat], message);
     }
     if election_min < heartbeat * limits::HEARTBEATS_PER_ELECTION_MIN {
         let times = limits::HEARTBEATS_PER_ELECTION_MIN;
@@ -257,25 +257,25 @@ fn timing(source: Source<'_>, raft: &file::Raft) -> Result<Timing, Error> {
             "raft.election_min is {election_min:?}, but must be at least {times} heartbeats of \
              {heartbeat:?}"
         );
-        return wrong(&[&raft.election_min, &raft.heartbeat], message);
+        return invalid(&[&raft.election_min, &raft.heartbeat], message);
     }
     if election_max <= election_min {
         let message = format!(
             "raft.election_max is {election_max:?}, but must be more than election_min \
              ({election_min:?}) so that replicas do not all start an election at once"
         );
-        return wrong(&[&raft.election_max, &raft.election_min], message);
+        return invalid(&[&raft.election_max, &raft.election_min], message);
     }
     if request < election_max {
         let message = format!(
             "raft.request_timeout is {request:?}, but must be at least election_max \
              ({election_max:?}) so that requests can outlast an election"
         );
-        return wrong(&[&raft.request_timeout, &raft.election_max], message);
+        return invalid(&[&raft.request_timeout, &raft.election_max], message);
     }
     if election_max.max(request) > limits::RAFT_TIME_MAX {
         let message = format!("raft: timeouts must not exceed {:?}", limits::RAFT_TIME_MAX);
-        return wrong(&[&raft.request_timeout, &raft.election_max], message);
+        return invalid(&[&raft.request_timeout, &raft.election_max], message);
     }
     Ok(timing)
 }
@@ -286,7 +286,7 @@ fn snapshot_pace(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<
     if bytes < limits::SNAPSHOT_PACE_MIN {
         let message = "raft.snapshot_bytes_per_second: must be at least 1MiB, or a replica that \
              needs a snapshot may never catch up";
-        return Err(source.wrong(&given.span(), message));
+        return Err(source.error_at(&given.span(), message));
     }
     Ok(bytes)
 }
@@ -294,6 +294,6 @@ fn snapshot_pace(source: Source<'_>, raft: &file::Raft, default: u64) -> Result<
 pub(super) fn log(source: Source<'_>, log: file::Log) -> Result<Log, Error> {
     let file::Log { format, level } = log;
     let Some(level) = level else { return Ok(Log { format, level: LEVEL.to_owned() }) };
-    let wrong = |why| source.wrong(&level.span(), &format!("log.level: {why}"));
-    Ok(Log { format, level: levels::filter(level.get_ref()).map_err(wrong)? })
+    let invalid = |why| source.error_at(&level.span(), &format!("log.level: {why}"));
+    Ok(Log { format, level: levels::filter(level.get_ref()).map_err(invalid)? })
 }

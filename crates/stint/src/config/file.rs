@@ -36,7 +36,7 @@ pub(super) struct File {
 /// A remote worker's configuration file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct OfMachine {
+pub(super) struct RemoteWorker {
     pub(super) machine: Machine,
     pub(super) tls: Option<Spanned<MachineTls>>,
     pub(super) worker: Worker,

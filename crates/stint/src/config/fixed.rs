@@ -6,10 +6,10 @@ use toml::{Table, Value};
 
 use super::keys::KEYS;
 use super::layers::Layers;
-use super::place::Error;
+use super::source::Error;
 
 /// The keys that SIGHUP reloads. Actions are also reloaded, but are not in the key table.
-const TAKEN_UP: &[&str] = &[
+const RELOADABLE: &[&str] = &[
     "worker.labels",
     "worker.results_dir",
     "worker.containers",
@@ -32,7 +32,7 @@ pub(crate) fn fixed(layers: &Layers) -> Result<BTreeMap<&'static str, String>, E
     let mut text = layers.read()?;
     text.add_defaults()?;
     let table: Table = text.source().parse()?;
-    let keys = KEYS.iter().map(|key| key.path).filter(|path| !TAKEN_UP.contains(path));
+    let keys = KEYS.iter().map(|key| key.path).filter(|path| !RELOADABLE.contains(path));
     Ok(keys.map(|path| (path, value_at(&table, path))).collect())
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::{check, place::Source, show};
+use super::{check, show, source::Source};
 
 #[test]
 fn a_configuration_is_read_or_refused_by_its_place() {

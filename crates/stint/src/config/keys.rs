@@ -6,7 +6,7 @@ use stint_consensus::Timing;
 use toml::Value;
 
 use super::check::LEVEL;
-use super::machine::usual_dir;
+use super::machine::default_data_dir;
 
 /// One key, as `table.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,10 +123,10 @@ pub(super) fn defaults() -> Vec<(&'static str, Value)> {
 }
 
 /// Returns the default values for a remote worker.
-pub(super) fn defaults_of_machine() -> Vec<(&'static str, Value)> {
+pub(super) fn remote_worker_defaults() -> Vec<(&'static str, Value)> {
     let mut all = defaults();
     all.retain(|(key, _)| key.starts_with("worker.") || key.starts_with("log."));
-    all.push(("machine.data_dir", usual_dir().display().to_string().into()));
+    all.push(("machine.data_dir", default_data_dir().display().to_string().into()));
     all.push(("machine.insecure_plain_text", false.into()));
     all
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::keys::{self, Kind};
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 
 /// The prefix of all variables that set a key.
 const PREFIX: &str = "STINT_";
@@ -28,12 +28,12 @@ const LOG_FILTER: (&str, &str) = ("STINT_LOG", "log.level");
 pub(crate) struct Layers {
     file: Option<PathBuf>,
     /// Later overrides take precedence.
-    over: Vec<Over>,
+    overrides: Vec<Override>,
 }
 
 /// One overridden key and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Over {
+struct Override {
     origin: Origin,
     path: Vec<String>,
     value: String,
@@ -76,7 +76,7 @@ pub(crate) struct Part {
 pub(crate) struct Text {
     file: PathBuf,
     /// The file's contents.
-    said: String,
+    contents: String,
     parts: Vec<Part>,
 }
 
@@ -109,7 +109,7 @@ impl Part {
 impl Layers {
     /// Uses only the file.
     pub(crate) fn file(file: &Path) -> Self {
-        Self { file: Some(file.to_owned()), over: Vec::new() }
+        Self { file: Some(file.to_owned()), overrides: Vec::new() }
     }
 
     /// Uses the file, this process's environment and the `--set` flags.
@@ -127,7 +127,7 @@ impl Layers {
     }
 
     /// Returns whether this configures a remote worker: it has worker tables and no replica tables.
-    pub(crate) fn is_of_a_machine(&self) -> Result<bool, Error> {
+    pub(crate) fn is_remote_worker(&self) -> Result<bool, Error> {
         let text = self.read()?;
         let tree = text.source().tree()?;
         let has = |tables: &[&str]| tables.iter().any(|table| tree.get_ref().contains_key(*table));
@@ -139,41 +139,41 @@ impl Layers {
         variables: impl IntoIterator<Item = (OsString, OsString)>,
         set: &[(String, String)],
     ) -> Result<Self, Error> {
-        let mut over = Vec::new();
+        let mut overrides = Vec::new();
         for (name, value) in variables {
             let Some(key) = name.to_str().and_then(key_of) else { continue };
             let name = name.to_string_lossy().into_owned();
             let origin = Origin::Variable(name);
-            let wrong = |message: String| Error::Over { origin: origin.clone(), message };
+            let invalid = |message: String| Error::Override { origin: origin.clone(), message };
             let value = value
                 .into_string()
-                .map_err(|_| wrong("the value is not valid UTF-8".to_owned()))?;
+                .map_err(|_| invalid("the value is not valid UTF-8".to_owned()))?;
             // Container tools pass unset variables as empty strings.
             if value.is_empty() {
                 continue;
             }
-            let path = key.map_err(wrong)?;
+            let path = key.map_err(invalid)?;
             // An environment file saved on Windows leaves a carriage return in each value.
-            over.push(Over { origin, path, value: stint_text::line(&value).to_owned() });
+            overrides.push(Override { origin, path, value: stint_text::line(&value).to_owned() });
         }
         // The order of the environment is arbitrary, so sort it. `STINT_LOG` goes last to keep its
         // precedence.
-        over.sort_by_key(|over| match &over.origin {
+        overrides.sort_by_key(|entry| match &entry.origin {
             Origin::Variable(name) => (name == LOG_FILTER.0, name.clone()),
             Origin::Flag(_) | Origin::Default => (false, String::new()),
         });
-        over.extend(set.iter().map(|(key, value)| Over {
+        overrides.extend(set.iter().map(|(key, value)| Override {
             origin: Origin::Flag(key.clone()),
             path: key.split('.').map(str::to_owned).collect(),
             value: value.clone(),
         }));
-        Ok(Self { file: Some(file.to_owned()), over })
+        Ok(Self { file: Some(file.to_owned()), overrides })
     }
 
     /// Reads the file and attaches the overrides.
     pub(crate) fn read(&self) -> Result<Text, Error> {
         let mut text = self.file.as_deref().map(Text::of_file).transpose()?.unwrap_or_default();
-        for Over { origin, path, value } in &self.over {
+        for Override { origin, path, value } in &self.overrides {
             text.add(origin.clone(), path.clone(), value);
         }
         Ok(text)
@@ -182,13 +182,14 @@ impl Layers {
 
 impl Text {
     pub(super) fn of_file(file: &Path) -> Result<Self, Error> {
-        Ok(Self { file: file.to_owned(), said: super::read(file)?, parts: Vec::new() })
+        Ok(Self { file: file.to_owned(), contents: super::read(file)?, parts: Vec::new() })
     }
 
     /// Adds the default values.
     pub(super) fn add_defaults(&mut self) -> Result<(), Error> {
-        let is_replica = self.source().is_of_a_replica()?;
-        for (key, value) in if is_replica { keys::defaults() } else { keys::defaults_of_machine() }
+        let is_replica = self.source().is_replica()?;
+        for (key, value) in
+            if is_replica { keys::defaults() } else { keys::remote_worker_defaults() }
         {
             let path = key.split('.').map(str::to_owned).collect();
             self.add(Origin::Default, path, &value.to_string());
@@ -197,12 +198,12 @@ impl Text {
     }
 
     fn add(&mut self, origin: Origin, path: Vec<String>, value: &str) {
-        let after = self.parts.last().map_or(self.said.len(), |part| part.place.end);
+        let after = self.parts.last().map_or(self.contents.len(), |part| part.place.end);
         self.parts.push(Part::new(origin, path, value, after));
     }
 
     pub(crate) fn source(&self) -> Source<'_> {
-        Source { file: &self.file, text: &self.said, parts: &self.parts }
+        Source { file: &self.file, text: &self.contents, parts: &self.parts }
     }
 }
 
@@ -228,14 +229,14 @@ fn key_of(variable: &str) -> Option<Result<Vec<String>, String>> {
 }
 
 /// Returns a warning for each variable that would set a key if it had a second underscore.
-pub(crate) fn nearly_variables() -> Vec<String> {
+pub(crate) fn misspelled_variables() -> Vec<String> {
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let mut found: Vec<_> = names.filter_map(|name| nearly_key(&name)).collect();
+    let mut found: Vec<_> = names.filter_map(|name| misspelling(&name)).collect();
     found.sort();
     found
 }
 
-fn nearly_key(variable: &str) -> Option<String> {
+fn misspelling(variable: &str) -> Option<String> {
     let (table, key) = variable.strip_prefix(PREFIX)?.split_once('_')?;
     let path = format!("{table}.{key}").to_ascii_lowercase();
     let is_key = keys::KEYS.iter().any(|key| key.path == path);

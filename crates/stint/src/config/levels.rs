@@ -37,7 +37,7 @@ pub(super) fn filter(written: &str) -> Result<String, String> {
     } else {
         let parts = written.split(',').map(str::trim).filter(|target| !target.is_empty());
         let parts: Result<Vec<_>, _> = parts.map(directive).collect();
-        parts.map_err(|wrong| format!("{wrong}; {advice}"))?.join(",")
+        parts.map_err(|invalid| format!("{invalid}; {advice}"))?.join(",")
     };
     if filter.is_empty() {
         return Err(format!("the filter is empty, so nothing would be logged; {advice}"));

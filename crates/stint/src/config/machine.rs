@@ -9,8 +9,8 @@ use stint_tls::Files;
 use stint_worker::Accepts;
 use toml::Spanned;
 
-use super::check::{self, beside};
-use super::place::{Error, Source};
+use super::check::{self, relative_to};
+use super::source::{Error, Source};
 use super::{Layers, Log, actions, file};
 
 /// The validated configuration of a remote worker.
@@ -36,16 +36,17 @@ impl Machine {
         if let Some(replica) = source.tree()?.get_ref().get("replica") {
             let message =
                 "[replica] is for `stint serve`; a remote worker's configuration uses [machine]";
-            return Err(source.wrong(&replica.span(), message));
+            return Err(source.error_at(&replica.span(), message));
         }
-        let file::OfMachine { machine, tls, worker, log, webhook, actions } = source.parse()?;
-        let data_dir = machine.data_dir.map_or_else(usual_dir, |dir| beside(source.file, &dir));
+        let file::RemoteWorker { machine, tls, worker, log, webhook, actions } = source.parse()?;
+        let data_dir =
+            machine.data_dir.map_or_else(default_data_dir, |dir| relative_to(source.file, &dir));
         // Without a file, declared actions are the only ones it could run.
         let accepts_all = !layers.has_file() && worker.declared_actions.is_none();
         let enabled = worker.enabled.as_ref().map_or(0..0, Spanned::span);
         let Some(mut worker) = actions::worker(source, &data_dir, worker, webhook, actions)? else {
             let message = "worker.enabled = false leaves a remote worker nothing to do; remove it";
-            return Err(source.wrong(&enabled, message));
+            return Err(source.error_at(&enabled, message));
         };
         if accepts_all {
             worker.accepts = Accepts::Everything;
@@ -55,7 +56,7 @@ impl Machine {
         Ok(Self {
             id: machine.id.map(|id| self::id(source, &id)).transpose()?,
             addresses: machine.addresses.into_iter().map(|address| address.0).collect(),
-            invitation_file: machine.invitation_file.map(|file| beside(source.file, &file)),
+            invitation_file: machine.invitation_file.map(|file| relative_to(source.file, &file)),
             tls,
             is_plain_allowed: machine.insecure_plain_text,
             worker,
@@ -65,7 +66,7 @@ impl Machine {
 }
 
 /// Returns the default data directory: systemd's state directory, or else the user's.
-pub(super) fn usual_dir() -> PathBuf {
+pub(super) fn default_data_dir() -> PathBuf {
     let named = |name: &str| env::split_paths(&env::var_os(name)?).find(|dir| dir.is_absolute());
     named("STATE_DIRECTORY").unwrap_or_else(|| {
         let own = named("XDG_STATE_HOME").or_else(|| Some(named("HOME")?.join(".local/state")));
@@ -77,18 +78,19 @@ pub(super) fn usual_dir() -> PathBuf {
 fn id(source: Source<'_>, id: &Spanned<String>) -> Result<WorkerId, Error> {
     let message = "machine.id: expected 12 lower-case hexadecimal digits like 00000000002a; \
          omit it to generate an ID, and use worker.labels for names";
-    id.get_ref().parse().map_err(|_| source.wrong(&id.span(), message))
+    id.get_ref().parse().map_err(|_| source.error_at(&id.span(), message))
 }
 
 fn tls(source: Source<'_>, tls: Spanned<file::MachineTls>) -> Result<Option<Tls>, Error> {
     let place = tls.span();
     let file::MachineTls { ca, certificate, key } = tls.into_inner();
-    let beside = |path: PathBuf| beside(source.file, &path);
+    let relative_to = |path: PathBuf| relative_to(source.file, &path);
     if certificate.is_some() != key.is_some() {
         let message = "tls: certificate and key must be set together";
-        return Err(source.wrong(&place, message));
+        return Err(source.error_at(&place, message));
     }
-    let both = certificate.map(beside).zip(key.map(beside));
+    let both = certificate.map(relative_to).zip(key.map(relative_to));
     let certificate = both.map(|(certificate, key)| Files { certificate, key });
-    Ok((ca.is_some() || certificate.is_some()).then(|| Tls { ca: ca.map(beside), certificate }))
+    Ok((ca.is_some() || certificate.is_some())
+        .then(|| Tls { ca: ca.map(relative_to), certificate }))
 }

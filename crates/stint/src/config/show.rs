@@ -7,7 +7,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, ValueDeserializer};
 
 use super::keys;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 
 /// The column of the source comment, if the value is short enough.
 const ORIGIN_COLUMN: usize = 56;
@@ -23,7 +23,7 @@ pub(crate) enum Reader {
     /// Secrets are hidden.
     Operator,
     /// Recipients of a debug bundle. Commands and credentials are hidden as well as secrets.
-    Helper,
+    Bundle,
 }
 
 /// Renders the configuration as TOML. With hidden values, the result cannot be loaded again.
@@ -88,7 +88,7 @@ impl<'a> Renderer<'a> {
         let is_hidden = match self.reader {
             Reader::Program => false,
             Reader::Operator => is_secret(path, key),
-            Reader::Helper => is_secret(path, key) || is_private(path, key, &value),
+            Reader::Bundle => is_secret(path, key) || is_private(path, key, &value),
         };
         let value = if is_hidden { format!("{HIDDEN:?}") } else { value };
         let line = format!("{} = {value}", dotted_key(&[key]));

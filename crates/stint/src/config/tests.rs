@@ -50,7 +50,7 @@ fn parse(text: &str) -> Result<Config, Error> {
 }
 
 /// Returns the error for `VALID` with one replacement, and the line of that replacement.
-fn wrong(from: &str, to: &str) -> (String, usize) {
+fn error_after_replacing(from: &str, to: &str) -> (String, usize) {
     assert!(VALID.contains(from), "{from}");
     let (before, _) = VALID.split_once(from).unwrap();
     let error = parse(&VALID.replacen(from, to, 1)).expect_err(to).to_string();
@@ -142,7 +142,7 @@ fn client_limits_are_configurable() {
         ("requests_per_minute", "1", "unknown key \"requests_per_minute\""),
     ] {
         let limits = format!("[limits]\n{key} = {value}\n\n[raft]");
-        let (error, line) = wrong("[raft]", &limits);
+        let (error, line) = error_after_replacing("[raft]", &limits);
         assert!(error.contains(expected) && error.contains(key), "{error}");
         assert!(error.contains(&format!("stint.toml:{}:", line + 1)), "{error}");
     }
@@ -249,7 +249,7 @@ const INVALID_CASES: &[(&str, &str, &[&str])] = &[
 #[test]
 fn errors_give_location_and_expected_value() {
     for (from, to, expected) in INVALID_CASES {
-        let (error, line) = wrong(from, to);
+        let (error, line) = error_after_replacing(from, to);
         let place = format!("/etc/stint/stint.toml:{line}:");
         assert!(error.starts_with(&place), "{to}: not at {place} but {error}");
         for text in *expected {
@@ -358,8 +358,8 @@ fn declared_actions_are_opt_in() {
     ] {
         assert_eq!(accepts(line).unwrap(), expected, "{line}");
     }
-    for wrong in ["declared_actions = 1", "declared_actions = { user = \"backup\" }"] {
-        let error = accepts(wrong).unwrap_err().to_string();
+    for invalid in ["declared_actions = 1", "declared_actions = { user = \"backup\" }"] {
+        let error = accepts(invalid).unwrap_err().to_string();
         assert!(error.contains("users, directories or both"), "{error}");
     }
 }

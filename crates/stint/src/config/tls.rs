@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use stint_tls::{Files, PeerFiles};
 use toml::Spanned;
 
-use super::check::beside;
+use super::check::relative_to;
 use super::file;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 use super::text::Listen;
 
 /// The paths of a replica's TLS files, which are loaded at startup.
@@ -40,22 +40,22 @@ pub(super) fn tls(
         peer_key,
         peer_ca,
     } = tls.into_inner();
-    let beside = |path: PathBuf| beside(source.file, &path);
+    let relative_to = |path: PathBuf| relative_to(source.file, &path);
     let incomplete = |side: &str| {
         let message = format!("tls: {side} must be set together");
-        Err(source.wrong(&place, &message))
+        Err(source.error_at(&place, &message))
     };
     let clients = match (client_certificate, client_key) {
         (Some(certificate), Some(key)) => {
-            Some(Files { certificate: beside(certificate), key: beside(key) })
+            Some(Files { certificate: relative_to(certificate), key: relative_to(key) })
         }
         (None, None) => None,
         _ => return incomplete("client_certificate and client_key"),
     };
     let peers = match (peer_certificate, peer_key, peer_ca) {
         (Some(certificate), Some(key), Some(ca)) => Some(PeerFiles {
-            own: Files { certificate: beside(certificate), key: beside(key) },
-            ca: beside(ca),
+            own: Files { certificate: relative_to(certificate), key: relative_to(key) },
+            ca: relative_to(ca),
         }),
         (None, None, None) => None,
         _ => return incomplete("peer_certificate, peer_key and peer_ca"),
@@ -63,12 +63,12 @@ pub(super) fn tls(
     if client_ca.is_some() && clients.is_none() {
         let message = "tls: client_ca without client_certificate and client_key would make jobs \
              use TLS against a plain-text listener";
-        return Err(source.wrong(&place, message));
+        return Err(source.error_at(&place, message));
     }
     if workers_ca.is_some() && clients.is_none() {
         let message = "tls: workers_ca without client_certificate and client_key has no effect, \
              because workers only present certificates over TLS";
-        return Err(source.wrong(&place, message));
+        return Err(source.error_at(&place, message));
     }
     let is_plain_allowed = replica.insecure_plain_text;
     let may_listen = |key: &str, address: &Spanned<Listen>, is_encrypted: bool, keys: &str| {
@@ -81,11 +81,16 @@ pub(super) fn tls(
              set {keys} under [tls] (see docs/security.md), listen on 127.0.0.1, or, on a \
              private network, set insecure_plain_text = true under [replica]"
         );
-        Err(source.wrong(&address.span(), &message))
+        Err(source.error_at(&address.span(), &message))
     };
     let client_keys = "client_certificate and client_key";
     may_listen("client_address", &replica.client_address, clients.is_some(), client_keys)?;
     let peer_keys = "peer_certificate, peer_key and peer_ca";
     may_listen("peer_address", &replica.peer_address, peers.is_some(), peer_keys)?;
-    Ok(Tls { clients, peers, client_ca: client_ca.map(beside), workers_ca: workers_ca.map(beside) })
+    Ok(Tls {
+        clients,
+        peers,
+        client_ca: client_ca.map(relative_to),
+        workers_ca: workers_ca.map(relative_to),
+    })
 }

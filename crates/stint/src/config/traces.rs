@@ -2,9 +2,9 @@
 
 use stint_core::WorkerId;
 
-use super::check::beside;
+use super::check::relative_to;
 use super::file;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 
 /// The default sampling ratio.
 pub(super) const SHARE: f64 = 1.0;
@@ -20,7 +20,7 @@ pub(super) fn traces(
         && !(0.0..=1.0).contains(share.get_ref())
     {
         let message = format!("traces.share: must be from 0.0 to 1.0, got {}", share.get_ref());
-        return Err(source.wrong(&share.span(), &message));
+        return Err(source.error_at(&share.span(), &message));
     }
     let Some(endpoint) = endpoint else {
         // Without an endpoint, `share` and `ca` would be silently ignored.
@@ -28,7 +28,7 @@ pub(super) fn traces(
         return place.map_or(Ok(None), |place| {
             let message = "traces: nothing is sent without an endpoint, such as \
                            \"http://127.0.0.1:4317\"";
-            Err(source.wrong(&place, message))
+            Err(source.error_at(&place, message))
         });
     };
     let place = endpoint.span();
@@ -37,15 +37,15 @@ pub(super) fn traces(
     if host.is_none_or(|host| host.is_empty() || host.contains(['/', '@', ' '])) {
         let message = "traces.endpoint: expected the http://HOST:PORT or https://HOST:PORT of \
              an OTLP/gRPC collector";
-        return Err(source.wrong(&place, message));
+        return Err(source.error_at(&place, message));
     }
     let authorities = match &ca {
         Some(ca) => {
-            let path = beside(source.file, ca.get_ref());
-            let wrong = |why: String| source.wrong(&ca.span(), &format!("traces.ca: {why}"));
-            stint_tls::Outgoing::load(Some(&path)).map_err(|error| wrong(error.to_string()))?;
-            let bytes = std::fs::read(&path).map_err(|error| wrong(error.to_string()))?;
-            Some(stint_text::pem(&bytes).map_err(|error| wrong(error.to_string()))?.into_bytes())
+            let path = relative_to(source.file, ca.get_ref());
+            let invalid = |why: String| source.error_at(&ca.span(), &format!("traces.ca: {why}"));
+            stint_tls::Outgoing::load(Some(&path)).map_err(|error| invalid(error.to_string()))?;
+            let bytes = std::fs::read(&path).map_err(|error| invalid(error.to_string()))?;
+            Some(stint_text::pem(&bytes).map_err(|error| invalid(error.to_string()))?.into_bytes())
         }
         None => None,
     };

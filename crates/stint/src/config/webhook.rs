@@ -8,30 +8,31 @@ use stint_declare::is_name;
 use stint_tls::Outgoing;
 use stint_worker::{Secret, Webhooks};
 
-use super::check::beside;
+use super::check::relative_to;
 use super::file;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 use crate::limits::{SECRET_BYTES_MAX, SECRET_BYTES_MIN};
 
 /// Validates the table and loads the files that it names.
 pub(super) fn webhooks(source: Source<'_>, written: file::Webhook) -> Result<Webhooks, Error> {
     let mut allow = Vec::new();
     for place in written.allow {
-        let wrong = |why: String| source.wrong(&place.span(), &format!("webhook.allow: {why}"));
-        allow.push(place.get_ref().parse().map_err(wrong)?);
+        let invalid =
+            |why: String| source.error_at(&place.span(), &format!("webhook.allow: {why}"));
+        allow.push(place.get_ref().parse().map_err(invalid)?);
     }
-    let ca = written.ca.as_ref().map(|ca| beside(source.file, ca.get_ref()));
+    let ca = written.ca.as_ref().map(|ca| relative_to(source.file, ca.get_ref()));
     if let (Some(file), Some(ca)) = (&ca, &written.ca) {
         Outgoing::load(Some(file))
-            .map_err(|error| source.wrong(&ca.span(), &format!("webhook.ca: {error}")))?;
+            .map_err(|error| source.error_at(&ca.span(), &format!("webhook.ca: {error}")))?;
     }
     let mut secrets = BTreeMap::new();
     for (name, file) in written.secret_files {
-        is_name("secret", name.get_ref(), &name.span()).map_err(|wrong| source.at(&wrong))?;
-        let path = beside(source.file, file.get_ref());
+        is_name("secret", name.get_ref(), &name.span()).map_err(|invalid| source.at(&invalid))?;
+        let path = relative_to(source.file, file.get_ref());
         let secret = secret(&path).map_err(|why| {
             let key = format!("webhook.secret_files.{}", name.get_ref());
-            source.wrong(&file.span(), &format!("{key}: {}: {why}", path.display()))
+            source.error_at(&file.span(), &format!("{key}: {}: {why}", path.display()))
         })?;
         secrets.insert(name.into_inner(), secret);
     }

@@ -5,10 +5,10 @@ use serde_json::Value;
 use stint_client::v0;
 
 use super::{table, under};
-use crate::command::cluster::Seen;
+use crate::command::cluster::ClusterView;
 
-pub(crate) fn cluster_table(seen: &Seen) -> String {
-    table::cluster(seen) + "\n"
+pub(crate) fn cluster_table(view: &ClusterView) -> String {
+    table::cluster(view) + "\n"
 }
 
 pub(crate) fn cluster(status: &v0::GetClusterStatusResponse) -> String {

@@ -21,7 +21,7 @@ use tokio::net::UnixStream;
 use super::Answer;
 use crate::exit::Exit;
 use crate::limits::UPGRADE_SIGNAL_WAIT;
-use crate::stops::Reasons;
+use crate::stops::StopRequests;
 use crate::{args, print, supervisor};
 
 /// Set for a program that inherits a parcel. The value is the path to execute at the next upgrade.
@@ -47,7 +47,7 @@ pub(crate) struct Switch {
 /// How a replica or worker ends.
 pub(crate) enum End {
     Exit(Exit),
-    Upgrade(Switch, Reasons),
+    Upgrade(Switch, StopRequests),
 }
 
 /// The state inherited by a program that was started by an upgrade.
@@ -85,12 +85,12 @@ pub(super) fn parcel(requester: &UnixStream, has_worker: bool) -> io::Result<Par
 impl End {
     /// Returns the exit code, or executes the new program. Call it after the runtime has shut down.
     pub(crate) fn finish(self) -> anyhow::Result<Exit> {
-        let (switch, reasons) = match self {
+        let (switch, stop_requests) = match self {
             Self::Exit(exit) => return Ok(exit),
-            Self::Upgrade(switch, reasons) => (switch, reasons),
+            Self::Upgrade(switch, stop_requests) => (switch, stop_requests),
         };
         stint_worker::block_signals()?;
-        if is_asked_to_stop(reasons)? {
+        if is_stop_requested(stop_requests)? {
             stint_worker::forward_sigterm()?;
         }
         supervisor::alive();
@@ -105,9 +105,9 @@ impl End {
 }
 
 /// Returns whether a request to stop has arrived since the upgrade could last be abandoned.
-fn is_asked_to_stop(mut reasons: Reasons) -> io::Result<bool> {
+fn is_stop_requested(mut stop_requests: StopRequests) -> io::Result<bool> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let asked = async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, reasons.next()).await };
+    let asked = async { tokio::time::timeout(UPGRADE_SIGNAL_WAIT, stop_requests.next()).await };
     Ok(runtime.block_on(asked).is_ok())
 }
 

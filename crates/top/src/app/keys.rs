@@ -4,11 +4,11 @@ use std::time::UNIX_EPOCH;
 
 use super::{App, Dialog, Tab};
 use crate::command::{Command, Key};
+use crate::data::Topic;
 use crate::filter::Filter;
 use crate::limits;
 use crate::operation::Operation;
 use crate::output::Output;
-use crate::picture::Topic;
 
 impl App {
     /// Handles a key press.
@@ -66,7 +66,7 @@ impl App {
         }
         if self.tab == Tab::Jobs {
             self.limit = limits::JOBS_STEP;
-            self.picture.errors.remove(&Topic::Jobs);
+            self.data.errors.remove(&Topic::Jobs);
         }
     }
 
@@ -148,10 +148,10 @@ impl App {
         let rows = self.rows();
         let Some(view) = self.views.get_mut(&self.tab) else { return };
         let is_beyond = view.move_by(&rows, by);
-        if is_beyond && self.tab == Tab::Workers && !self.picture.workers.next.is_empty() {
+        if is_beyond && self.tab == Tab::Workers && !self.data.workers.next.is_empty() {
             self.workers_limit = rows.len() + limits::WORKERS_STEP;
         }
-        if is_beyond && self.tab == Tab::Jobs && self.picture.has_more_jobs {
+        if is_beyond && self.tab == Tab::Jobs && self.data.has_more_jobs {
             self.limit = (self.limit + limits::JOBS_STEP).min(limits::JOBS_MAX);
         }
     }
@@ -167,7 +167,7 @@ impl App {
             Tab::Workers => format!("worker={name} running=true"),
             Tab::Queues => format!("action={name}"),
             Tab::Crons => {
-                let cron = self.picture.crons.iter().find(|cron| cron.id == name);
+                let cron = self.data.crons.iter().find(|cron| cron.id == name);
                 let Some(cron) = cron else { return };
                 format!("action={}", cron.action)
             }
@@ -182,7 +182,7 @@ impl App {
             return;
         }
         if self.job.take().is_some() {
-            self.picture.job = None;
+            self.data.job = None;
             return;
         }
         self.search("");

@@ -12,7 +12,7 @@ use stint_client::v0::{Attempt, Cron, Disk, GetClusterStatusResponse, LogLine, M
 
 use super::*;
 use crate::command::Key;
-use crate::picture::{ClusterReport, Detail, Topic};
+use crate::data::{ClusterReport, Detail, Topic};
 use crate::{draw, once};
 
 const NOW_S: i64 = 1_800_000_000;

@@ -3,7 +3,7 @@
 use stint_client::v0::{Disk, Member};
 
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
-use crate::picture::{ClusterReport, Picture};
+use crate::data::{ClusterData, ClusterReport};
 use crate::text;
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -20,8 +20,8 @@ pub(super) const COLUMNS: &[Column] = &[
 /// The health text of a healthy replica.
 const HEALTHY: &str = "OK";
 
-pub(super) fn rows(picture: &Picture) -> Vec<Row> {
-    let Some(report) = &picture.cluster else { return Vec::new() };
+pub(super) fn rows(data: &ClusterData) -> Vec<Row> {
+    let Some(report) = &data.cluster else { return Vec::new() };
     report.status.members.iter().map(|member| row(member, report)).collect()
 }
 
@@ -77,8 +77,8 @@ fn free(disk: &Disk) -> Cell {
 }
 
 /// Returns the lines below the table: log position, recent activity and problems.
-pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
-    let Some(report) = &picture.cluster else { return Vec::new() };
+pub(crate) fn lines(data: &ClusterData) -> Vec<(String, Tone)> {
+    let Some(report) = &data.cluster else { return Vec::new() };
     let status = &report.status;
     let mut lines = vec![(
         format!(
@@ -91,7 +91,7 @@ pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
         ),
         Tone::Plain,
     )];
-    lines.push((recent_activity(picture), Tone::Plain));
+    lines.push((recent_activity(data), Tone::Plain));
     for member in &status.members {
         let health = health(member, report);
         if health != HEALTHY && !health.is_empty() {
@@ -117,9 +117,9 @@ pub(super) fn warnings(report: &ClusterReport) -> Vec<String> {
 }
 
 /// Summarizes the most recent statistics samples.
-fn recent_activity(picture: &Picture) -> String {
+fn recent_activity(data: &ClusterData) -> String {
     const STEPS: usize = 10;
-    let latest: Vec<_> = picture.samples.iter().rev().take(STEPS).collect();
+    let latest: Vec<_> = data.samples.iter().rev().take(STEPS).collect();
     let submitted: u64 = latest.iter().map(|sample| sample.submitted).sum();
     let mut ended = std::collections::BTreeMap::<&str, u64>::new();
     for (status, count) in latest.iter().flat_map(|sample| &sample.ended) {
@@ -131,7 +131,7 @@ fn recent_activity(picture: &Picture) -> String {
         .map(|(status, count)| format!("{count} {status}"))
         .collect();
     let steps = u64::try_from(latest.len()).unwrap_or_default();
-    let length = std::time::Duration::from_secs(picture.interval_s * steps);
+    let length = std::time::Duration::from_secs(data.interval_s * steps);
     let ended = if ended.is_empty() {
         "none ended".to_owned()
     } else {

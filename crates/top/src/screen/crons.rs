@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use stint_client::v0::Cron;
 
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
-use crate::picture::Picture;
+use crate::data::ClusterData;
 use crate::text;
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -19,9 +19,8 @@ pub(super) const COLUMNS: &[Column] = &[
     column("result", 0),
 ];
 
-pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
-    picture
-        .crons
+pub(super) fn rows(data: &ClusterData, now: SystemTime) -> Vec<Row> {
+    data.crons
         .iter()
         .map(|cron| {
             let skips: u64 = cron.skipped.values().sum();

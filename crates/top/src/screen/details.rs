@@ -6,7 +6,7 @@ use stint_client::v0::{Attempt, Job};
 
 use super::tone_of;
 use crate::cells::Tone;
-use crate::picture::Detail;
+use crate::data::Detail;
 use crate::text;
 
 /// Returns the lines of the view.

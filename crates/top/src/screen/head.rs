@@ -8,7 +8,7 @@ use super::cluster::warnings;
 
 /// Returns the first line, which names the leader and the connected replica.
 pub(crate) fn cluster(app: &App) -> (String, Tone) {
-    let Some(report) = &app.picture.cluster else { return ("stint".to_owned(), Tone::Plain) };
+    let Some(report) = &app.data.cluster else { return ("stint".to_owned(), Tone::Plain) };
     let status = &report.status;
     if status.leader.is_empty() {
         let text = format!(
@@ -34,15 +34,15 @@ pub(crate) fn cluster(app: &App) -> (String, Tone) {
 pub(crate) fn state(app: &App) -> (String, Tone) {
     if let Some(stale_for) = app.stale_for() {
         let why =
-            app.picture.errors.values().next().map_or_else(String::new, |why| format!(": {why}"));
+            app.data.errors.values().next().map_or_else(String::new, |why| format!(": {why}"));
         let text =
             format!("NO UPDATES FOR {}; the data shown is stale{why}", text::length(stale_for));
         return (text::plain(&text), Tone::Bad);
     }
-    if let Some(why) = app.picture.errors.values().next() {
+    if let Some(why) = app.data.errors.values().next() {
         return (text::plain(&format!("update failed: {why}")), Tone::Bad);
     }
-    let queues = &app.picture.queues;
+    let queues = &app.data.queues;
     let sum = |of: fn(&stint_client::v0::Queue) -> u64| queues.iter().map(of).sum::<u64>();
     let paused = queues.iter().filter(|queue| queue.paused).count();
     let oldest = queues
@@ -69,14 +69,14 @@ pub(crate) fn state(app: &App) -> (String, Tone) {
 fn history_counts(app: &App) -> String {
     const LIVE: [&str; 4] = ["waiting", "running", "cancel_request", "worker_resurrection"];
     let is_over = |status: &str| !LIVE.contains(&status);
-    let counts = app.picture.counts.iter().filter(|(status, n)| **n > 0 && is_over(status));
+    let counts = app.data.counts.iter().filter(|(status, n)| **n > 0 && is_over(status));
     let counts: Vec<_> = counts.map(|(status, n)| format!("{n} {}", text::plain(status))).collect();
     if counts.is_empty() { String::new() } else { format!("   history: {}", counts.join(", ")) }
 }
 
 /// Returns the first cluster warning, and the number of further ones.
 pub(crate) fn warning(app: &App) -> Option<String> {
-    let warned = app.picture.cluster.as_ref().map(warnings).unwrap_or_default();
+    let warned = app.data.cluster.as_ref().map(warnings).unwrap_or_default();
     let first = warned.first()?;
     let more = warned.len() - 1;
     Some(if more > 0 { format!("({more} more on tab 5) {first}") } else { first.clone() })

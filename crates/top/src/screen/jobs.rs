@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use super::tone_of;
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
-use crate::picture::Picture;
+use crate::data::ClusterData;
 use crate::text;
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -19,9 +19,8 @@ pub(super) const COLUMNS: &[Column] = &[
     column("wait or end reason", 0),
 ];
 
-pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
-    picture
-        .jobs
+pub(super) fn rows(data: &ClusterData, now: SystemTime) -> Vec<Row> {
+    data.jobs
         .iter()
         .map(|job| Row {
             key: job.id.clone(),

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use stint_client::v0::Queue;
 
 use crate::cells::{Cell, Column, Row, Tone, column};
-use crate::picture::Picture;
+use crate::data::ClusterData;
 use crate::text;
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -17,13 +17,13 @@ pub(super) const COLUMNS: &[Column] = &[
     column("wait reason", 0),
 ];
 
-pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
-    picture.queues.iter().map(|queue| row(queue, picture, now)).collect()
+pub(super) fn rows(data: &ClusterData, now: SystemTime) -> Vec<Row> {
+    data.queues.iter().map(|queue| row(queue, data, now)).collect()
 }
 
-fn row(queue: &Queue, picture: &Picture, now: SystemTime) -> Row {
+fn row(queue: &Queue, data: &ClusterData, now: SystemTime) -> Row {
     let oldest = queue.oldest_due.as_ref();
-    let (why, tone) = why(queue, picture, now);
+    let (why, tone) = why(queue, data, now);
     Row {
         key: queue.action.clone(),
         cells: vec![
@@ -41,7 +41,7 @@ fn row(queue: &Queue, picture: &Picture, now: SystemTime) -> Row {
     }
 }
 
-fn why(queue: &Queue, picture: &Picture, now: SystemTime) -> (String, Tone) {
+fn why(queue: &Queue, data: &ClusterData, now: SystemTime) -> (String, Tone) {
     if queue.paused {
         let by = if queue.paused_by.is_empty() {
             String::new()
@@ -56,6 +56,6 @@ fn why(queue: &Queue, picture: &Picture, now: SystemTime) -> (String, Tone) {
         };
         return (format!("paused{by} {ago} ago{reason}"), Tone::Warn);
     }
-    let reason = picture.reasons.get(&queue.action).filter(|_| queue.due > 0);
+    let reason = data.reasons.get(&queue.action).filter(|_| queue.due > 0);
     (reason.cloned().unwrap_or_default(), Tone::Faint)
 }

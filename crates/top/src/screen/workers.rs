@@ -6,7 +6,7 @@ use stint_client::v0::{CapacityMap, Worker};
 
 use super::tone_of;
 use crate::cells::{Cell, Column, Row, Tone, column, wide};
-use crate::picture::Picture;
+use crate::data::ClusterData;
 use crate::{limits, text};
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -20,13 +20,13 @@ pub(super) const COLUMNS: &[Column] = &[
     column("labels, actions", 0),
 ];
 
-pub(super) fn rows(picture: &Picture, now: SystemTime) -> Vec<Row> {
-    picture.workers.workers.iter().map(|worker| row(worker, now)).collect()
+pub(super) fn rows(data: &ClusterData, now: SystemTime) -> Vec<Row> {
+    data.workers.workers.iter().map(|worker| row(worker, now)).collect()
 }
 
 /// Returns the lines below the table: the total if there are more workers, and rejected connections.
-pub(crate) fn lines(picture: &Picture) -> Vec<(String, Tone)> {
-    let page = &picture.workers;
+pub(crate) fn lines(data: &ClusterData) -> Vec<(String, Tone)> {
+    let page = &data.workers;
     let more = (!page.next.is_empty()).then(|| {
         let (shown, total, live) = (page.workers.len(), page.total(), page.live());
         (format!("the first {shown} of {total} workers, {live} live"), Tone::Faint)

@@ -8,8 +8,8 @@ use tokio::time::sleep;
 
 use super::send;
 use crate::app::{Query, Tab};
+use crate::data::{Topic, Update};
 use crate::limits;
-use crate::picture::{Topic, Update};
 
 /// Event counters by subject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -8,7 +8,7 @@ use stint_client::v0::{GetClusterStatusResponse, Job, ListJobsRequest, Queue};
 use stint_client::{Client, Code, Error, Timestamp};
 
 use crate::app::{Query, Tab};
-use crate::picture::{ClusterReport, Detail, Update};
+use crate::data::{ClusterReport, Detail, Update};
 use crate::{Options, limits};
 
 /// Maximum queues for which a wait reason is fetched: about one screen.

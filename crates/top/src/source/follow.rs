@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::send;
 use crate::app::Query;
+use crate::data::{Topic, Update};
 use crate::limits;
-use crate::picture::{Topic, Update};
 
 /// Lines that arrive within this time are sent as one batch.
 const BATCH_WINDOW: Duration = Duration::from_millis(50);

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::STEP_TIMEOUT;
 use crate::bench::{CONCURRENCY_MAX, Target};
 use crate::exit::Usage;
-use crate::limits::LOOK_PAUSE;
+use crate::limits::POLL_INTERVAL;
 use crate::{config, machine, print};
 
 /// An action whose runs finish immediately.
@@ -73,7 +73,7 @@ impl Fleet {
         let invitation = Invitation::parse(&client.invite_worker(request).await?.invitation)
             .map_err(|why| anyhow!("invalid invitation: {why}"))?;
         let one = async || {
-            let identity = machine::draw(invitation.cluster)?;
+            let identity = machine::generate_identity(invitation.cluster)?;
             let secret = invitation.secret.reveal();
             let began = Instant::now();
             // Retry, because a join whose response was lost may have succeeded and would leave a stray
@@ -103,7 +103,7 @@ impl Fleet {
                 return Ok(());
             }
             ensure!(began.elapsed() < STEP_TIMEOUT, "only {live} of {count} workers became live");
-            sleep(LOOK_PAUSE).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -15,7 +15,7 @@ pub(crate) fn run(args: Check, output: Output) -> anyhow::Result<Exit> {
     let actions = config::all_actions(&layers)?;
     let file = args.layered.config.display();
     let Some(name) = args.name else {
-        inspect::nothing_is_missing(&layers)?;
+        inspect::preflight(&layers)?;
         let names: Vec<_> = actions.keys().map(String::as_str).collect();
         print::text(&match output {
             Output::Table => {

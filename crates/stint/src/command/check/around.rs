@@ -39,7 +39,7 @@ pub(super) async fn run(
     arguments: &[OsString],
 ) -> anyhow::Result<Exit> {
     // Handling SIGHUP would undo `nohup` for the command.
-    let mut signals = Signals::but_hang_up()?;
+    let mut signals = Signals::without_hang_up()?;
     let run = RandomState::new().hash_one(std::process::id());
     let reporter = Reporter { caller: Caller::new(global), name, run };
     let mut command = Command::new(program);
@@ -56,12 +56,12 @@ pub(super) async fn run(
     };
     let end = RefCell::new(Vec::new());
     let (out, err) = (child.stdout.take(), child.stderr.take());
-    let output = join(pass_on(out, stdout(), &end), pass_on(err, stderr(), &end)).shared();
+    let output = join(forward(out, stdout(), &end), forward(err, stderr(), &end)).shared();
     let mut ended = pin!(async {
         let (code, ()) = join(wait(&mut child, &mut signals), reporter.start()).await;
         let code = code?;
         // Background processes may keep the pipes open indefinitely, and the report must not wait for them.
-        let _is_whole = timeout(LAST_OUTPUT_WAIT, output.clone()).await;
+        let _is_complete = timeout(LAST_OUTPUT_WAIT, output.clone()).await;
         reporter.end(code, String::from_utf8_lossy(&end.take()).into_owned()).await;
         tokio::select! {
             _ = output.clone() => {}
@@ -99,27 +99,27 @@ async fn wait(child: &mut Child, signals: &mut Signals) -> io::Result<u8> {
 }
 
 /// Copies output through and keeps its tail. A write error closes the pipe, so that the command notices.
-async fn pass_on(
+async fn forward(
     from: Option<impl AsyncRead + Unpin>,
     mut to: impl AsyncWrite + Unpin,
     end: &RefCell<Vec<u8>>,
 ) {
     let Some(mut from) = from else { return };
-    let mut piece = Vec::with_capacity(8 * REPORT_OUTPUT_BYTES_MAX);
-    while let Ok(1..) = from.read_buf(&mut piece).await {
-        keep(&mut end.borrow_mut(), &piece);
-        if let Err(error) = to.write_all(&piece).await.and(to.flush().await) {
+    let mut chunk = Vec::with_capacity(8 * REPORT_OUTPUT_BYTES_MAX);
+    while let Ok(1..) = from.read_buf(&mut chunk).await {
+        keep_tail(&mut end.borrow_mut(), &chunk);
+        if let Err(error) = to.write_all(&chunk).await.and(to.flush().await) {
             if error.kind() != ErrorKind::BrokenPipe {
                 print::note(&format!("stint: cannot write the command's output: {error}"));
             }
             return;
         }
-        piece.clear();
+        chunk.clear();
     }
 }
 
-fn keep(end: &mut Vec<u8>, piece: &[u8]) {
-    end.extend_from_slice(piece);
+fn keep_tail(end: &mut Vec<u8>, chunk: &[u8]) {
+    end.extend_from_slice(chunk);
     end.drain(..end.len().saturating_sub(REPORT_OUTPUT_BYTES_MAX));
 }
 

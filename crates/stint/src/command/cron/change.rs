@@ -13,7 +13,7 @@ use crate::{command, print};
 pub(super) async fn is_wanted(
     caller: &Caller,
     wanted: &v0::PutCronRequest,
-    is_agreed: bool,
+    is_confirmed: bool,
 ) -> anyhow::Result<bool> {
     let existing = match caller.client.cron(&wanted.action, &wanted.name).get().await {
         Ok(existing) => existing,
@@ -32,7 +32,7 @@ pub(super) async fn is_wanted(
         existing.action,
         changes.join("\n")
     ));
-    Ok(is_agreed || command::is_agreed("Change it? Type yes to confirm:")?)
+    Ok(is_confirmed || command::confirm("Change it? Type yes to confirm:")?)
 }
 
 /// Returns one line for each changed field, with its old and new value.

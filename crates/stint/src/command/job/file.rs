@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use stint_client::v0::SubmitJobRequest;
 
 use crate::exit::Usage;
-use crate::limits::WRONG_JOBS_SHOWN;
+use crate::limits::INVALID_JOBS_SHOWN;
 use crate::print::{counted, plain};
 
 /// A value with the line on which it starts.
@@ -46,7 +46,7 @@ pub(super) fn read(
         key => key,
     };
     jobs(&stint_text::plain_blanks(text.into()), defaults, scope).map_err(|errors| {
-        let shown = errors.iter().take(WRONG_JOBS_SHOWN);
+        let shown = errors.iter().take(INVALID_JOBS_SHOWN);
         let shown: Vec<_> =
             shown.map(|(line, why)| format!("{name}:{line}: {}", plain(why))).collect();
         Usage(format!(

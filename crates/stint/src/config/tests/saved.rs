@@ -39,21 +39,21 @@ fn unparsable_value_is_reported_with_its_line() {
     let line = before.matches('\n').count() + 1;
     let error = read(&old).unwrap_err();
     assert!(error.contains(&format!("stint.toml:{line}:")) && error.contains("UTF-8"), "{error}");
-    let (error, line) = wrong("deadline = \"1m\"", "deadline = 90");
+    let (error, line) = error_after_replacing("deadline = \"1m\"", "deadline = 90");
     assert!(error.contains(&format!(":{line}:")) && error.contains("like \"90s\""), "{error}");
 }
 
 #[test]
 fn actions_file_paths_are_relative_to_it() {
     let dir = tempfile::tempdir().unwrap();
-    let (file, apart) = (dir.path().join("stint.toml"), dir.path().join("more/actions.toml"));
+    let (file, separate) = (dir.path().join("stint.toml"), dir.path().join("more/actions.toml"));
     fs::create_dir(dir.path().join("more")).unwrap();
     fs::write(dir.path().join("more/main.key"), "a-test-secret-0123\r\n").unwrap();
     let text = VALID.replace("[worker]\n", "[worker]\nactions_file = \"more/actions.toml\"\n");
     fs::write(&file, &text).unwrap();
     let webhook = "[webhook]\nsecret_files = { main = \"main.key\" }\n";
     let more = "[actions.more]\ncommand = [\"echo\"]\nworking_dir = \"here\"\n";
-    fs::write(&apart, format!("{webhook}{more}")).unwrap();
+    fs::write(&separate, format!("{webhook}{more}")).unwrap();
     let actions = Config::of_file(&file).unwrap().worker.unwrap().actions;
     assert_eq!(actions.keys().collect::<Vec<_>>(), ["more", "say"]);
     let expected = dir.path().join("more/here");
@@ -68,11 +68,11 @@ fn actions_file_paths_are_relative_to_it() {
         ("[actions.a]\ncommand = []\n", "actions.toml:2:11: "),
         ("[replica]\n", "unknown key \"replica\""),
     ] {
-        fs::write(&apart, text).unwrap();
+        fs::write(&separate, text).unwrap();
         let error = Config::of_file(&file).unwrap_err().to_string();
         assert!(error.contains(expected), "{expected}: {error}");
     }
-    fs::remove_file(&apart).unwrap();
+    fs::remove_file(&separate).unwrap();
     let error = Config::of_file(&file).unwrap_err().to_string();
     assert!(error.contains("stint.toml:") && error.contains("worker.actions_file"), "{error}");
 }
@@ -83,17 +83,17 @@ fn unrunnable_actions_are_reported_with_their_line() {
     let file = dir.path().join("stint.toml");
     let found = |text: &str| {
         fs::write(&file, text).unwrap();
-        let Found { missing, doubts } = look(&Layers::file(&file)).unwrap();
+        let Findings { missing, warnings } = preflight(&Layers::file(&file)).unwrap();
         let join_errors = |errors: &[Error]| {
             errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
         };
-        (join_errors(&missing), join_errors(&doubts))
+        (join_errors(&missing), join_errors(&warnings))
     };
     assert_eq!(found(VALID), Default::default());
     let actions = "[actions.a]\ncommand = [\"sh\", \"-c\", \"\u{a0}ls\"]\nuser = \"no-such\"\n\
                    [actions.b]\ncommand = [\"/no/such\"]\nworking_dir = \"there\"\n";
     for before in [VALID, ""] {
-        let (missing, doubts) = found(&format!("{before}{actions}"));
+        let (missing, warnings) = found(&format!("{before}{actions}"));
         let line = before.matches('\n').count();
         for (at, words) in [
             (3, "actions.a.user: there is no user"),
@@ -104,10 +104,13 @@ fn unrunnable_actions_are_reported_with_their_line() {
             let is_reported = missing.lines().any(|it| it.contains(&place) && it.contains(words));
             assert!(is_reported, "{place} {words}: {missing}");
         }
-        assert!(doubts.contains("line 1 of argument 2"), "{doubts}");
+        assert!(warnings.contains("line 1 of argument 2"), "{warnings}");
     }
-    let (_, doubts) = found("[actions.a]\nshell = \"echo {param:b}\"\n");
-    assert!(doubts.contains("stint.toml:2:") && doubts.contains("$STINT_PARAM_NAME"), "{doubts}");
+    let (_, warnings) = found("[actions.a]\nshell = \"echo {param:b}\"\n");
+    assert!(
+        warnings.contains("stint.toml:2:") && warnings.contains("$STINT_PARAM_NAME"),
+        "{warnings}"
+    );
     let off = VALID.replace("[worker]\n", "[worker]\nenabled = false\n");
     assert_eq!(found(&format!("{off}{actions}")), Default::default(), "the worker is disabled");
 }

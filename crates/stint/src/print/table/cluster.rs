@@ -4,11 +4,11 @@
 use stint_client::v0;
 
 use super::{at, new, or_dash, plain, text, worker_status};
-use crate::command::cluster::Seen;
+use crate::command::cluster::ClusterView;
 
 /// Formats the table of replicas, followed by any problems.
-pub(in crate::print) fn cluster(seen: &Seen) -> String {
-    let status = &seen.status;
+pub(in crate::print) fn cluster(view: &ClusterView) -> String {
+    let status = &view.status;
     let mut table = new(&[
         "id",
         "role",
@@ -26,13 +26,13 @@ pub(in crate::print) fn cluster(seen: &Seen) -> String {
     ]);
     let mut problems = Vec::new();
     for member in &status.members {
-        let own = seen.own.get(&member.id);
+        let own = view.own.get(&member.id);
         let health = own.unwrap_or(status).replica_health.get(&member.id);
         let health = health.map_or("-", String::as_str);
         if health != HEALTHY {
             problems.push(format!("{}: {}", plain(&member.id), plain(health)));
         }
-        let worker = seen.workers.iter().find(|worker| worker.id == member.id);
+        let worker = view.workers.iter().find(|worker| worker.id == member.id);
         table.add_row([
             plain(&member.id),
             role(member).to_owned(),
@@ -175,7 +175,7 @@ mod tests {
         };
         let worker = v0::Worker { id: two.into(), status: "running".into(), ..Default::default() };
         let own = [(one.to_owned(), own)].into();
-        let shown = cluster(&Seen { status, own, workers: vec![worker] });
+        let shown = cluster(&ClusterView { status, own, workers: vec![worker] });
         assert!(shown.starts_with("leader 000000000002, term 0, feature level 1"), "{shown}");
         let row = |id: &str| shown.lines().find(|line| line.starts_with(id)).expect("a row");
         assert!(

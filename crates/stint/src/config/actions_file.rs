@@ -5,28 +5,28 @@ use std::path::PathBuf;
 
 use toml::Spanned;
 
-use super::check::beside;
-use super::place::{Error, Source};
+use super::check::relative_to;
+use super::source::{Error, Source};
 
 /// The path and contents of an actions file.
-pub(super) struct Apart {
+pub(super) struct ActionsFile {
     file: PathBuf,
     text: String,
 }
 
-impl Apart {
+impl ActionsFile {
     /// Reads `worker.actions_file`, if it is set.
     pub(super) fn of(
         source: Source<'_>,
         named: Option<&Spanned<PathBuf>>,
     ) -> Result<Option<Self>, Error> {
         let Some(named) = named else { return Ok(None) };
-        let file = beside(source.file, named.get_ref());
+        let file = relative_to(source.file, named.get_ref());
         match super::read(&file) {
             Ok(text) => Ok(Some(Self { file, text })),
-            Err(error @ (Error::Wrong { .. } | Error::Over { .. })) => Err(error),
+            Err(error @ (Error::Invalid { .. } | Error::Override { .. })) => Err(error),
             Err(error @ Error::Unreadable { .. }) => {
-                Err(source.wrong(&named.span(), &format!("worker.actions_file: {error}")))
+                Err(source.error_at(&named.span(), &format!("worker.actions_file: {error}")))
             }
         }
     }

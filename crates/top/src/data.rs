@@ -66,7 +66,7 @@ pub(crate) enum Update {
 
 /// The latest data for all tabs.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Picture {
+pub(crate) struct ClusterData {
     pub(crate) jobs: Vec<Job>,
     pub(crate) has_more_jobs: bool,
     pub(crate) workers: ListWorkersResponse,
@@ -86,7 +86,7 @@ pub(crate) struct Picture {
     pub(crate) updated_at: Option<Instant>,
 }
 
-impl Picture {
+impl ClusterData {
     /// Applies an update, and returns a message for the user if there is one.
     pub(crate) fn take(&mut self, update: Update, now: Instant) -> Option<String> {
         if let Update::Failed(topic, why) = update {

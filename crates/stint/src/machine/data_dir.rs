@@ -23,7 +23,7 @@ const FILE: &str = "identity.json";
 const OWN_NAMES: [&str; 6] = [FILE, "identity.new", "worker.lock", "runs", "images", "lost+found"];
 
 /// A data directory, locked against other workers.
-pub(super) struct Home {
+pub(super) struct DataDir {
     dir: PathBuf,
     _lock: File,
 }
@@ -49,7 +49,7 @@ pub(super) enum Stage {
 
 /// The file format. Unknown fields from later versions are ignored.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct IdentityFile {
     id: String,
     cluster: String,
     token: String,
@@ -58,26 +58,26 @@ struct Written {
     addresses: Vec<String>,
 }
 
-impl Home {
+impl DataDir {
     /// Locks the directory, creating it if needed.
     pub(super) fn open(dir: &Path) -> anyhow::Result<Self> {
         ownership::may_write(dir)?;
-        let wrong =
+        let invalid =
             |why: &str| Usage(format!("{}: {why}; choose another with --data-dir", dir.display()));
         // A worker kills the runs recorded in its directory, so it must not use a replica's.
         if dir.is_dir() && init::owner(dir)?.is_some() {
-            bail!(wrong("this is the data directory of a replica"));
+            bail!(invalid("this is the data directory of a replica"));
         }
         let lock = create_private(dir).and_then(|()| private(&dir.join("worker.lock")));
         let lock =
-            lock.map_err(|error| wrong(&format!("cannot use the data directory: {error}")))?;
+            lock.map_err(|error| invalid(&format!("cannot use the data directory: {error}")))?;
         // `fcntl` locks are not inherited, so leftover child processes cannot keep the directory locked.
         match fcntl_lock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Self { dir: dir.to_owned(), _lock: lock }),
             Err(Errno::AGAIN | Errno::ACCESS) => {
-                bail!(wrong("another worker is using this data directory"))
+                bail!(invalid("another worker is using this data directory"))
             }
-            Err(error) => bail!(wrong(&format!("cannot lock the data directory: {error}"))),
+            Err(error) => bail!(invalid(&format!("cannot lock the data directory: {error}"))),
         }
     }
 
@@ -88,7 +88,7 @@ impl Home {
     }
 
     pub(super) fn save(&self, saved: &Saved) -> anyhow::Result<()> {
-        let text = serde_json::to_string_pretty(&Written {
+        let text = serde_json::to_string_pretty(&IdentityFile {
             id: saved.identity.worker.to_string(),
             cluster: init::hex(saved.identity.cluster),
             token: saved.identity.token.clone(),
@@ -126,7 +126,7 @@ impl Saved {
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let Written { id, cluster, token, stage, invited_by, addresses } =
+        let IdentityFile { id, cluster, token, stage, invited_by, addresses } =
             serde_json::from_slice(bytes).ok()?;
         let identity = Identity {
             worker: id.parse().ok()?,

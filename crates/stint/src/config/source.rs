@@ -23,7 +23,7 @@ pub(crate) enum Error {
     },
     /// The file contains an invalid value.
     #[error("{}:{line}:{column}: {message}", file.display())]
-    Wrong {
+    Invalid {
         file: PathBuf,
         /// Counted from 1.
         line: usize,
@@ -34,7 +34,7 @@ pub(crate) enum Error {
     },
     /// An environment variable or `--set` flag is invalid.
     #[error("{origin}: {message}")]
-    Over {
+    Override {
         /// The variable or flag.
         origin: Origin,
         /// The problem and how to fix it.
@@ -58,22 +58,22 @@ impl<'a> Source<'a> {
     }
 
     /// Returns whether this configures a replica, as opposed to a remote worker or only actions.
-    pub(crate) fn is_of_a_replica(self) -> Result<bool, Error> {
+    pub(crate) fn is_replica(self) -> Result<bool, Error> {
         Ok(self.tree()?.get_ref().contains_key("replica"))
     }
 
     /// Deserializes the text with its overrides.
     pub(crate) fn parse<T: serde::de::DeserializeOwned>(self) -> Result<T, Error> {
         let tree = self.tree()?;
-        if let Some(wrong) = stint_declare::misplaced(tree.get_ref()) {
-            return Err(self.at(&wrong));
+        if let Some(invalid) = stint_declare::misplaced(tree.get_ref()) {
+            return Err(self.at(&invalid));
         }
-        T::deserialize(toml::Deserializer::from(tree)).map_err(|error| self.said(error))
+        T::deserialize(toml::Deserializer::from(tree)).map_err(|error| self.parse_error(error))
     }
 
     /// Parses the file and applies the overrides.
     pub(crate) fn tree(self) -> Result<Spanned<DeTable<'a>>, Error> {
-        let mut root = DeTable::parse(self.text).map_err(|error| self.said(error))?;
+        let mut root = DeTable::parse(self.text).map_err(|error| self.parse_error(error))?;
         for part in self.parts {
             let value = self.value(part)?;
             self.put(root.get_mut(), part, value)?;
@@ -88,7 +88,7 @@ impl<'a> Source<'a> {
         let mut table = match DeTable::parse(&part.text) {
             Ok(table) => table.into_inner(),
             Err(error) if written.starts_with(['{', '[', '"', '\'']) => {
-                return Err(self.said(error));
+                return Err(self.parse_error(error));
             }
             Err(_) => return Ok(as_text()),
         };
@@ -116,7 +116,7 @@ impl<'a> Source<'a> {
                 .or_insert_with(|| Spanned::new(place, DeValue::Table(DeTable::new())));
             let DeValue::Table(inner) = inner.get_mut() else {
                 let message = format!("{}: {name} is not a table", part.path.join("."));
-                return Err(self.wrong(&part.place, &message));
+                return Err(self.error_at(&part.place, &message));
             };
             table = inner;
         }
@@ -130,23 +130,23 @@ impl<'a> Source<'a> {
     }
 
     /// Converts a TOML parser error.
-    fn said(self, error: toml::de::Error) -> Error {
+    fn parse_error(self, error: toml::de::Error) -> Error {
         self.at(&Wrong::from(error))
     }
 
     /// Converts a validation error from `stint_declare`.
-    pub(crate) fn at(self, wrong: &Wrong) -> Error {
-        self.wrong(&wrong.place, &wrong.message)
+    pub(crate) fn at(self, invalid: &Wrong) -> Error {
+        self.error_at(&invalid.place, &invalid.message)
     }
 
     /// Creates an error at the given span.
-    pub(crate) fn wrong(self, place: &Range<usize>, message: &str) -> Error {
+    pub(crate) fn error_at(self, place: &Range<usize>, message: &str) -> Error {
         let message = message.to_owned();
         if let Some(part) = self.part_at(place) {
-            return Error::Over { origin: part.origin.clone(), message };
+            return Error::Override { origin: part.origin.clone(), message };
         }
         let (line, column) = self.line_and_column(place);
-        Error::Wrong { file: self.file.to_owned(), line, column, message }
+        Error::Invalid { file: self.file.to_owned(), line, column, message }
     }
 
     /// Describes where the value at the given span comes from.

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use stint_dispatch::{Route, Tls};
 use stint_work::Cluster;
 
-use super::home::{Home, Saved};
+use super::data_dir::{DataDir, Saved};
 use crate::config::Machine;
-use crate::limits::ADDRESSES_LOOK;
+use crate::limits::ADDRESSES_POLL_INTERVAL;
 
 /// Builds a route from the configured and the `known` addresses. Plain text is limited to loopback unless it
 /// is explicitly allowed.
@@ -35,10 +35,14 @@ pub(super) fn page_url(route: &Route) -> String {
 }
 
 /// Saves the addresses of new replicas, because those in the invitation may all be gone by the next start.
-pub(super) async fn remember(cluster: &Cluster, home: &Home, saved: &mut Saved) -> Infallible {
+pub(super) async fn save_new_addresses(
+    cluster: &Cluster,
+    dir: &DataDir,
+    saved: &mut Saved,
+) -> Infallible {
     let mut seen: BTreeSet<_> = saved.addresses.iter().cloned().collect();
     loop {
-        tokio::time::sleep(ADDRESSES_LOOK).await;
+        tokio::time::sleep(ADDRESSES_POLL_INTERVAL).await;
         let mut new = cluster.addresses();
         new.retain(|address| seen.insert(address.clone()));
         if new.is_empty() {
@@ -46,7 +50,7 @@ pub(super) async fn remember(cluster: &Cluster, home: &Home, saved: &mut Saved) 
         }
         saved.learn(&new);
         // Blocking on the disk is acceptable here, because the worker runs on other threads.
-        if let Err(error) = home.save(saved) {
+        if let Err(error) = dir.save(saved) {
             tracing::warn!(error = format!("{error:#}"), "failed to save replica addresses");
         }
     }

@@ -10,28 +10,28 @@ use stint_dispatch::{Identity, Route};
 use stint_gateway::{Invitation, Secret};
 use stint_work::{Error, News};
 
-use super::home::{Home, Saved, Stage};
-use super::way;
+use super::data_dir::{DataDir, Saved, Stage};
+use super::routing;
 use crate::config::Machine;
 use crate::exit::Usage;
 use crate::init::hex;
-use crate::limits::JOIN_PAUSE;
+use crate::limits::JOIN_RETRY_DELAY;
 
 /// The inputs for joining, apart from the data directory.
-pub(super) struct Entry<'a> {
+pub(super) struct Enrollment<'a> {
     pub(super) config: &'a Machine,
     /// The invitation from the command line or the environment.
     pub(super) given: Option<Invitation>,
 }
 
-impl Entry<'_> {
+impl Enrollment<'_> {
     /// Returns the identity to run with. If the worker must join first, this waits indefinitely for the
     /// cluster.
-    pub(super) async fn enter(&self, home: &Home, is_forgotten: bool) -> anyhow::Result<Saved> {
+    pub(super) async fn enroll(&self, dir: &DataDir, is_forgotten: bool) -> anyhow::Result<Saved> {
         let previous = match Saved::read(&self.config.worker.data_dir)? {
             Some(saved) if saved.stage == Stage::Joined && !is_forgotten => {
                 let mut saved = self.resume(saved)?;
-                self.check_revoked(home, &mut saved).await?;
+                self.check_revoked(dir, &mut saved).await?;
                 if saved.stage == Stage::Joined {
                     return Ok(saved);
                 }
@@ -58,21 +58,21 @@ impl Entry<'_> {
         if saved.stage == Stage::Revoked {
             bail!(Usage(problem));
         }
-        home.save(&saved)?;
+        dir.save(&saved)?;
         if is_forgotten {
             tracing::warn!("the cluster no longer knows this worker; joining again");
-            tokio::time::sleep(JOIN_PAUSE).await;
+            tokio::time::sleep(JOIN_RETRY_DELAY).await;
         }
-        let route = way::route(self.config, &saved.addresses);
+        let route = routing::route(self.config, &saved.addresses);
         if let Err(refused) = join(&route, &invitation, &saved.identity).await {
             // The ID may be the reason for the refusal, so do not reuse it automatically.
             if saved.stage == Stage::Joining {
-                home.clear()?;
+                dir.clear()?;
             }
             bail!(refused);
         }
         saved.stage = Stage::Joined;
-        home.save(&saved)?;
+        dir.save(&saved)?;
         Ok(saved)
     }
 
@@ -105,17 +105,17 @@ impl Entry<'_> {
 
     /// Checks whether the worker was revoked while offline, if it has a new invitation. If not, the
     /// invitation is recorded as used, so that it cannot undo a later revocation.
-    async fn check_revoked(&self, home: &Home, saved: &mut Saved) -> anyhow::Result<()> {
+    async fn check_revoked(&self, dir: &DataDir, saved: &mut Saved) -> anyhow::Result<()> {
         let available = self.invitation().ok().flatten().as_ref().map(invitation_id);
         let Some(new) = available.filter(|name| *name != saved.invited_by) else { return Ok(()) };
-        let route = way::route(self.config, &saved.addresses);
+        let route = routing::route(self.config, &saved.addresses);
         let mut link = stint_dispatch::connect(route, saved.identity.clone());
         match link.news.recv().await {
             Some(News::Stopped(Error::Revoked)) => saved.stage = Stage::Revoked,
             Some(News::Stopped(_)) | None => {}
             Some(_) => saved.invited_by = new,
         }
-        home.save(saved)
+        dir.save(saved)
     }
 
     /// Returns the invitation. A file is read on every call, because it may have been replaced.
@@ -142,7 +142,7 @@ impl Entry<'_> {
         });
         let addresses = addresses(invitation);
         let Some(mut saved) = same else {
-            let generated = draw(invitation.cluster)?;
+            let generated = generate_identity(invitation.cluster)?;
             let identity =
                 Identity { worker: self.config.id.unwrap_or(generated.worker), ..generated };
             return Ok(Saved { identity, stage: Stage::Joining, invited_by, addresses });
@@ -162,7 +162,7 @@ pub(super) fn parse(what: &str, text: &str) -> Result<Invitation, Usage> {
 }
 
 /// Generates a new worker ID and token.
-pub(crate) fn draw(cluster: [u8; 16]) -> anyhow::Result<Identity> {
+pub(crate) fn generate_identity(cluster: [u8; 16]) -> anyhow::Result<Identity> {
     let secret = || Secret::draw().map_err(|error| anyhow!("cannot generate a token: {error}"));
     let number = secret()?.hash().0.iter().fold(0, |number, byte| (number << 8) | u64::from(*byte));
     let worker =
@@ -194,6 +194,6 @@ async fn join(route: &Route, invitation: &Invitation, identity: &Identity) -> Re
             Err(Error::Unavailable(why)) => tracing::warn!(why, "still trying to join {how}"),
             Err(error) => return Err(Usage(format!("this worker cannot join: {error}"))),
         }
-        tokio::time::sleep(JOIN_PAUSE).await;
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
 }

@@ -5,44 +5,44 @@ use stint_declare::WrittenAction;
 use toml::Spanned;
 
 use super::actions::{Actions, action};
-use super::apart::Apart;
+use super::actions_file::ActionsFile;
 use super::file::{self, File};
 use super::layers::Layers;
-use super::place::{Error, Source};
+use super::source::{Error, Source};
 
 /// The problems found, each with its location in the configuration.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct Findings {
     /// Problems that prevent jobs from starting.
     pub(crate) missing: Vec<Error>,
     /// Things that are valid but probably mistakes.
-    pub(crate) doubts: Vec<Error>,
+    pub(crate) warnings: Vec<Error>,
 }
 
 /// Checks the actions of a configuration or an actions file against this host. Finds nothing if the worker is
 /// disabled.
-pub(crate) fn look(layers: &Layers) -> Result<Found, Error> {
+pub(crate) fn preflight(layers: &Layers) -> Result<Findings, Error> {
     let text = layers.read()?;
     let source = text.source();
-    let mut found = Found::default();
-    let (worker, actions) = if source.is_of_a_replica()? {
+    let mut found = Findings::default();
+    let (worker, actions) = if source.is_replica()? {
         source.parse().map(|File { worker, actions, .. }| (worker, actions))?
     } else {
-        source.parse().map(|file::OfMachine { worker, actions, .. }| (worker, actions))?
+        source.parse().map(|file::RemoteWorker { worker, actions, .. }| (worker, actions))?
     };
     if !worker.enabled.is_none_or(Spanned::into_inner) {
         return Ok(found);
     }
-    found.look_at(source, actions)?;
-    if let Some(apart) = Apart::of(source, worker.actions_file.as_ref())? {
-        let source = apart.source();
-        found.look_at(source, source.parse::<file::Actions>()?.actions)?;
+    found.check_actions(source, actions)?;
+    if let Some(separate) = ActionsFile::of(source, worker.actions_file.as_ref())? {
+        let source = separate.source();
+        found.check_actions(source, source.parse::<file::Actions>()?.actions)?;
     }
     Ok(found)
 }
 
-impl Found {
-    fn look_at(&mut self, source: Source<'_>, actions: Actions) -> Result<(), Error> {
+impl Findings {
+    fn check_actions(&mut self, source: Source<'_>, actions: Actions) -> Result<(), Error> {
         for (name, written) in actions {
             let whole = written.span();
             let WrittenAction { command, shell, interpreter, working_dir, user, group, .. } =
@@ -69,7 +69,7 @@ impl Found {
                      character, which a shell does not treat as whitespace",
                     name.get_ref()
                 );
-                self.doubts.push(source.wrong(&place, &message));
+                self.warnings.push(source.error_at(&place, &message));
             }
             if let Some(script) = shell.as_ref().filter(|text| text.get_ref().contains("{param:")) {
                 let message = format!(
@@ -77,7 +77,7 @@ impl Found {
                      \"$STINT_PARAM_NAME\"",
                     name.get_ref()
                 );
-                self.doubts.push(source.wrong(&script.span(), &message));
+                self.warnings.push(source.error_at(&script.span(), &message));
             }
             let action = action(source, name.get_ref(), written)?;
             for (key, why) in stint_worker::obstacles(&action) {
@@ -85,7 +85,7 @@ impl Found {
                 let place = places.iter().find(|(of, _)| *of == key);
                 let place = place.and_then(|(_, place)| place.clone()).unwrap_or(whole.clone());
                 let message = format!("actions.{}.{key}: {why}", name.get_ref());
-                self.missing.push(source.wrong(&place, &message));
+                self.missing.push(source.error_at(&place, &message));
             }
         }
         Ok(())
