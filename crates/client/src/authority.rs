@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_without_a_certificate_is_named() {
+    fn error_names_a_file_without_certificates() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("ca.pem");
         let error = |file: &Path| Authority::read(file).unwrap_err().to_string();

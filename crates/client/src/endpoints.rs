@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_without_endpoints_is_not_built() {
+    fn client_needs_an_endpoint() {
         assert!(matches!(Endpoints::new(&[], None), Err(Error::BadEndpoint { .. })));
     }
 }

@@ -228,7 +228,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_has_the_name_it_came_as() {
+    fn codes_round_trip_through_their_names() {
         for name in ["NO_SUCH_JOB", "NO_LEADER", "SOMETHING_NEW"] {
             assert_eq!(Code::from(name).as_str(), name);
         }
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreachable_cluster_is_described_endpoint_by_endpoint() {
+    fn unreachable_error_lists_each_endpoint() {
         let failure = |endpoint: &str, reason: &str| Failure {
             endpoint: endpoint.into(),
             reason: reason.into(),

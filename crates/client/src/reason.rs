@@ -91,17 +91,17 @@ fn kind(status: &Status, text: &str) -> FailureKind {
 
 /// Returns advice for a failed TLS handshake, recognized by its error text.
 fn advice(text: &str) -> Option<&'static str> {
-    let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    if says(&["UnknownIssuer", "BadSignature"]) {
+    let mentions = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    if mentions(&["UnknownIssuer", "BadSignature"]) {
         return Some(
             "the server's certificate is not signed by the given CA certificate (--ca FILE, \
              STINT_CA or Builder::ca_certificate)",
         );
     }
-    if says(&["not valid for name", "NotValidForName"]) {
+    if mentions(&["not valid for name", "NotValidForName"]) {
         return Some("use a host name or IP address that is in the server's certificate");
     }
-    says(&["InvalidContentType"]).then_some("the server does not use TLS: use http://host:port")
+    mentions(&["InvalidContentType"]).then_some("the server does not use TLS: use http://host:port")
 }
 
 #[cfg(test)]

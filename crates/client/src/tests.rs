@@ -141,7 +141,7 @@ async fn read_is_always_retried() {
 }
 
 #[tokio::test]
-async fn a_refusal_has_its_code_its_message_and_its_endpoint() {
+async fn refusal_has_code_message_and_endpoint() {
     let fake = Fake::start(|_| refusal(Grpc::NotFound, "NO_SUCH_JOB", "job a: no such job"));
     let error = client(&[fake.address]).get_job("a").await.unwrap_err();
     assert_eq!(error.code(), Some(&Code::NoSuchJob));

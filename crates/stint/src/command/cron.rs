@@ -23,7 +23,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
         }
         Command::Put(args) => {
             let is_confirmed = args.yes;
-            let wanted = wanted(*args)?;
+            let wanted = put_request(*args)?;
             if !change::is_wanted(caller, &wanted, is_confirmed).await? {
                 bail!("nothing was changed");
             }
@@ -59,7 +59,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
     Ok(Exit::Done)
 }
 
-/// In an earlier release `--retries 0` selected the action's retries. Says so where that makes a difference.
+/// In an earlier release `--retries 0` selected the action's retries. Warns if the meaning differs.
 async fn note_disabled_retries(caller: &Caller, cron: &v0::Cron) {
     if cron.no_retries
         && let Ok(action) = caller.client.get_action(&cron.action).await
@@ -94,7 +94,7 @@ fn preview(args: Next) -> v0::PreviewScheduleRequest {
     }
 }
 
-fn wanted(args: Put) -> Result<v0::PutCronRequest, Usage> {
+fn put_request(args: Put) -> Result<v0::PutCronRequest, Usage> {
     let parameters = parameters(args.params)?;
     let capacity = amounts(&args.capacity)?;
     Ok(v0::PutCronRequest {
@@ -124,19 +124,19 @@ fn wanted(args: Put) -> Result<v0::PutCronRequest, Usage> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Cli, Command as Verb};
+    use crate::args::{Cli, Command as TopLevel};
     use clap::Parser as _;
 
-    fn put_of(args: &[&str]) -> Result<v0::PutCronRequest, String> {
+    fn parse_put(args: &[&str]) -> Result<v0::PutCronRequest, String> {
         let all = [&["stint", "cron", "put"], args].concat();
-        let verb = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
-        let Verb::Cron(Command::Put(args)) = verb else { panic!("{verb:?}") };
-        wanted(*args).map_err(|error| error.to_string())
+        let command = Cli::try_parse_from(all).map_err(|error| error.to_string())?.command;
+        let TopLevel::Cron(Command::Put(args)) = command else { panic!("{command:?}") };
+        put_request(*args).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_cron_says_what_the_command_line_says() {
-        let cron = put_of(&[
+    fn request_has_all_given_options() {
+        let cron = parse_put(&[
             "scan",
             "0 0 3 * * *",
             "--time-zone",
@@ -194,43 +194,43 @@ mod tests {
     }
 
     #[test]
-    fn what_is_foretold_is_a_schedule_or_a_cron() {
+    fn next_accepts_a_schedule_or_an_action() {
         for (args, schedule, action) in [
             (&["@daily"][..], "@daily", ""),
             (&["0 0 3 * * *", "-n", "3", "--tz", "Europe/Berlin"], "0 0 3 * * *", ""),
             (&["update_db"], "", "update_db"),
         ] {
             let all = [&["stint", "cron", "next"], args].concat();
-            let verb = Cli::try_parse_from(all).unwrap().command;
-            let Verb::Cron(Command::Next(args)) = verb else { panic!("{verb:?}") };
+            let command = Cli::try_parse_from(all).unwrap().command;
+            let TopLevel::Cron(Command::Next(args)) = command else { panic!("{command:?}") };
             let request = preview(args);
             assert_eq!((request.schedule.as_str(), request.action.as_str()), (schedule, action));
         }
     }
 
     #[test]
-    fn what_nobody_set_is_not_set() {
+    fn omitted_options_stay_unset() {
         let expected = v0::PutCronRequest {
             action: "noop".into(),
             schedule: "@daily".into(),
             ..Default::default()
         };
-        assert_eq!(put_of(&["noop", "@daily"]).unwrap(), expected);
+        assert_eq!(parse_put(&["noop", "@daily"]).unwrap(), expected);
         let none = v0::PutCronRequest { no_retries: true, ..expected };
-        assert_eq!(put_of(&["noop", "@daily", "--retries", "0"]).unwrap(), none);
+        assert_eq!(parse_put(&["noop", "@daily", "--retries", "0"]).unwrap(), none);
     }
 
     #[test]
-    fn a_wrong_cron_does_not_leave_the_command_line() {
-        for (args, complaint) in [
+    fn invalid_cron_is_rejected_locally() {
+        for (args, expected) in [
             (&["noop"][..], "SCHEDULE"),
             (&["noop", "0", "0", "3", "*", "*", "*"], "unexpected argument"),
             (&["noop", "@daily", "-p", "A=1", "-p", "A=2"], "twice"),
             (&["noop", "@daily", "--capacity", "scan=many"], "amount"),
             (&["noop", "@daily", "--deadline", "5"], "duration"),
         ] {
-            let error = put_of(args).unwrap_err();
-            assert!(error.contains(complaint), "{args:?}: {error}");
+            let error = parse_put(args).unwrap_err();
+            assert!(error.contains(expected), "{args:?}: {error}");
         }
     }
 }

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_capacity_is_given_once() {
+    fn duplicate_or_oversized_capacity_is_rejected() {
         let given = [("scan".to_owned(), 1), ("scanCheck".to_owned(), 2)];
         assert_eq!(amounts(&given).unwrap().len(), 2);
         let twice = [("scan".to_owned(), 1), ("scan".to_owned(), 2)];

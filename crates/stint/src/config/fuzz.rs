@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{check, show, source::Source};
 
 #[test]
-fn a_configuration_is_read_or_refused_by_its_place() {
+fn any_file_is_accepted_or_rejected_with_its_location() {
     bolero::check!().for_each(|bytes| {
         let text = String::from_utf8_lossy(bytes);
         let file = Path::new("stint.toml");
