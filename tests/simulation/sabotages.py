@@ -102,8 +102,8 @@ SABOTAGES = [
     ]),
     ("the leader's clock is the time", [
         ("consensus/src/clock.rs",
-         "        known.agreed = Some(if is_off { middle } else { own });\n",
-         "        known.agreed = Some(if is_off && !SABOTAGED { middle } else { own });\n"),
+         "        state.agreed = Some(if is_skewed { median } else { own });\n",
+         "        state.agreed = Some(if is_skewed && !SABOTAGED { median } else { own });\n"),
     ]),
     # The edges.
     ("a worker counts its lease from the answer", [

@@ -5,7 +5,7 @@
 use std::hint::black_box;
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use stint_consensus::measured::{decode, encode, judge, stamped};
+use stint_consensus::bench::{decode, encode, stamped, validate};
 use stint_core::{
     Command, Epoch, Exit, ExitCause, Finished, JobId, JobSpec, LeaseId, NewJob, Policy, Timestamp,
     WorkerId,
@@ -64,7 +64,7 @@ fn codec(criterion: &mut Criterion) {
             b.iter(|| decode(black_box(&entry)));
         });
         criterion.bench_function(&format!("validate forwarded {name}"), |b| {
-            b.iter(|| judge(black_box(&bytes)));
+            b.iter(|| validate(black_box(&bytes)));
         });
     }
 }

@@ -28,8 +28,8 @@ pub struct WallClock(Arc<dyn Fn() -> SystemTime + Send + Sync>);
 
 impl WallClock {
     /// Creates a clock that reads its time from a closure, so that a simulation can skew it.
-    pub fn simulated(look: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
-        Self(Arc::new(look))
+    pub fn simulated(now: impl Fn() -> SystemTime + Send + Sync + 'static) -> Self {
+        Self(Arc::new(now))
     }
 
     fn now(&self) -> Timestamp {
@@ -50,14 +50,14 @@ impl std::fmt::Debug for WallClock {
     }
 }
 
-pub(crate) fn offset_of(wall: Timestamp, steady: Duration) -> Offset {
+pub(crate) fn offset_of(wall: Timestamp, monotonic: Duration) -> Offset {
     let ms = |number| i64::try_from(number).unwrap_or(i64::MAX);
-    ms(u128::from(wall.as_ms())).saturating_sub(ms(steady.as_millis()))
+    ms(u128::from(wall.as_ms())).saturating_sub(ms(monotonic.as_millis()))
 }
 
-fn time_of(offset: Offset, steady: Duration) -> Timestamp {
-    let steady = i64::try_from(steady.as_millis()).unwrap_or(i64::MAX);
-    Timestamp::from_ms(u64::try_from(offset.saturating_add(steady)).unwrap_or(0))
+fn time_of(offset: Offset, monotonic: Duration) -> Timestamp {
+    let monotonic = i64::try_from(monotonic.as_millis()).unwrap_or(i64::MAX);
+    Timestamp::from_ms(u64::try_from(offset.saturating_add(monotonic)).unwrap_or(0))
 }
 
 fn tolerance() -> u64 {
@@ -69,18 +69,18 @@ fn tolerance() -> u64 {
 pub(crate) struct Clock {
     wall: WallClock,
     pub(crate) started: Instant,
-    known: Mutex<Known>,
+    state: Mutex<Offsets>,
     /// Becomes true once a majority of clocks is known, and stays true.
     is_set: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Offsets {
     /// The last known offset of each peer's wall clock. An unreachable peer's offset stays valid, because its
     /// clock keeps running.
     peers: BTreeMap<u64, Offset>,
     agreed: Option<Offset>,
-    is_own_off: bool,
+    is_own_skewed: bool,
 }
 
 impl Clock {
@@ -88,7 +88,7 @@ impl Clock {
         Self {
             wall,
             started: Instant::now(),
-            known: Mutex::default(),
+            state: Mutex::default(),
             is_set: watch::Sender::new(false),
         }
     }
@@ -100,10 +100,10 @@ impl Clock {
 
     /// Returns cluster time, or `None` until a majority of clocks is known.
     pub(crate) fn now(&self) -> Option<Timestamp> {
-        let agreed = self.known.lock().agreed?;
-        let (wall, steady) = (self.wall(), self.started.elapsed());
-        let is_near = offset_of(wall, steady).abs_diff(agreed) <= tolerance();
-        Some(if is_near { wall } else { time_of(agreed, steady) })
+        let agreed = self.state.lock().agreed?;
+        let (wall, monotonic) = (self.wall(), self.started.elapsed());
+        let is_near = offset_of(wall, monotonic).abs_diff(agreed) <= tolerance();
+        Some(if is_near { wall } else { time_of(agreed, monotonic) })
     }
 
     /// Waits up to `timeout` for cluster time to be known, and returns it.
@@ -118,11 +118,11 @@ impl Clock {
 
     /// Returns the replicas, including `own`, whose last known clock skew exceeds the tolerance. Each value
     /// is the number of milliseconds that the clock is ahead of cluster time.
-    pub(crate) fn astray(&self, own: u64) -> BTreeMap<u64, i64> {
-        let here = offset_of(self.wall(), self.started.elapsed());
-        let known = self.known.lock();
-        let Some(agreed) = known.agreed else { return BTreeMap::new() };
-        let all = known.peers.iter().map(|(id, offset)| (*id, *offset)).chain([(own, here)]);
+    pub(crate) fn skewed(&self, own: u64) -> BTreeMap<u64, i64> {
+        let own_offset = offset_of(self.wall(), self.started.elapsed());
+        let state = self.state.lock();
+        let Some(agreed) = state.agreed else { return BTreeMap::new() };
+        let all = state.peers.iter().map(|(id, offset)| (*id, *offset)).chain([(own, own_offset)]);
         all.map(|(id, offset)| (id, offset.saturating_sub(agreed)))
             .filter(|(_, ahead)| ahead.unsigned_abs() > tolerance())
             .collect()
@@ -130,37 +130,37 @@ impl Clock {
 
     /// Updates the estimate from polled peer offsets. `members` excludes this replica; `floor` is the log
     /// time.
-    pub(crate) fn learn(&self, members: &[u64], heard: &[(u64, Offset)], floor: Timestamp) {
-        let (wall, steady) = (self.wall(), self.started.elapsed());
-        let own = offset_of(wall, steady);
-        let mut known = self.known.lock();
-        known.peers.extend(heard.iter().copied());
-        known.peers.retain(|peer, _| members.contains(peer));
-        let count = known.peers.len() + 1;
+    pub(crate) fn update(&self, members: &[u64], offsets: &[(u64, Offset)], floor: Timestamp) {
+        let (wall, monotonic) = (self.wall(), self.started.elapsed());
+        let own = offset_of(wall, monotonic);
+        let mut state = self.state.lock();
+        state.peers.extend(offsets.iter().copied());
+        state.peers.retain(|peer, _| members.contains(peer));
+        let count = state.peers.len() + 1;
         if 2 * count <= members.len() + 1 {
             return;
         }
-        let all: Vec<_> = known.peers.values().copied().chain([own]).collect();
-        let middle = middle(all, offset_of(floor, steady));
-        let is_off = own.abs_diff(middle) > tolerance();
-        if is_off != known.is_own_off {
-            known.is_own_off = is_off;
-            let off_ms = own.saturating_sub(middle);
-            if is_off {
+        let all: Vec<_> = state.peers.values().copied().chain([own]).collect();
+        let median = median(all, offset_of(floor, monotonic));
+        let is_skewed = own.abs_diff(median) > tolerance();
+        if is_skewed != state.is_own_skewed {
+            state.is_own_skewed = is_skewed;
+            let off_ms = own.saturating_sub(median);
+            if is_skewed {
                 tracing::warn!(off_ms, "the local clock differs from cluster time");
             } else {
                 tracing::info!(off_ms, "the local clock matches cluster time again");
             }
         }
-        known.agreed = Some(if is_off { middle } else { own });
-        drop(known);
+        state.agreed = Some(if is_skewed { median } else { own });
+        drop(state);
         self.is_set.send_if_modified(|is_set| !std::mem::replace(is_set, true));
     }
 }
 
 /// Returns the median offset. With an even count it picks the earlier of the middle two, unless log time has
 /// already passed that clock: then it went backwards, or the later one is right.
-fn middle(mut all: Vec<Offset>, floor: Offset) -> Offset {
+fn median(mut all: Vec<Offset>, floor: Offset) -> Offset {
     all.sort_unstable();
     let half = all.len() / 2;
     let later = all.get(half).copied().unwrap_or(floor);

@@ -1,6 +1,6 @@
 //! Converts core types to and from the `stint.log.v1` protobuf encoding.
 //!
-//! Encoding cannot fail. Decoding validates everything and returns [`Garbled`] for invalid bytes. A replica
+//! Encoding cannot fail. Decoding validates everything and returns [`DecodeError`] for invalid bytes. A replica
 //! that finds such bytes in its committed log stops.
 
 pub(crate) mod raft;
@@ -48,46 +48,48 @@ pub(crate) use job::{
 };
 pub(crate) use members::disk_of;
 pub(crate) use reply::{decode_answer, encode_answer};
-pub(crate) use state::{decode_header, encode_chunks, encode_header, level_of_header, move_header};
+pub(crate) use state::{
+    decode_header, encode_chunks, encode_header, level_of_header, rebase_header,
+};
 
 /// Bytes that cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub(crate) enum Garbled {
+pub(crate) enum DecodeError {
     /// The bytes are not a valid encoding.
-    #[error("invalid {what}: {why}")]
-    Wrong { what: &'static str, why: String },
+    #[error("invalid {what}: {reason}")]
+    Invalid { what: &'static str, reason: String },
     /// A newer version wrote the bytes, at a feature level that this version does not support.
     #[error("{what}: {}", too_new(*.level))]
     TooNew { what: &'static str, level: Level },
 }
 
-impl Garbled {
-    pub(crate) fn new(what: &'static str, why: impl std::fmt::Display) -> Self {
-        let why = why.to_string();
-        Self::Wrong { what, why }
+impl DecodeError {
+    pub(crate) fn new(what: &'static str, reason: impl std::fmt::Display) -> Self {
+        let reason = reason.to_string();
+        Self::Invalid { what, reason }
     }
 }
 
-impl From<Garbled> for std::io::Error {
-    fn from(garbled: Garbled) -> Self {
-        Self::new(std::io::ErrorKind::InvalidData, garbled)
+impl From<DecodeError> for std::io::Error {
+    fn from(error: DecodeError) -> Self {
+        Self::new(std::io::ErrorKind::InvalidData, error)
     }
 }
 
-type Decoded<T> = Result<T, Garbled>;
+type Decoded<T> = Result<T, DecodeError>;
 
-fn missing(what: &'static str) -> Garbled {
-    Garbled::new(what, "the field is missing")
+fn missing(what: &'static str) -> DecodeError {
+    DecodeError::new(what, "the field is missing")
 }
 
 fn decode<M: prost::Message + Default>(what: &'static str, bytes: &[u8]) -> Decoded<M> {
-    M::decode(bytes).map_err(|error| Garbled::new(what, error))
+    M::decode(bytes).map_err(|error| DecodeError::new(what, error))
 }
 
 /// Decodes a message that all replicas must interpret identically. Protobuf skips unknown fields, which would
 /// let replicas diverge silently. Two checks prevent that: the writer declares the required feature level,
 /// and, in case it forgot to, the decoded message must re-encode to the input's length.
-fn decode_whole<M: prost::Message + Default>(
+fn decode_strict<M: prost::Message + Default>(
     what: &'static str,
     bytes: &[u8],
     level: fn(&M) -> u32,
@@ -95,15 +97,15 @@ fn decode_whole<M: prost::Message + Default>(
     let message: M = decode(what, bytes)?;
     let needed = Level::new(level(&message));
     if needed > Level::NEWEST {
-        return Err(Garbled::TooNew { what, level: needed });
+        return Err(DecodeError::TooNew { what, level: needed });
     }
-    let (understood, all) = (message.encoded_len(), bytes.len());
-    if understood != all {
-        let why = format!(
-            "version {VERSION} recognizes only {understood} of {all} bytes: the data is corrupt or \
+    let (decoded_len, total_len) = (message.encoded_len(), bytes.len());
+    if decoded_len != total_len {
+        let reason = format!(
+            "version {VERSION} recognizes only {decoded_len} of {total_len} bytes: the data is corrupt or \
              was written by a newer version"
         );
-        return Err(Garbled::new(what, why));
+        return Err(DecodeError::new(what, reason));
     }
     Ok(message)
 }
@@ -113,12 +115,12 @@ fn job_id(bytes: &[u8]) -> Decoded<JobId> {
 }
 
 /// Decodes an optional job ID. Empty bytes mean `None`.
-fn job_id_if_any(bytes: &[u8]) -> Decoded<Option<JobId>> {
+fn optional_job_id(bytes: &[u8]) -> Decoded<Option<JobId>> {
     if bytes.is_empty() { Ok(None) } else { job_id(bytes).map(Some) }
 }
 
 fn uuid(what: &'static str, bytes: &[u8]) -> Decoded<[u8; 16]> {
-    let wrong = |_| Garbled::new(what, format!("{} bytes, not 16", bytes.len()));
+    let wrong = |_| DecodeError::new(what, format!("{} bytes, not 16", bytes.len()));
     <[u8; 16]>::try_from(bytes).map_err(wrong)
 }
 
@@ -127,7 +129,7 @@ fn job_bytes(id: JobId) -> Vec<u8> {
 }
 
 fn worker_id(number: u64) -> Decoded<WorkerId> {
-    WorkerId::new(number).ok_or_else(|| Garbled::new("worker id", "more than 48 bits"))
+    WorkerId::new(number).ok_or_else(|| DecodeError::new("worker id", "more than 48 bits"))
 }
 
 fn worker_ref(worker: WorkerId, epoch: Epoch) -> pb::WorkerRef {

@@ -11,7 +11,7 @@ use crate::limits;
 use crate::requests::memory::Memory;
 
 /// The initial members of a cluster.
-pub(crate) type Founders = BTreeMap<WorkerId, Member>;
+pub(crate) type InitialMembers = BTreeMap<WorkerId, Member>;
 
 /// The configuration of one replica.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub struct Config {
     pub cluster: [u8; 16],
     /// The initial members, used only while the log is empty. Any other replica joins with an invitation (see
     /// `recovery/join.rs`).
-    pub founders: BTreeMap<WorkerId, Member>,
+    pub initial_members: BTreeMap<WorkerId, Member>,
     /// The listener for peer connections, bound by the caller.
     pub peer_listener: BoundListener,
     /// The local wall clock.
@@ -34,12 +34,12 @@ pub struct Config {
     /// Raft timeouts and intervals.
     pub timing: Timing,
     /// Checkpoint and log retention thresholds.
-    pub keep: Keep,
+    pub retention: LogRetention,
 }
 
 /// When to write a checkpoint, and how much of the log to retain after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Keep {
+pub struct LogRetention {
     /// The number of applied entries that triggers a checkpoint.
     pub checkpoint_entries: u64,
     /// The total size of applied entries that triggers a checkpoint.
@@ -50,7 +50,7 @@ pub struct Keep {
     pub bytes: u64,
 }
 
-impl Default for Keep {
+impl Default for LogRetention {
     fn default() -> Self {
         Self {
             checkpoint_entries: limits::CHECKPOINT_ENTRIES,

@@ -4,11 +4,11 @@ use stint_core::WorkerId;
 use stint_storage::Error;
 
 /// Formats a storage error, and adds recovery instructions if it reports corruption.
-pub fn in_words(error: &Error, replica: WorkerId) -> String {
+pub fn describe(error: &Error, replica: WorkerId) -> String {
     if !error.is_damage() {
         return error.to_string();
     }
-    if error.matches_only_live() {
+    if error.is_in_state_file() {
         return format!(
             "{error}. The other replicas keep running and have this data. Stop replica {replica} if it is \
              running, run `stint repair --from-peers --config FILE`, then start it again"

@@ -3,7 +3,7 @@
 use stint_core::{Level, WorkerId};
 use thiserror::Error;
 
-use crate::codec::Garbled;
+use crate::codec::DecodeError;
 use crate::version::too_new;
 
 /// A failed operation. A command that the state machine rejects is a `Refusal`, not an error.
@@ -38,7 +38,7 @@ pub enum Error {
     },
     /// The backup or data directory cannot be restored or repaired. Nothing was changed.
     #[error("{0}")]
-    Unfit(String),
+    Invalid(String),
     /// A storage error during startup, or in a tool that works on a stopped replica.
     #[error(transparent)]
     Storage(#[from] stint_storage::Error),
@@ -47,7 +47,7 @@ pub enum Error {
     NoSuchMember(WorkerId),
     /// The membership change was rejected.
     #[error("{0}")]
-    MembersStay(String),
+    MembershipRefused(String),
     /// The command needs a feature level that the cluster has not reached. Nothing was proposed.
     #[error(
         "this needs feature level {needs}, but the cluster has {has}; the level rises automatically once \
@@ -82,11 +82,11 @@ pub enum Error {
     Failed(String),
 }
 
-impl From<Garbled> for Error {
-    fn from(garbled: Garbled) -> Self {
-        if let Garbled::TooNew { what, level } = garbled {
+impl From<DecodeError> for Error {
+    fn from(error: DecodeError) -> Self {
+        if let DecodeError::TooNew { what, level } = error {
             return Self::TooOld { what: what.to_owned(), level };
         }
-        Self::Unfit(format!("cannot decode the data on disk: {garbled}"))
+        Self::Invalid(format!("cannot decode the data on disk: {error}"))
     }
 }

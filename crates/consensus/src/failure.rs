@@ -9,14 +9,14 @@ use stint_core::WorkerId;
 use tokio::sync::watch;
 
 use crate::blocking::has_threads;
-use crate::codec::Garbled;
+use crate::codec::DecodeError;
 use crate::error::Error;
 
 /// The first fatal error and the shutdown flag of a replica. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Failure(Arc<Kept>);
+pub(crate) struct Failure(Arc<Shared>);
 
-struct Kept {
+struct Shared {
     replica: WorkerId,
     error: watch::Sender<Option<Error>>,
     stopping: watch::Sender<bool>,
@@ -29,7 +29,7 @@ impl Failure {
     pub(crate) fn new(replica: WorkerId) -> Self {
         let (error, stopping) = (watch::Sender::new(None), watch::Sender::new(false));
         let (is_stopping, stopped) = (Mutex::new(false), Condvar::new());
-        Self(Arc::new(Kept { replica, error, stopping, is_stopping, stopped }))
+        Self(Arc::new(Shared { replica, error, stopping, is_stopping, stopped }))
     }
 
     /// Signals shutdown, which interrupts all retry loops.
@@ -66,43 +66,43 @@ impl Failure {
 
     /// Records a storage error as fatal, and converts it for openraft.
     pub(crate) fn report(&self, what: &str, error: &stint_storage::Error) -> io::Error {
-        let words = if let stint_storage::Error::Io { source, .. } = error {
+        let message = if let stint_storage::Error::Io { source, .. } = error {
             format!("{error}: {source}; fix the disk, then restart the replica")
         } else {
-            crate::damage::in_words(error, self.0.replica)
+            crate::damage::describe(error, self.0.replica)
         };
-        self.note(Error::Failed(format!("{what}: {words}")));
+        self.record(Error::Failed(format!("{what}: {message}")));
         io::Error::other(error.clone())
     }
 
     /// Records a decoding error as fatal, and converts it for openraft.
-    pub(crate) fn unreadable(&self, what: &str, garbled: &Garbled) -> io::Error {
-        let why = format!("{what}: {garbled}");
-        self.note(Error::Failed(why.clone()));
-        io::Error::other(why)
+    pub(crate) fn unreadable(&self, what: &str, error: &DecodeError) -> io::Error {
+        let reason = format!("{what}: {error}");
+        self.record(Error::Failed(reason.clone()));
+        io::Error::other(reason)
     }
 
     /// Records a fatal error. Only the first is kept, because later ones are its consequences.
-    pub(crate) fn note(&self, error: Error) {
-        self.0.error.send_if_modified(|kept| {
-            let is_first = kept.is_none();
+    pub(crate) fn record(&self, error: Error) {
+        self.0.error.send_if_modified(|current| {
+            let is_first = current.is_none();
             if is_first {
                 tracing::error!(%error, "this replica has failed");
-                *kept = Some(error);
+                *current = Some(error);
             }
             is_first
         });
     }
 
     /// Returns the reason why this replica no longer serves requests, if any.
-    pub(crate) fn seen(&self) -> Option<Error> {
+    pub(crate) fn current_error(&self) -> Option<Error> {
         let error = self.0.error.borrow().clone();
         error.or_else(|| self.is_stopping().then_some(Error::ShuttingDown))
     }
 
     pub(crate) async fn wait(&self) -> Error {
         let mut seen = self.0.error.subscribe();
-        let found = seen.wait_for(Option::is_some).await.ok().and_then(|kept| kept.clone());
+        let found = seen.wait_for(Option::is_some).await.ok().and_then(|current| current.clone());
         found.unwrap_or(Error::ShuttingDown)
     }
 }

@@ -20,17 +20,17 @@ use crate::codec::raft::Types;
 use crate::config::Timing;
 use crate::error::Error;
 use crate::failure::Failure;
-use crate::limits::{GOODBYE_TIMEOUT, LET_GO_LOOK};
-use crate::measures::Counts;
+use crate::limits::{RELEASE_POLL_INTERVAL, SHUTDOWN_TIMEOUT};
 use crate::members::condition::Condition;
-use crate::members::others::Others;
-use crate::members::returned::Past;
+use crate::members::peer_table::PeerTable;
+use crate::members::rollback::RollbackState;
 use crate::peers::Peers;
+use crate::raft::leader_contact::{self, LeaderContact};
 use crate::raft::log_store::LogStore;
-use crate::raft::silence::{self, LeaderContact};
 use crate::requests::memory::{Gauge, Memory};
 use crate::requests::propose::Forward;
 use crate::requests::read::Waiting;
+use crate::stats::Counts;
 
 /// The internals of a replica, shared by its tasks.
 pub(crate) struct Inner {
@@ -38,18 +38,18 @@ pub(crate) struct Inner {
     /// The cluster ID that peers exchange. After a restore or repair this is the lineage.
     pub(crate) cluster: Bytes,
     /// The cluster ID from the configuration, which is the only one that a joining replica knows.
-    pub(crate) cluster_named: [u8; 16],
+    pub(crate) configured_cluster: [u8; 16],
     pub(crate) timing: Timing,
     pub(crate) clock: Clock,
     pub(crate) raft: Raft<Types, StateMachine>,
     /// The Raft metrics. Read them through [`Self::metrics`].
-    pub(crate) said: WatchReceiverOf<Types, RaftMetrics<Types>>,
+    pub(crate) raft_metrics: WatchReceiverOf<Types, RaftMetrics<Types>>,
     pub(crate) log: LogStore,
     pub(crate) applied: Arc<Applied>,
     pub(crate) peers: Arc<Peers>,
-    pub(crate) others: Others,
+    pub(crate) peer_table: PeerTable,
     /// State for detecting disk rollbacks, of this replica and of its peers.
-    pub(crate) past: Past,
+    pub(crate) rollback: RollbackState,
     /// Whether this process bootstraps the cluster and is still waiting for its first feature level.
     pub(crate) awaits_level: AtomicBool,
     /// The time of the last contact with a leader.
@@ -76,7 +76,7 @@ pub(crate) struct Health {
     /// Warnings from other components of this process, by topic.
     pub(crate) notices: Mutex<BTreeMap<&'static str, Vec<String>>>,
     /// When a request from another cluster was last logged.
-    pub(crate) stranger_told: Mutex<Option<Instant>>,
+    pub(crate) foreign_peer_logged_at: Mutex<Option<Instant>>,
 }
 
 impl Health {
@@ -86,7 +86,7 @@ impl Health {
             memory: Gauge::new(memory),
             counts: Counts::default(),
             notices: Mutex::default(),
-            stranger_told: Mutex::default(),
+            foreign_peer_logged_at: Mutex::default(),
         }
     }
 }
@@ -95,23 +95,23 @@ impl Inner {
     /// Borrows the Raft metrics. Raft cannot publish new metrics while the guard is held, so borrowing them a
     /// second time while holding it can deadlock.
     pub(crate) fn metrics(&self) -> impl Deref<Target = RaftMetrics<Types>> {
-        self.said.borrow_watched()
+        self.raft_metrics.borrow_watched()
     }
 
     /// Waits until no peer request or Raft task uses the storage. They were asked to stop, but do not report
     /// when they have, so this polls reference counts.
-    pub(crate) async fn wait_until_let_go(this: &Arc<Self>) {
-        let is_alone = || {
+    pub(crate) async fn wait_until_released(this: &Arc<Self>) {
+        let is_released = || {
             Arc::strong_count(this) == 1
                 && Arc::strong_count(&this.applied) == 1
                 && this.log.is_unshared()
         };
-        let alone = async {
-            while !is_alone() {
-                tokio::time::sleep(LET_GO_LOOK).await;
+        let released = async {
+            while !is_released() {
+                tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(GOODBYE_TIMEOUT, alone).await.is_err() {
+        if tokio::time::timeout(SHUTDOWN_TIMEOUT, released).await.is_err() {
             tracing::warn!("a request still holds the data directory after shutdown");
         }
     }
@@ -119,7 +119,7 @@ impl Inner {
     /// Returns the ID and peer address of the known leader, or `None` if contact with it was lost.
     pub(crate) fn leader(&self) -> Option<(u64, String)> {
         let metrics = self.metrics();
-        if silence::of(self, &metrics).is_some() {
+        if leader_contact::of(self, &metrics).is_some() {
             return None;
         }
         let id = metrics.current_leader?;
@@ -136,9 +136,10 @@ impl Inner {
             return true;
         }
         if members.is_empty() {
-            return self.others.founders.is_empty() || self.others.founders.contains(&id);
+            return self.peer_table.initial_members.is_empty()
+                || self.peer_table.initial_members.contains(&id);
         }
-        self.others.have_named(id, index)
+        self.peer_table.is_reported_member(id, index)
     }
 
     /// Returns the member IDs of the latest local membership, and the index of its entry.
@@ -171,7 +172,7 @@ impl Inner {
             if progress.borrow_and_update().is_some_and(|applied| applied >= index) {
                 return Ok(());
             }
-            if let Some(error) = self.failure.seen() {
+            if let Some(error) = self.failure.current_error() {
                 return Err(error);
             }
             let left = end.saturating_duration_since(Instant::now());

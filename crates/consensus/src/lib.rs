@@ -6,6 +6,8 @@
 #![deny(missing_docs)]
 
 mod apply;
+#[doc(hidden)]
+pub mod bench;
 mod blocking;
 mod clock;
 mod codec;
@@ -15,9 +17,6 @@ mod error;
 mod failure;
 mod inner;
 mod limits;
-#[doc(hidden)]
-pub mod measured;
-mod measures;
 mod members;
 mod peer_service;
 mod peers;
@@ -26,34 +25,35 @@ mod recovery;
 mod replica;
 mod requests;
 mod snapshot;
+mod stats;
 mod tasks;
 mod version;
 pub mod wire;
 
 pub use apply::events::Events;
-pub use apply::recent::Happening;
-pub use apply::witness::{Seen, Witness};
+pub use apply::observer::{AppliedEntry, ApplyObserver};
+pub use apply::recent::EntryEvents;
 pub use blocking::{blocking, in_place};
 pub use clock::WallClock;
 pub use codec::audited::{AuditRecord, Origin};
-pub use config::{Config, Keep, Member, Timing};
-pub use damage::in_words as damage_in_words;
+pub use config::{Config, LogRetention, Member, Timing};
+pub use damage::describe as describe_damage;
 pub use error::Error;
-pub use measures::Measures;
 pub use members::condition::Condition;
-pub use members::disks::may_begin;
-pub use members::even_voters;
+pub use members::disks::check_can_bootstrap;
+pub use members::even_voters_warning;
 pub use members::level::check_level;
 pub use members::status::{ClusterStatus, MemberStatus};
-pub use raft::silence::Silence;
-pub use recovery::join::{Joining, join, join_over};
-pub use recovery::recover::{Recovered, Recovering, recover};
-pub use recovery::repair::{Survivor, examine, repair};
+pub use raft::leader_contact::LeaderOutage;
+pub use recovery::join::{JoinConfig, join, join_via};
+pub use recovery::recover::{RecoverConfig, Recovered, recover};
+pub use recovery::repair::{SurvivorInfo, examine, repair};
 pub use recovery::restore::{BackupInfo, read_backup, restore, verify_backup};
 pub use replica::Replica;
 pub use requests::audit::{AuditFilter, AuditPage};
 pub use requests::backup::Backup;
-pub use requests::compaction::Outdated;
-pub use requests::memory::{Filling, Memory};
+pub use requests::compaction::CompactionBatch;
+pub use requests::memory::{Memory, MemoryUsage};
 pub use requests::page::{JobPage, List, PageStart};
+pub use stats::RaftStats;
 pub use version::{Build, VERSION};

@@ -13,7 +13,7 @@ pub(crate) const CACHE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The minimum interval between saves of the commit index. Entries committed in this time are quick to
 /// replay.
-pub(crate) const COMMITTED_MARK_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const COMMIT_INDEX_SAVE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The size limit of the entries in one append message. A follower accepts up to 64 messages before the first
 /// one is durable.
@@ -28,7 +28,7 @@ pub(crate) const ENTRIES_PER_MESSAGE_MAX: u64 = 1_024;
 /// How many maximum election timeouts a follower may leave entries unacknowledged before the leader closes
 /// its stream and purges the log regardless. This is far longer than a healthy disk needs, and far shorter
 /// than it takes the log to fill a disk.
-pub(crate) const APPEND_ELECTIONS: u32 = 10;
+pub(crate) const APPEND_TIMEOUT_FACTOR: u32 = 10;
 
 /// The size limit of a peer message. One entry can be 16 MiB, and may be batched with others.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 20 * 1024 * 1024;
@@ -41,10 +41,10 @@ pub(crate) const APPLY_BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// The number of buffered history and audit records that triggers a write. At this size the transaction
 /// overhead is no larger than the cost of the records.
-pub(crate) const UNWRITTEN_MAX: usize = 256;
+pub(crate) const HISTORY_BUFFER_MAX: usize = 256;
 
 /// The size of buffered records that triggers a write, to bound memory use.
-pub(crate) const UNWRITTEN_BYTES_MAX: usize = 512 * 1024;
+pub(crate) const HISTORY_BUFFER_BYTES_MAX: usize = 512 * 1024;
 
 /// The approximate size of each event ring (changes and output). It holds a few minutes of a busy cluster, so
 /// a client whose replica died can resume on another one.
@@ -52,7 +52,7 @@ pub(crate) const EVENTS_BYTES: usize = 4 * 1024 * 1024;
 
 /// The number of recent entries whose events are kept beyond [`EVENTS_BYTES`], because subscribers may not
 /// have read them yet.
-pub(crate) const EVENTS_LATEST: usize = 1_024;
+pub(crate) const EVENTS_RETAINED_MIN: usize = 1_024;
 
 /// The hard size limit of an event ring: a few batches of maximum-size jobs.
 pub(crate) const EVENTS_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -112,11 +112,11 @@ pub(crate) const PROPOSAL_BYTES_MAX: usize = 1000 * 1024;
 /// entry including its log ID may take 16 MiB.
 pub(crate) const DECLARATIONS_BYTES_MAX: usize = 15 * 1024 * 1024;
 
-/// The number of proposal batches in flight, unless one takes longer than [`FORWARD_PATIENCE`]: one being
+/// The number of proposal batches in flight, unless one takes longer than [`FORWARD_DELAY_MAX`]: one being
 /// written to the disks, and one in transit.
-pub(crate) const FORWARD_AT_ONCE: usize = 2;
+pub(crate) const FORWARD_IN_FLIGHT_TARGET: usize = 2;
 /// How long a batch waits behind those in flight. This is far longer than local disks and networks need.
-pub(crate) const FORWARD_PATIENCE: Duration = Duration::from_millis(10);
+pub(crate) const FORWARD_DELAY_MAX: Duration = Duration::from_millis(10);
 /// The hard limit of proposal batches in flight, enough to fill a link with half a second of latency.
 pub(crate) const FORWARD_IN_FLIGHT_MAX: usize = 32;
 
@@ -135,7 +135,7 @@ pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const HANDSHAKES_MAX: usize = 256;
 
 /// The backoff after `accept` fails, for example because file descriptors ran out.
-pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The minimum interval between log lines for connections rejected for the same reason.
 pub(crate) const REFUSAL_LOG_INTERVAL: Duration = Duration::from_mins(1);
@@ -149,7 +149,7 @@ pub(crate) const REASONS_MAX: usize = 8;
 pub(crate) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The keepalive interval and timeout of inbound connections. The peer pings much more often, so this only
-/// cleans up after a dead peer. It does so well within [`SNAPSHOT_TURN_TIMEOUT`].
+/// cleans up after a dead peer. It does so well within [`SNAPSHOT_LOCK_TIMEOUT`].
 pub(crate) const CALLER_PING_INTERVAL: Duration = Duration::from_secs(4);
 
 /// The timeout for a whole snapshot transfer, enough for a terabyte. A dead peer is detected much sooner.
@@ -166,25 +166,25 @@ pub(crate) const SNAPSHOT_BYTES_PER_SECOND: u64 = 64 * 1024 * 1024;
 pub(crate) const SNAPSHOT_WINDOW_BYTES: usize = 16 * 1024 * 1024;
 
 /// How long both sides keep an interrupted snapshot transfer, which uses disk space on each.
-pub(crate) const SNAPSHOT_KEPT: Duration = Duration::from_mins(5);
+pub(crate) const SNAPSHOT_RESUME_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// How long a snapshot transfer waits for the previous one to end.
-pub(crate) const SNAPSHOT_TURN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const SNAPSHOT_LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The retry interval while waiting for a leader.
-pub(crate) const LEADER_PAUSE: Duration = Duration::from_millis(20);
+pub(crate) const LEADER_RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// How many maximum election timeouts pass without leader contact before a replica reports no leader and
 /// fails requests immediately. A dead leader is replaced within two, and requests in that time wait for the
 /// new leader instead of failing.
-pub(crate) const SILENCE_ELECTIONS: u32 = 5;
+pub(crate) const OUTAGE_TIMEOUT_FACTOR: u32 = 5;
 
 /// How long a graceful shutdown waits for the next leader.
 pub(crate) const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How soon after applying an entry, which may be a renewal, the leader checks worker leases. Also the
 /// ticker's retry interval.
-pub(crate) const LEASE_LOOK: Duration = Duration::from_millis(100);
+pub(crate) const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often the leader checks the disconnected runs. Their timeouts are mostly hours.
 pub(crate) const DISCONNECTED_CHECK: Duration = Duration::from_millis(500);
@@ -194,16 +194,16 @@ pub(crate) const DISCONNECTED_CHECK: Duration = Duration::from_millis(500);
 pub(crate) const DISCONNECTED_CHECK_FOLLOWER: Duration = Duration::from_secs(10);
 
 /// The cluster waits this fraction longer than a `disconnect_timeout`, for clocks that run at different rates.
-pub(crate) const DISCONNECT_MARGIN_PART: u32 = 10;
+pub(crate) const DISCONNECT_MARGIN_DIVISOR: u32 = 10;
 
 /// Disconnected runs that are expired at once. Cron ticks wait meanwhile.
 pub(crate) const DISCONNECTED_EXPIRIES_MAX: usize = 512;
 
 /// The longest that the leader sleeps between deadline checks, because the wall clock may jump.
-pub(crate) const DUE_LOOK: Duration = Duration::from_millis(500);
+pub(crate) const DUE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The retry interval for writes to a full disk.
-pub(crate) const DISK_FULL_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The total size of entries that triggers a checkpoint before [`CHECKPOINT_ENTRIES`] does.
 pub(crate) const CHECKPOINT_BYTES: u64 = 256 << 20;
@@ -216,13 +216,13 @@ pub(crate) const BYTES_KEPT_STEPS: u64 = 64;
 
 /// The approximate size limit of the entries retained for followers that receive a snapshot: what a busy
 /// cluster writes during a large transfer. They are also limited to half of the free disk space.
-pub(crate) const HELD_BYTES_MAX: u64 = 4 << 30;
+pub(crate) const RETAINED_BYTES_MAX: u64 = 4 << 30;
 
 /// How long entries are retained for a follower that makes no progress.
-pub(crate) const HELD_PATIENCE: Duration = Duration::from_mins(1);
+pub(crate) const RETENTION_STALL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How often a replica checks its disk and purges its log.
-pub(crate) const UPKEEP_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The minimum interval between leadership transfers caused by a full disk, so that two such replicas do not
 /// pass leadership back and forth.
@@ -261,22 +261,22 @@ pub(crate) const REFILL_STEP: usize = 256;
 pub(crate) const REFILL_STEP_BYTES: usize = 1024 * 1024;
 
 /// How long a shutdown waits for peer connections to close.
-pub(crate) const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often a shutdown checks whether all tasks have released the storage.
-pub(crate) const LET_GO_LOOK: Duration = Duration::from_millis(2);
+pub(crate) const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The retry interval for polling peers at startup.
-pub(crate) const ADMISSION_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const ADMISSION_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A new replica logs that it is waiting once in this many retries.
-pub(crate) const ADMISSION_TOLD: u32 = 100;
+pub(crate) const ADMISSION_ATTEMPTS_PER_LOG: u32 = 100;
 
 /// How often a replica with missing entries checks whether it has caught up.
-pub(crate) const DEBT_LOOK: Duration = Duration::from_millis(100);
+pub(crate) const CATCH_UP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often the leader checks for members to promote or remove.
-pub(crate) const MEMBERS_LOOK: Duration = Duration::from_millis(200);
+pub(crate) const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The maximum lag, in entries, at which a learner is promoted. It catches up before a commit depends on it.
 pub(crate) const PROMOTION_LAG_MAX: u64 = 1_000;
@@ -287,41 +287,41 @@ pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a new replica keeps trying to join.
 pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry interval for joining.
-pub(crate) const JOIN_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// How long a removed replica keeps serving, so that it can answer the request that removed it.
 pub(crate) const REMOVED_GRACE: Duration = Duration::from_secs(1);
 
 /// How often a replica polls its peers' clocks. This bounds how long a clock jump can have an effect.
-pub(crate) const CLOCK_LOOK: Duration = Duration::from_secs(2);
+pub(crate) const PEER_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The poll interval until a majority of clocks is known. Nothing can be proposed before that.
-pub(crate) const CLOCK_LOOK_FIRST: Duration = Duration::from_millis(100);
+pub(crate) const PEER_POLL_INTERVAL_STARTUP: Duration = Duration::from_millis(100);
 
 /// The timeout for a peer status poll. A reading can be off by half of this, which is within the tolerance.
-pub(crate) const CLOCK_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const PEER_POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The skew below which two clocks count as equal. It is far more than NTP leaves, and too short to matter
 /// for a cron.
 pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// How far log time may be ahead of cluster time before the status reports it.
-pub(crate) const STANDSTILL_TOLD: Duration = Duration::from_secs(5);
+pub(crate) const STANDSTILL_REPORT_MIN: Duration = Duration::from_secs(5);
 
 /// How often the leader checks whether all members support a higher feature level.
-pub(crate) const LEVEL_LOOK: Duration = Duration::from_secs(1);
+pub(crate) const LEVEL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The feature level check interval during bootstrap, when the first requests wait for the result.
-pub(crate) const FOUNDING_LOOK: Duration = Duration::from_millis(50);
+pub(crate) const BOOTSTRAP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long after its first election a new cluster waits for an absent initial member before it serves at
 /// feature level 1. This exceeds the spread of replicas that start together, and is shorter than the request
 /// timeout.
-pub(crate) const ABSENT_FOUNDER_WAIT: Duration = Duration::from_secs(3);
+pub(crate) const ABSENT_MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The bootstrap wait if all initial members answer this replica. The leader may still be unable to reach
 /// one.
-pub(crate) const FOUNDING_TIMEOUT: Duration = Duration::from_secs(20);
+pub(crate) const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The length limit of a peer's version string, which is shown to users.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;
@@ -334,19 +334,19 @@ pub(crate) const FIRE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The maximum number of ticks of a cron computed at a time, which takes tens of milliseconds. After a longer
 /// outage the oldest ticks are skipped in several steps.
-pub(crate) const TICKS_LOOKED_AT_MAX: usize = 20_000;
+pub(crate) const TICKS_SCANNED_MAX: usize = 20_000;
 
 /// How long a cron is ignored after this replica fails to parse its schedule.
-pub(crate) const SCHEDULE_PAUSE: Duration = Duration::from_mins(1);
+pub(crate) const SCHEDULE_RETRY_DELAY: Duration = Duration::from_mins(1);
 
 /// The approximate size of the output in one backup block.
 pub(crate) const BACKUP_STEP_BYTES: usize = 256 * 1024;
 
 /// The number of backup blocks buffered ahead of the client.
-pub(crate) const BACKUP_AHEAD: usize = 2;
+pub(crate) const BACKUP_QUEUE_MAX: usize = 2;
 
 /// How long a client may take to accept one backup block. A running backup keeps deleted data on disk.
-pub(crate) const BACKUP_PATIENCE: Duration = Duration::from_mins(2);
+pub(crate) const BACKUP_SEND_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The number of failed output fetches after which a backup stops asking peers. While peers are down, each
 /// attempt takes a full request timeout.
@@ -354,7 +354,7 @@ pub(crate) const BACKUP_FETCHES_FAILED_MAX: usize = 16;
 
 /// The number of log indexes that a restore skips, like [`stint_core::limits::NUMBERS_PASSED_OVER`]. A client
 /// that resumes a watch from the old cluster then gets a compaction error instead of unrelated events.
-pub(crate) const INDEXES_PASSED_OVER: u64 = stint_core::limits::NUMBERS_PASSED_OVER;
+pub(crate) const INDEXES_SKIPPED: u64 = stint_core::limits::NUMBERS_PASSED_OVER;
 
 /// The amount of output that a restore writes between syncs. Unsynced output stays in memory.
 pub(crate) const RESTORED_BYTES_UNSYNCED: usize = 16 * 1024 * 1024;
@@ -366,34 +366,34 @@ pub(crate) const EXAMINE_BYTES: usize = 4 * 1024 * 1024;
 /// busy disk needs, and short enough for clients to reach the next leader within the same request.
 pub(crate) const DISK_SLOW: Duration = Duration::from_secs(2);
 
-/// A disk is reported as nearly full when free space is below both this size and [`DISK_SHORT_PERCENT`]. The
+/// A disk is reported as nearly full when free space is below both this size and [`DISK_LOW_PERCENT`]. The
 /// percentage alone would warn too early on large disks, and the size alone always on small ones.
-pub(crate) const DISK_SHORT_BYTES: u64 = 10 << 30;
-/// See [`DISK_SHORT_BYTES`].
-pub(crate) const DISK_SHORT_PERCENT: u64 = 10;
+pub(crate) const DISK_LOW_BYTES: u64 = 10 << 30;
+/// See [`DISK_LOW_BYTES`].
+pub(crate) const DISK_LOW_PERCENT: u64 = 10;
 
 /// The percentage of the memory limit at which a replica warns.
-pub(crate) const MEMORY_SHORT: u64 = 60;
+pub(crate) const MEMORY_WARN_PERCENT: u64 = 60;
 /// The percentage at which new work from clients is rejected. The rest is headroom for existing jobs, for
 /// snapshots, and for memory that the allocator cannot release.
-pub(crate) const MEMORY_FULL: u64 = 75;
+pub(crate) const MEMORY_FULL_PERCENT: u64 = 75;
 /// The percentage at which cron ticks are delayed too.
-pub(crate) const MEMORY_SPENT: u64 = 85;
+pub(crate) const MEMORY_CRITICAL_PERCENT: u64 = 85;
 
 /// How long a memory usage reading is cached. Each reading opens files, and jobs arrive at only a few
 /// megabytes per second.
-pub(crate) const MEMORY_LOOK: Duration = Duration::from_millis(100);
+pub(crate) const MEMORY_SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a replica measures its disk usage, which visits a few files for each day of retained output.
-pub(crate) const TIDY_INTERVAL: Duration = Duration::from_secs(10);
+pub(crate) const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long a replica that was asked for a snapshot may take to write a recent enough checkpoint. It allows
 /// for the largest state on a slow disk.
 pub(crate) const RECOVER_CHECKPOINT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How often the replica checks whether that checkpoint is ready.
-pub(crate) const RECOVER_CHECKPOINT_LOOK: Duration = Duration::from_millis(100);
+pub(crate) const RECOVER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a replica refreshes the condition that it reports to peers. Real problems last longer than this.
-pub(crate) const CONDITION_LOOK: Duration = Duration::from_secs(2);
+pub(crate) const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The maximum number of warnings sent to or accepted from a peer. The replica's log has the rest.
 pub(crate) const WARNINGS_MAX: usize = 8;
 /// The length limit of one warning.

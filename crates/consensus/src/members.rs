@@ -4,14 +4,14 @@
 //! recorded in the state, which bans the ID forever and denies its worker a lease, and is then applied to the
 //! Raft membership. A leader that finds the membership behind the state finishes its predecessor's work.
 
-pub(crate) mod ask;
 pub(crate) mod condition;
 pub(crate) mod confirmed;
 pub(crate) mod disks;
-pub(crate) mod hello;
 pub(crate) mod level;
-pub(crate) mod others;
-pub(crate) mod returned;
+pub(crate) mod peer_status;
+pub(crate) mod peer_table;
+pub(crate) mod poll;
+pub(crate) mod rollback;
 pub(crate) mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,14 +30,16 @@ use crate::codec::audited::Origin;
 use crate::config::Member;
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{CHANGE_TIMEOUT, LEADER_PAUSE, MEMBERS_LOOK, PROMOTION_LAG_MAX, REMOVED_GRACE};
-use crate::members::ask::Answer;
+use crate::limits::{
+    CHANGE_TIMEOUT, LEADER_RETRY_DELAY, MEMBERSHIP_CHECK_INTERVAL, PROMOTION_LAG_MAX, REMOVED_GRACE,
+};
+use crate::members::poll::PeerStatus;
 use crate::peers::Lane;
 use crate::replica::Replica;
 
 /// The outcome of a membership change.
 #[derive(Debug)]
-pub(crate) enum Changed {
+pub(crate) enum ChangeOutcome {
     Done,
     /// This replica is not, or is no longer, the leader.
     NotLeader,
@@ -52,7 +54,7 @@ impl Replica {
     pub async fn remove(&self, origin: &Origin, replica: WorkerId) -> Result<(), Error> {
         let inner = self.inner();
         inner.change(&WireChange::MayRemove(replica.get()), replica).await?;
-        inner.agree(origin, MembersChange::Remove { replica }).await?;
+        inner.commit_change(origin, MembersChange::Remove { replica }).await?;
         inner.change(&WireChange::Remove(replica.get()), replica).await
     }
 
@@ -62,52 +64,52 @@ impl Replica {
         if !inner.members().0.contains(&replica.get()) {
             return Err(Error::NoSuchMember(replica));
         }
-        inner.agree(origin, MembersChange::Lead { replica }).await?;
+        inner.commit_change(origin, MembersChange::Lead { replica }).await?;
         inner.change(&WireChange::Lead(replica.get()), replica).await
     }
 }
 
 impl Inner {
     /// Commits a client's membership request to the log.
-    async fn agree(&self, origin: &Origin, change: MembersChange) -> Result<(), Error> {
+    async fn commit_change(&self, origin: &Origin, change: MembersChange) -> Result<(), Error> {
         let answer = self.propose(Command::Members(Box::new(change)), Some(origin)).await?;
-        answer.map(drop).map_err(|refusal| Error::MembersStay(refusal.to_string()))
+        answer.map(drop).map_err(|refusal| Error::MembershipRefused(refusal.to_string()))
     }
 
     /// Asks the current leader to perform a membership change, and retries until the timeout.
     pub(crate) async fn change(&self, change: &WireChange, replica: WorkerId) -> Result<(), Error> {
         let end = Instant::now() + CHANGE_TIMEOUT;
         loop {
-            if let Some(error) = self.failure.seen() {
+            if let Some(error) = self.failure.current_error() {
                 return Err(error);
             }
             let left = end.saturating_duration_since(Instant::now());
-            let changed = tokio::time::timeout(left, self.change_once(change)).await;
-            let why = match changed {
-                Ok(Changed::Done) => return Ok(()),
-                Ok(Changed::NoSuchMember) => return Err(Error::NoSuchMember(replica)),
-                Ok(Changed::Refused(why)) => return Err(Error::MembersStay(why)),
-                Ok(Changed::NotLeader) => "no leader is known".to_owned(),
-                Ok(Changed::Unknown(why)) => why,
+            let outcome = tokio::time::timeout(left, self.change_once(change)).await;
+            let reason = match outcome {
+                Ok(ChangeOutcome::Done) => return Ok(()),
+                Ok(ChangeOutcome::NoSuchMember) => return Err(Error::NoSuchMember(replica)),
+                Ok(ChangeOutcome::Refused(reason)) => return Err(Error::MembershipRefused(reason)),
+                Ok(ChangeOutcome::NotLeader) => "no leader is known".to_owned(),
+                Ok(ChangeOutcome::Unknown(reason)) => reason,
                 Err(_) => "the request timed out".to_owned(),
             };
-            if Instant::now() + LEADER_PAUSE >= end {
-                return Err(Error::Unknown(format!("membership change: {why}")));
+            if Instant::now() + LEADER_RETRY_DELAY >= end {
+                return Err(Error::Unknown(format!("membership change: {reason}")));
             }
-            tokio::time::sleep(LEADER_PAUSE).await;
+            tokio::time::sleep(LEADER_RETRY_DELAY).await;
         }
     }
 
-    async fn change_once(&self, change: &WireChange) -> Changed {
+    async fn change_once(&self, change: &WireChange) -> ChangeOutcome {
         if self.raft.is_leader() {
-            return self.change_here(change).await;
+            return self.change_as_leader(change).await;
         }
-        let Some((leader, address)) = self.leader() else { return Changed::NotLeader };
+        let Some((leader, address)) = self.leader() else { return ChangeOutcome::NotLeader };
         if leader == self.id.get() {
-            return Changed::NotLeader;
+            return ChangeOutcome::NotLeader;
         }
         let Ok(mut client) = self.peers.client(leader, &address, Lane::Request) else {
-            return Changed::NotLeader;
+            return ChangeOutcome::NotLeader;
         };
         let request = pb::ChangeMembersRequest {
             cluster: self.cluster.to_vec(),
@@ -115,78 +117,78 @@ impl Inner {
         };
         match client.change_members(request).await {
             Ok(answer) => of_wire(answer.into_inner()),
-            Err(status) => Changed::Unknown(status.to_string()),
+            Err(status) => ChangeOutcome::Unknown(status.to_string()),
         }
     }
 
     /// Performs a membership change if this replica is the leader.
-    pub(crate) async fn change_here(&self, change: &WireChange) -> Changed {
+    pub(crate) async fn change_as_leader(&self, change: &WireChange) -> ChangeOutcome {
         if !self.raft.is_leader() {
-            return Changed::NotLeader;
+            return ChangeOutcome::NotLeader;
         }
         match change {
-            WireChange::Add(new) => self.add_here(new.clone()).await,
-            WireChange::MayRemove(replica) => self.may_remove_here(*replica).await,
-            WireChange::Remove(replica) => self.remove_here(*replica).await,
-            WireChange::Lead(replica) => self.lead_here(*replica).await,
+            WireChange::Add(new) => self.add_as_leader(new.clone()).await,
+            WireChange::MayRemove(replica) => self.may_remove_as_leader(*replica).await,
+            WireChange::Remove(replica) => self.remove_as_leader(*replica).await,
+            WireChange::Lead(replica) => self.transfer_as_leader(*replica).await,
         }
     }
 
-    async fn add_here(&self, new: pb::NewMember) -> Changed {
+    async fn add_as_leader(&self, new: pb::NewMember) -> ChangeOutcome {
         let pb::NewMember { replica, node } = new;
         let Some(node) = node else {
-            return Changed::Refused("the new member has no address".to_owned());
+            return ChangeOutcome::Refused("the new member has no address".to_owned());
         };
         let node = Member::from(node);
         let known = self.nodes();
         match known.get(&replica) {
-            Some((former, _)) if *former == node => return Changed::Done,
+            Some((previous, _)) if *previous == node => return ChangeOutcome::Done,
             Some(_) => {
-                return Changed::Refused(format!(
+                return ChangeOutcome::Refused(format!(
                     "replica {replica:012x} is already a member with different addresses"
                 ));
             }
             None => {}
         }
-        let is_taken = |(other, (former, _)): (&u64, &(Member, bool))| {
-            let same = if former.peer_address == node.peer_address {
-                &former.peer_address
-            } else if former.client_address == node.client_address {
-                &former.client_address
+        let is_taken = |(other, (previous, _)): (&u64, &(Member, bool))| {
+            let same = if previous.peer_address == node.peer_address {
+                &previous.peer_address
+            } else if previous.client_address == node.client_address {
+                &previous.client_address
             } else {
                 return None;
             };
             Some(format!("address {same} is used by replica {other:012x}; remove it first"))
         };
-        if let Some(why) = known.iter().find_map(is_taken) {
-            return Changed::Refused(why);
+        if let Some(reason) = known.iter().find_map(is_taken) {
+            return ChangeOutcome::Refused(reason);
         }
-        if let Err(why) = failpoint!("consensus::members::add") {
-            return Changed::Unknown(why.to_string());
+        if let Err(reason) = failpoint!("consensus::members::add") {
+            return ChangeOutcome::Unknown(reason.to_string());
         }
         self.write(ChangeMembers::AddNodes(BTreeMap::from([(replica, node)]))).await
     }
 
     /// Checks that the cluster can do without `replica`. If that is this leader, it transfers leadership
     /// first.
-    async fn may_remove_here(&self, replica: u64) -> Changed {
-        if let Some(refusal) = self.why_stay(replica) {
+    async fn may_remove_as_leader(&self, replica: u64) -> ChangeOutcome {
+        if let Some(refusal) = self.check_removable(replica) {
             return refusal;
         }
         if replica == self.id.get() {
             self.hand_over().await;
-            return Changed::NotLeader;
+            return ChangeOutcome::NotLeader;
         }
-        Changed::Done
+        ChangeOutcome::Done
     }
 
     /// Returns the reason why `replica` cannot be removed, if any.
-    fn why_stay(&self, replica: u64) -> Option<Changed> {
+    fn check_removable(&self, replica: u64) -> Option<ChangeOutcome> {
         let nodes = self.nodes();
         let Some((_, is_voter)) = nodes.get(&replica) else {
             let id = WorkerId::new(replica)?;
             let was_removed = self.applied.read().state.is_removed(id);
-            return if was_removed { None } else { Some(Changed::NoSuchMember) };
+            return if was_removed { None } else { Some(ChangeOutcome::NoSuchMember) };
         };
         if !is_voter {
             return None;
@@ -197,34 +199,34 @@ impl Inner {
             .map(|(id, _)| *id)
             .collect();
         if left.is_empty() {
-            let why = format!("replica {replica:012x} is the last voter");
-            return Some(Changed::Refused(why));
+            let reason = format!("replica {replica:012x} is the last voter");
+            return Some(ChangeOutcome::Refused(reason));
         }
-        let silent: Vec<_> = left.iter().filter(|id| !self.is_heard(**id)).collect();
-        if 2 * (left.len() - silent.len()) > left.len() {
+        let unresponsive: Vec<_> = left.iter().filter(|id| !self.is_responsive(**id)).collect();
+        if 2 * (left.len() - unresponsive.len()) > left.len() {
             return None;
         }
-        let silent: Vec<_> = silent.iter().map(|id| format!("{id:012x}")).collect();
-        Some(Changed::Refused(format!(
+        let unresponsive: Vec<_> = unresponsive.iter().map(|id| format!("{id:012x}")).collect();
+        Some(ChangeOutcome::Refused(format!(
             "removing replica {replica:012x} would lose the quorum: it leaves {} voters, of which {} \
              cannot be reached. Remove or restart those first",
             left.len(),
-            silent.join(", ")
+            unresponsive.join(", ")
         )))
     }
 
-    async fn remove_here(&self, replica: u64) -> Changed {
+    async fn remove_as_leader(&self, replica: u64) -> ChangeOutcome {
         let nodes = self.nodes();
-        let Some((_, is_voter)) = nodes.get(&replica) else { return Changed::Done };
-        if let Some(refusal) = self.why_stay(replica) {
+        let Some((_, is_voter)) = nodes.get(&replica) else { return ChangeOutcome::Done };
+        if let Some(refusal) = self.check_removable(replica) {
             return refusal;
         }
         if replica == self.id.get() {
             self.hand_over().await;
-            return Changed::NotLeader;
+            return ChangeOutcome::NotLeader;
         }
-        if let Err(why) = failpoint!("consensus::members::remove") {
-            return Changed::Unknown(why.to_string());
+        if let Err(reason) = failpoint!("consensus::members::remove") {
+            return ChangeOutcome::Unknown(reason.to_string());
         }
         let ids = BTreeSet::from([replica]);
         let change = if *is_voter {
@@ -235,44 +237,46 @@ impl Inner {
         self.write(change).await
     }
 
-    async fn lead_here(&self, replica: u64) -> Changed {
+    async fn transfer_as_leader(&self, replica: u64) -> ChangeOutcome {
         if replica == self.id.get() {
-            return Changed::Done;
+            return ChangeOutcome::Done;
         }
         let nodes = self.nodes();
-        let Some((_, is_voter)) = nodes.get(&replica) else { return Changed::NoSuchMember };
+        let Some((_, is_voter)) = nodes.get(&replica) else { return ChangeOutcome::NoSuchMember };
         if !is_voter {
-            let why =
+            let reason =
                 format!("replica {replica:012x} is not a voter yet; wait until it has caught up");
-            return Changed::Refused(why);
+            return ChangeOutcome::Refused(reason);
         }
-        if !self.is_heard(replica) {
-            return Changed::Refused(format!("replica {replica:012x} cannot be reached"));
+        if !self.is_responsive(replica) {
+            return ChangeOutcome::Refused(format!("replica {replica:012x} cannot be reached"));
         }
         if self.hand_over_to(replica).await == Some(replica) {
-            return Changed::Done;
+            return ChangeOutcome::Done;
         }
         // A different replica may have won the election. The caller retries with the new leader.
-        Changed::Unknown(format!("replica {replica:012x} did not take over"))
+        ChangeOutcome::Unknown(format!("replica {replica:012x} did not take over"))
     }
 
     /// Commits a Raft membership change. Other entries may be interleaved between its two entries.
-    async fn write(&self, change: ChangeMembers<u64, Member>) -> Changed {
+    async fn write(&self, change: ChangeMembers<u64, Member>) -> ChangeOutcome {
         match self.raft.change_membership(change, false).await {
-            Ok(_) => Changed::Done,
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Changed::NotLeader,
+            Ok(_) => ChangeOutcome::Done,
+            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
+                ChangeOutcome::NotLeader
+            }
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => {
-                let is_passing = matches!(
+                let is_transient = matches!(
                     error,
                     ChangeMembershipError::InProgress(_)
                         | ChangeMembershipError::UncommittedLeaderLog(_)
                 );
-                if is_passing {
-                    return Changed::Unknown("another change is in progress".to_owned());
+                if is_transient {
+                    return ChangeOutcome::Unknown("another change is in progress".to_owned());
                 }
-                Changed::Refused(error.to_string())
+                ChangeOutcome::Refused(error.to_string())
             }
-            Err(other) => Changed::Unknown(other.to_string()),
+            Err(other) => ChangeOutcome::Unknown(other.to_string()),
         }
     }
 
@@ -285,19 +289,19 @@ impl Inner {
     }
 
     /// Returns whether `replica` has recently acknowledged a heartbeat from this leader.
-    fn is_heard(&self, replica: u64) -> bool {
+    fn is_responsive(&self, replica: u64) -> bool {
         if replica == self.id.get() {
             return true;
         }
         let metrics = self.metrics();
-        let heard = metrics.heartbeat.as_ref().and_then(|known| known.get(&replica));
-        heard.is_some_and(|at| {
+        let last_ack = metrics.heartbeat.as_ref().and_then(|known| known.get(&replica));
+        last_ack.is_some_and(|at| {
             at.as_ref().is_some_and(|at| at.elapsed() < 2 * self.timing.election_max)
         })
     }
 
     /// Returns a learner that has caught up, according to this leader.
-    fn to_be_promoted(&self) -> Option<u64> {
+    fn next_to_promote(&self) -> Option<u64> {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -305,19 +309,20 @@ impl Inner {
         let view = self.applied.read();
         let progress = metrics.replication.as_ref()?;
         let mut waiting = progress.iter().filter(|(id, matched)| {
-            let has_most = matched.as_ref().is_some_and(|at| at.index + PROMOTION_LAG_MAX >= last);
+            let is_caught_up =
+                matched.as_ref().is_some_and(|at| at.index + PROMOTION_LAG_MAX >= last);
             let is_wanted = WorkerId::new(**id).is_some_and(|id| !view.state.is_removed(id));
-            !voters.contains(id) && has_most && is_wanted
+            !voters.contains(id) && is_caught_up && is_wanted
         });
         waiting.find(|(id, _)| membership.get_node(id).is_some()).map(|(id, _)| *id)
     }
 
     /// Tracks since when each learner has been waiting, which only the leader does. Returns whether there are
     /// any learners.
-    fn note_learners(&self) -> bool {
+    fn track_learners(&self) -> bool {
         let is_leader = self.raft.is_leader();
         let nodes = if is_leader { self.nodes() } else { BTreeMap::new() };
-        let mut since = self.others.learners.lock();
+        let mut since = self.peer_table.learners.lock();
         let is_learner = |id: &u64| nodes.get(id).is_some_and(|(_, is_voter)| !is_voter);
         since.retain(|id, _| is_learner(id));
         for id in nodes.keys().filter(|id| is_learner(id)) {
@@ -333,7 +338,7 @@ impl Inner {
     }
 
     /// Returns a member that the state has removed but that is still in the Raft membership.
-    fn to_be_removed(&self) -> Option<u64> {
+    fn next_to_remove(&self) -> Option<u64> {
         let members = self.nodes();
         let view = self.applied.read();
         let is_removed = |id: &u64| WorkerId::new(*id).is_some_and(|id| view.state.is_removed(id));
@@ -350,45 +355,45 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut server = inner.raft.server_metrics();
     let mut is_busy = true;
     loop {
-        tokio::time::sleep(MEMBERS_LOOK).await;
-        let changed = tokio::select! {
+        tokio::time::sleep(MEMBERSHIP_CHECK_INTERVAL).await;
+        let is_open = tokio::select! {
             () = std::future::ready(()), if is_busy => true,
             changed = progress.changed() => changed.is_ok(),
             changed = server.changed() => changed.is_ok(),
         };
-        if !changed {
+        if !is_open {
             return;
         }
         if inner.is_removed(inner.id) {
-            end(&inner).await;
+            stop_as_removed(&inner).await;
         }
-        is_busy = inner.note_learners();
+        is_busy = inner.track_learners();
         if !inner.raft.is_leader() {
             continue;
         }
-        if let Some(replica) = inner.to_be_promoted()
-            && inner.is_heard(replica)
+        if let Some(replica) = inner.next_to_promote()
+            && inner.is_responsive(replica)
             && failpoint!("consensus::members::promote").is_ok()
         {
             let change = ChangeMembers::AddVoterIds(BTreeSet::from([replica]));
-            let changed = inner.write(change).await;
+            let outcome = inner.write(change).await;
             tracing::info!(
                 replica = format!("{replica:012x}"),
-                ?changed,
+                ?outcome,
                 "promoting a learner to voter"
             );
             warn_if_even(&inner);
         }
-        if let Some(replica) = inner.to_be_removed() {
+        if let Some(replica) = inner.next_to_remove() {
             is_busy = true;
-            let changed = inner.remove_here(replica).await;
-            tracing::info!(replica = format!("{replica:012x}"), ?changed, "removing a member");
+            let outcome = inner.remove_as_leader(replica).await;
+            tracing::info!(replica = format!("{replica:012x}"), ?outcome, "removing a member");
             warn_if_even(&inner);
         } else if inner.is_joint() {
             is_busy = true;
             // Any change, even an empty one, makes openraft leave the joint configuration.
-            let changed = inner.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
-            tracing::info!(?changed, "finishing an interrupted membership change");
+            let outcome = inner.write(ChangeMembers::AddVoterIds(BTreeSet::new())).await;
+            tracing::info!(?outcome, "finishing an interrupted membership change");
             warn_if_even(&inner);
         }
     }
@@ -396,14 +401,14 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 
 fn warn_if_even(inner: &Inner) {
     if let Some(warning) =
-        even_voters(inner.nodes().values().filter(|(_, is_voter)| *is_voter).count())
+        even_voters_warning(inner.nodes().values().filter(|(_, is_voter)| *is_voter).count())
     {
         tracing::warn!("{warning}");
     }
 }
 
 /// Returns a warning if the number of voters is even.
-pub fn even_voters(voters: usize) -> Option<String> {
+pub fn even_voters_warning(voters: usize) -> Option<String> {
     (voters.is_multiple_of(2) && voters > 0).then(|| {
         format!(
             "{voters} replicas vote: losing {} stops the cluster, just as with {} voters; add or \
@@ -415,40 +420,40 @@ pub fn even_voters(voters: usize) -> Option<String> {
 }
 
 /// Processes the membership information in a peer's status.
-pub(crate) fn hear(inner: &Arc<Inner>, answer: &Answer) {
+pub(crate) fn handle_status(inner: &Arc<Inner>, answer: &PeerStatus) {
     if answer.is_removed {
         let inner = Arc::clone(inner);
         // This leads to a shutdown that stops the calling task, so it must not be awaited here.
-        drop(tokio::spawn(async move { end(&inner).await }));
+        drop(tokio::spawn(async move { stop_as_removed(&inner).await }));
     }
-    inner.others.hear(answer);
+    inner.peer_table.handle_status(answer);
 }
 
 /// Stops this replica because it was removed from the cluster.
-async fn end(inner: &Inner) {
+async fn stop_as_removed(inner: &Inner) {
     tokio::time::sleep(REMOVED_GRACE).await;
-    inner.failure.note(Error::Removed(inner.id));
+    inner.failure.record(Error::Removed(inner.id));
 }
 
-pub(crate) fn to_wire(changed: Changed) -> pb::change_members_response::Result {
+pub(crate) fn to_wire(outcome: ChangeOutcome) -> pb::change_members_response::Result {
     use pb::change_members_response::Result as Wire;
-    match changed {
-        Changed::Done => Wire::Done(true),
-        Changed::NotLeader => Wire::NotLeader(true),
-        Changed::NoSuchMember => Wire::NoSuchMember(true),
-        Changed::Refused(why) => Wire::Refused(why),
-        Changed::Unknown(why) => Wire::Unknown(why),
+    match outcome {
+        ChangeOutcome::Done => Wire::Done(true),
+        ChangeOutcome::NotLeader => Wire::NotLeader(true),
+        ChangeOutcome::NoSuchMember => Wire::NoSuchMember(true),
+        ChangeOutcome::Refused(reason) => Wire::Refused(reason),
+        ChangeOutcome::Unknown(reason) => Wire::Unknown(reason),
     }
 }
 
-fn of_wire(answer: pb::ChangeMembersResponse) -> Changed {
+fn of_wire(answer: pb::ChangeMembersResponse) -> ChangeOutcome {
     use pb::change_members_response::Result as Wire;
     match answer.result {
-        Some(Wire::Done(_)) => Changed::Done,
-        Some(Wire::NotLeader(_)) => Changed::NotLeader,
-        Some(Wire::NoSuchMember(_)) => Changed::NoSuchMember,
-        Some(Wire::Refused(why)) => Changed::Refused(why),
-        Some(Wire::Unknown(why)) => Changed::Unknown(why),
-        None => Changed::Unknown("the leader's answer is empty".to_owned()),
+        Some(Wire::Done(_)) => ChangeOutcome::Done,
+        Some(Wire::NotLeader(_)) => ChangeOutcome::NotLeader,
+        Some(Wire::NoSuchMember(_)) => ChangeOutcome::NoSuchMember,
+        Some(Wire::Refused(reason)) => ChangeOutcome::Refused(reason),
+        Some(Wire::Unknown(reason)) => ChangeOutcome::Unknown(reason),
+        None => ChangeOutcome::Unknown("the leader's answer is empty".to_owned()),
     }
 }

@@ -21,10 +21,10 @@ use crate::blocking::blocking;
 use crate::codec::raft::{
     Types, decode_entry, log_id_of, log_id_to_wire, stored_membership_of, vote_of, vote_to_wire,
 };
-use crate::codec::{Garbled, level_of_header};
+use crate::codec::{DecodeError, level_of_header};
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{APPEND_ELECTIONS, REFUSAL_LOG_INTERVAL};
+use crate::limits::{APPEND_TIMEOUT_FACTOR, REFUSAL_LOG_INTERVAL};
 use crate::peers::inbound::Sender;
 use crate::raft::heartbeat;
 use crate::snapshot::SnapshotData;
@@ -34,7 +34,7 @@ use crate::snapshot::SnapshotData;
 #[derive(Clone)]
 pub(crate) struct PeerService(pub(crate) Weak<Inner>);
 
-type Answered<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 impl PeerService {
     fn inner(&self) -> Result<Arc<Inner>, Status> {
@@ -43,77 +43,87 @@ impl PeerService {
     }
 
     /// Returns the replica if it is the request's target and may handle Raft messages.
-    fn if_for_us(&self, sender: Sender, cluster: &[u8], target: u64) -> Result<Arc<Inner>, Status> {
+    fn authorize_raft(
+        &self,
+        sender: Sender,
+        cluster: &[u8],
+        target: u64,
+    ) -> Result<Arc<Inner>, Status> {
         let inner = self.inner()?;
-        is_for_us(&inner, sender, cluster, target)?;
+        check_raft_request(&inner, sender, cluster, target)?;
         Ok(inner)
     }
 
-    fn if_of_ours(&self, sender: Sender, cluster: &[u8]) -> Result<Arc<Inner>, Status> {
+    fn authorize_member(&self, sender: Sender, cluster: &[u8]) -> Result<Arc<Inner>, Status> {
         let inner = self.inner()?;
-        is_of_ours(&inner, sender, cluster)?;
-        is_another(&inner, sender)?;
+        check_member(&inner, sender, cluster)?;
+        check_not_self(&inner, sender)?;
         Ok(inner)
     }
 }
 
 /// Rejects a request for another replica or cluster, which means that the sender has a wrong address.
-pub(crate) fn is_addressed(
+pub(crate) fn check_target(
     inner: &Inner,
     sender: Sender,
     cluster: &[u8],
     target: u64,
 ) -> Result<(), Status> {
-    is_of_ours(inner, sender, cluster)?;
+    check_member(inner, sender, cluster)?;
     if target == inner.id.get() {
         return Ok(());
     }
     Err(Status::failed_precondition(format!("this is replica {}, not {target:012x}", inner.id)))
 }
 
-pub(crate) fn is_same_cluster(inner: &Inner, cluster: &[u8]) -> Result<(), Status> {
+pub(crate) fn check_cluster(inner: &Inner, cluster: &[u8]) -> Result<(), Status> {
     if cluster == inner.cluster.as_ref() {
         return Ok(());
     }
-    let why = "this replica belongs to another cluster, or one side was restored or repaired";
-    note_stranger(inner, why);
-    Err(Status::failed_precondition(why))
+    let reason = "this replica belongs to another cluster, or one side was restored or repaired";
+    log_foreign_peer(inner, reason);
+    Err(Status::failed_precondition(reason))
 }
 
 /// Checks the target and the sender, and rejects Raft messages until this replica is admitted.
-fn is_for_us(inner: &Inner, sender: Sender, cluster: &[u8], target: u64) -> Result<(), Status> {
-    is_addressed(inner, sender, cluster, target)?;
-    is_another(inner, sender)?;
-    if *inner.past.admitted.borrow() {
+fn check_raft_request(
+    inner: &Inner,
+    sender: Sender,
+    cluster: &[u8],
+    target: u64,
+) -> Result<(), Status> {
+    check_target(inner, sender, cluster, target)?;
+    check_not_self(inner, sender)?;
+    if *inner.rollback.admitted.borrow() {
         return Ok(());
     }
     Err(Status::unavailable("this replica is still starting"))
 }
 
-fn is_of_ours(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Status> {
-    is_same_cluster(inner, cluster)?;
+fn check_member(inner: &Inner, sender: Sender, cluster: &[u8]) -> Result<(), Status> {
+    check_cluster(inner, cluster)?;
     match sender.0 {
         Some(id) if !inner.is_member(id) => {
-            Err(refused(format!("replica {id:012x} is not a member of this cluster")))
+            Err(denied(format!("replica {id:012x} is not a member of this cluster")))
         }
         Some(_) | None => Ok(()),
     }
 }
 
 /// Rejects a sender with this replica's own certificate. A copy may only poll the peer status.
-fn is_another(inner: &Inner, sender: Sender) -> Result<(), Status> {
+fn check_not_self(inner: &Inner, sender: Sender) -> Result<(), Status> {
     if sender.0 != Some(inner.id.get()) {
         return Ok(());
     }
-    Err(refused(format!("the sender uses the certificate of this replica, {}", inner.id)))
+    Err(denied(format!("the sender uses the certificate of this replica, {}", inner.id)))
 }
 
 /// Prevents impersonation: the replica named in a vote must match the certificate of the connection.
-fn is_of_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
-    let named = vote.and_then(|vote| vote.leader.as_ref()).map(|leader| leader.replica);
-    match (sender.0, named) {
-        (Some(sender), Some(named)) if sender != named => {
-            Err(refused(format!("replica {sender:012x} claims to be replica {named:012x}")))
+fn check_vote_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
+    let claimed = vote.and_then(|vote| vote.leader.as_ref()).map(|leader| leader.replica);
+    match (sender.0, claimed) {
+        (Some(sender), Some(claimed)) if sender != claimed => {
+            Err(denied(format!("replica {sender:012x} claims to be replica {claimed:012x}")))
         }
         _ => Ok(()),
     }
@@ -122,36 +132,36 @@ fn is_of_sender(sender: Sender, vote: Option<&Vote>) -> Result<(), Status> {
 /// Refuses data once a write has been pending for as long as a leader waits for one. More entries would only pile up
 /// in memory here, and a snapshot would keep the leader from purging its log.
 fn check_disk(inner: &Inner) -> Result<(), Status> {
-    if inner.log.waits_for() < inner.timing.election_max * APPEND_ELECTIONS {
+    if inner.log.longest_wait() < inner.timing.election_max * APPEND_TIMEOUT_FACTOR {
         return Ok(());
     }
     Err(Status::failed_precondition("the disk of this replica does not complete writes"))
 }
 
 /// Logs and builds a permission error for a peer's request.
-fn refused(message: String) -> Status {
+fn denied(message: String) -> Status {
     tracing::warn!(message, "rejected a peer request");
     Status::permission_denied(message)
 }
 
 /// Logs a request from another cluster. Such a replica retries many times a second, so this is rate limited.
-fn note_stranger(inner: &Inner, why: &str) {
-    let mut told = inner.health.stranger_told.lock();
-    if told.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
-        tracing::warn!(why, "rejecting requests from another cluster");
-        *told = Some(Instant::now());
+fn log_foreign_peer(inner: &Inner, reason: &str) {
+    let mut logged_at = inner.health.foreign_peer_logged_at.lock();
+    if logged_at.is_none_or(|at| at.elapsed() >= REFUSAL_LOG_INTERVAL) {
+        tracing::warn!(reason, "rejecting requests from another cluster");
+        *logged_at = Some(Instant::now());
     }
 }
 
 /// Logs a rejected append, except for the codes whose causes are reported elsewhere.
-fn note_refused_entries(status: &Status) {
+fn log_refused_entries(status: &Status) {
     if !matches!(status.code(), Code::PermissionDenied | Code::FailedPrecondition) {
         tracing::warn!(%status, "rejected entries from a peer");
     }
 }
 
-fn bad(garbled: &Garbled) -> Status {
-    Status::invalid_argument(garbled.to_string())
+fn malformed(error: &DecodeError) -> Status {
+    Status::invalid_argument(error.to_string())
 }
 
 fn missing(what: &str) -> Status {
@@ -163,7 +173,7 @@ fn append_of(request: pb::AppendEntriesRequest) -> Result<AppendEntriesRequest<T
     Ok(AppendEntriesRequest {
         vote: vote_of(&request.vote.ok_or_else(|| missing("vote"))?),
         prev_log_id: request.prev_log_id.as_ref().map(log_id_of),
-        entries: entries.map_err(|garbled| bad(&garbled))?,
+        entries: entries.map_err(|error| malformed(&error))?,
         leader_commit: request.leader_commit.as_ref().map(log_id_of),
     })
 }
@@ -198,15 +208,15 @@ fn failed(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
 
-type Appended = Pin<Box<dyn Stream<Item = Result<pb::AppendEntriesResponse, Status>> + Send>>;
-type Frames = Pin<Box<dyn Stream<Item = Result<pb::SnapshotFrame, Status>> + Send>>;
+type AppendStream = Pin<Box<dyn Stream<Item = Result<pb::AppendEntriesResponse, Status>> + Send>>;
+type FrameStream = Pin<Box<dyn Stream<Item = Result<pb::SnapshotFrame, Status>> + Send>>;
 
-stint_proto::service!(Peer for PeerService, AppendEntriesStream = Appended, FetchSnapshotStream = Frames {
-    append_entries(Streaming<pb::AppendEntriesRequest>) -> Appended;
+stint_proto::service!(Peer for PeerService, AppendEntriesStream = AppendStream, FetchSnapshotStream = FrameStream {
+    append_entries(Streaming<pb::AppendEntriesRequest>) -> AppendStream;
     vote(pb::VoteRequest) -> pb::VoteResponse;
     pre_vote(pb::VoteRequest) -> pb::VoteResponse;
     install_snapshot(Streaming<pb::SnapshotFrame>) -> pb::SnapshotResponse;
-    fetch_snapshot(pb::FetchSnapshotRequest) -> Frames;
+    fetch_snapshot(pb::FetchSnapshotRequest) -> FrameStream;
     snapshot_place(pb::SnapshotPlaceRequest) -> pb::SnapshotPlaceResponse;
     transfer_leader(pb::TransferLeaderRequest) -> pb::TransferLeaderResponse;
     clock(pb::ClockRequest) -> pb::ClockResponse;
@@ -222,29 +232,29 @@ impl PeerService {
     async fn append_entries(
         &self,
         request: Request<Streaming<pb::AppendEntriesRequest>>,
-    ) -> Answered<Appended> {
+    ) -> RpcResult<AppendStream> {
         let sender = Sender::of(&request);
         let inner = self.inner()?;
         let is_heartbeat_stream = heartbeat::is_heartbeat_stream(&request);
-        let asked = Arc::clone(&inner);
+        let receiver = Arc::clone(&inner);
         // A rejection ends the stream with an error status. The leader would treat a clean end as a pause.
         let refusal = Arc::new(OnceLock::new());
-        let told = Arc::clone(&refusal);
+        let last_error = Arc::clone(&refusal);
         let appends = request.into_inner().map(move |message| {
             let append = message.and_then(|message| {
-                is_for_us(&asked, sender, &message.cluster, message.target)
-                    .and_then(|()| is_of_sender(sender, message.vote.as_ref()))
-                    .inspect(|()| asked.note_contact(message.vote.as_ref()))
-                    .and_then(|()| asked.has_reserve_for(&message.entries))
-                    .and_then(
-                        |()| if message.entries.is_empty() { Ok(()) } else { check_disk(&asked) },
-                    )
+                check_raft_request(&receiver, sender, &message.cluster, message.target)
+                    .and_then(|()| check_vote_sender(sender, message.vote.as_ref()))
+                    .inspect(|()| receiver.record_contact(message.vote.as_ref()))
+                    .and_then(|()| receiver.check_reserve_for(&message.entries))
+                    .and_then(|()| {
+                        if message.entries.is_empty() { Ok(()) } else { check_disk(&receiver) }
+                    })
                     .and_then(|()| failpoint!("consensus::peer::append").map_err(failed))
                     .and_then(|()| append_of(message))
             });
             // Rejections before admission are expected, so they are not logged.
-            if let (Err(status), true) = (&append, *asked.past.admitted.borrow()) {
-                note_refused_entries(status);
+            if let (Err(status), true) = (&append, *receiver.rollback.admitted.borrow()) {
+                log_refused_entries(status);
             }
             append.map_err(|status| refusal.set(status)).ok()
         });
@@ -262,30 +272,30 @@ impl PeerService {
             inner.raft.stream_append(Box::pin(appends)).map(|answer| answer.map_err(failed)).boxed()
         };
         let answers = answers.map(|answer| answer.map(|answer| append_answer(&answer)));
-        let end = futures_util::stream::once(async move { told.get().cloned().map(Err) });
+        let end = futures_util::stream::once(async move { last_error.get().cloned().map(Err) });
         let answers = answers.chain(end.filter_map(std::future::ready));
         Ok(Response::new(Box::pin(answers.take_until(inner.failure.stopped()))))
     }
 
-    async fn vote(&self, request: Request<pb::VoteRequest>) -> Answered<pb::VoteResponse> {
+    async fn vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
         let (sender, request) = (Sender::of(&request), request.get_ref());
-        let inner = self.if_for_us(sender, &request.cluster, request.target)?;
-        is_of_sender(sender, request.vote.as_ref())?;
+        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        check_vote_sender(sender, request.vote.as_ref())?;
         failpoint!("consensus::peer::vote").map_err(failed)?;
         let request = vote_request(request)?;
-        if let Some(refusal) = inner.refuses(&request) {
+        if let Some(refusal) = inner.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }
         let answer = inner.raft.vote(request).await.map_err(failed)?;
         Ok(Response::new(vote_answer(&answer)))
     }
 
-    async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Answered<pb::VoteResponse> {
+    async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
         let (sender, request) = (Sender::of(&request), request.get_ref());
-        let inner = self.if_for_us(sender, &request.cluster, request.target)?;
-        is_of_sender(sender, request.vote.as_ref())?;
+        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        check_vote_sender(sender, request.vote.as_ref())?;
         let request = vote_request(request)?;
-        if let Some(refusal) = inner.refuses(&request) {
+        if let Some(refusal) = inner.vote_refusal(&request) {
             return Ok(Response::new(vote_answer(&refusal)));
         }
         let answer = inner.raft.pre_vote(request).await.map_err(failed)?;
@@ -295,24 +305,24 @@ impl PeerService {
     async fn install_snapshot(
         &self,
         request: Request<Streaming<pb::SnapshotFrame>>,
-    ) -> Answered<pb::SnapshotResponse> {
+    ) -> RpcResult<pb::SnapshotResponse> {
         let sender = Sender::of(&request);
         let mut frames = request.into_inner();
         let first = frames.message().await?.ok_or_else(|| missing("frame"))?;
         let header = first.header.ok_or_else(|| missing("header"))?;
-        let inner = self.if_for_us(sender, &header.cluster, header.target)?;
-        is_of_sender(sender, header.vote.as_ref())?;
+        let inner = self.authorize_raft(sender, &header.cluster, header.target)?;
+        check_vote_sender(sender, header.vote.as_ref())?;
         check_disk(&inner)?;
-        let place = (header.transfer, header.from_frame);
+        let (transfer, from) = (header.transfer, header.from_frame);
         let vote = vote_of(&header.vote.ok_or_else(|| missing("vote"))?);
         let membership = stored_membership_of(header.last_membership.unwrap_or_default());
         let meta = SnapshotMetaOf::<Types> {
             last_log_id: header.last_log_id.as_ref().map(log_id_of),
-            last_membership: membership.map_err(|garbled| bad(&garbled))?,
+            last_membership: membership.map_err(|cause| malformed(&cause))?,
         };
         // A handler is cancelled when its connection drops. A separate task can still keep the partial
         // transfer.
-        let receiving = tokio::spawn(receive(Arc::clone(&inner), place, frames)).await;
+        let receiving = tokio::spawn(receive(Arc::clone(&inner), transfer, from, frames)).await;
         let received = receiving.map_err(|error| Status::internal(error.to_string()))??;
         let index = meta.last_log_id.as_ref().map_or(0, |id| id.index);
         if received.checkpoint().index != index {
@@ -325,38 +335,41 @@ impl PeerService {
         Ok(Response::new(pb::SnapshotResponse { vote: Some(vote_to_wire(&answer.vote)) }))
     }
 
-    async fn fetch_snapshot(&self, request: Request<pb::FetchSnapshotRequest>) -> Answered<Frames> {
+    async fn fetch_snapshot(
+        &self,
+        request: Request<pb::FetchSnapshotRequest>,
+    ) -> RpcResult<FrameStream> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_for_us(sender, &request.cluster, request.target)?;
+        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
-            return Err(refused(format!(
+            return Err(denied(format!(
                 "replica {:012x} requested a snapshot with another replica's certificate",
                 request.replica
             )));
         }
-        let frames = crate::recovery::recover::give(&inner, &request).await?;
+        let frames = crate::recovery::recover::serve_snapshot(&inner, &request).await?;
         Ok(Response::new(Box::pin(frames.map(Ok).take_until(inner.failure.stopped()))))
     }
 
     async fn snapshot_place(
         &self,
         request: Request<pb::SnapshotPlaceRequest>,
-    ) -> Answered<pb::SnapshotPlaceResponse> {
+    ) -> RpcResult<pb::SnapshotPlaceResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_for_us(sender, &request.cluster, request.target)?;
-        let next_frame = inner.peers.incoming.place(request.transfer).await?;
+        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        let next_frame = inner.peers.incoming.next_frame(request.transfer).await?;
         Ok(Response::new(pb::SnapshotPlaceResponse { next_frame }))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<pb::TransferLeaderRequest>,
-    ) -> Answered<pb::TransferLeaderResponse> {
+    ) -> RpcResult<pb::TransferLeaderResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_for_us(sender, &request.cluster, request.target)?;
-        is_of_sender(sender, request.from_leader.as_ref())?;
-        if let Some(owed) = inner.owes().await {
-            return Err(Status::failed_precondition(owed.to_string()));
+        let inner = self.authorize_raft(sender, &request.cluster, request.target)?;
+        check_vote_sender(sender, request.from_leader.as_ref())?;
+        if let Some(required) = inner.missing_entries().await {
+            return Err(Status::failed_precondition(required.to_string()));
         }
         let from = vote_of(&request.from_leader.ok_or_else(|| missing("vote"))?);
         let last = request.last_log_id.as_ref().map(log_id_of);
@@ -370,21 +383,21 @@ impl PeerService {
         Ok(Response::new(pb::TransferLeaderResponse {}))
     }
 
-    async fn clock(&self, request: Request<pb::ClockRequest>) -> Answered<pb::ClockResponse> {
+    async fn clock(&self, request: Request<pb::ClockRequest>) -> RpcResult<pb::ClockResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
         let inner = self.inner()?;
-        crate::members::hello::answer(&inner, sender, request).await.map(Response::new)
+        crate::members::peer_status::answer(&inner, sender, request).await.map(Response::new)
     }
 
-    async fn join(&self, request: Request<pb::JoinRequest>) -> Answered<pb::JoinResponse> {
+    async fn join(&self, request: Request<pb::JoinRequest>) -> RpcResult<pb::JoinResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
         let inner = self.inner()?;
-        if request.cluster != inner.cluster_named {
+        if request.cluster != inner.configured_cluster {
             return Err(Status::failed_precondition("this replica belongs to another cluster"));
         }
-        is_another(&inner, sender)?;
+        check_not_self(&inner, sender)?;
         if sender.0.is_some_and(|sender| sender != request.replica) {
-            return Err(refused(format!(
+            return Err(denied(format!(
                 "replica {:012x} tried to join with another replica's certificate",
                 request.replica
             )));
@@ -397,17 +410,20 @@ impl PeerService {
     async fn change_members(
         &self,
         request: Request<pb::ChangeMembersRequest>,
-    ) -> Answered<pb::ChangeMembersResponse> {
+    ) -> RpcResult<pb::ChangeMembersResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_of_ours(sender, &request.cluster)?;
+        let inner = self.authorize_member(sender, &request.cluster)?;
         let change = request.change.ok_or_else(|| missing("change"))?;
-        let result = crate::members::to_wire(inner.change_here(&change).await);
+        let result = crate::members::to_wire(inner.change_as_leader(&change).await);
         Ok(Response::new(pb::ChangeMembersResponse { result: Some(result) }))
     }
 
-    async fn propose(&self, request: Request<pb::ProposeRequest>) -> Answered<pb::ProposeResponse> {
+    async fn propose(
+        &self,
+        request: Request<pb::ProposeRequest>,
+    ) -> RpcResult<pb::ProposeResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_of_ours(sender, &request.cluster)?;
+        let inner = self.authorize_member(sender, &request.cluster)?;
         let results = inner.propose_for_peer(request.proposals).await;
         Ok(Response::new(pb::ProposeResponse {
             results: results.into_iter().map(crate::requests::propose::to_wire).collect(),
@@ -417,12 +433,12 @@ impl PeerService {
     async fn read_index(
         &self,
         request: Request<pb::ReadIndexRequest>,
-    ) -> Answered<pb::ReadIndexResponse> {
+    ) -> RpcResult<pb::ReadIndexResponse> {
         use pb::read_index_response::Result as Wire;
-        let inner = self.if_of_ours(Sender::of(&request), &request.get_ref().cluster)?;
-        let result = match inner.read_index_here().await {
+        let inner = self.authorize_member(Sender::of(&request), &request.get_ref().cluster)?;
+        let result = match inner.read_index_as_leader().await {
             Ok(index) => Wire::ReadIndex(index),
-            Err(why) => Wire::Unavailable(why),
+            Err(reason) => Wire::Unavailable(reason),
         };
         Ok(Response::new(pb::ReadIndexResponse { result: Some(result) }))
     }
@@ -430,9 +446,9 @@ impl PeerService {
     async fn fetch_output(
         &self,
         request: Request<pb::FetchOutputRequest>,
-    ) -> Answered<pb::FetchOutputResponse> {
+    ) -> RpcResult<pb::FetchOutputResponse> {
         let (sender, request) = (Sender::of(&request), request.into_inner());
-        let inner = self.if_of_ours(sender, &request.cluster)?;
+        let inner = self.authorize_member(sender, &request.cluster)?;
         let job = <[u8; 16]>::try_from(request.job.as_slice()).map_err(|_| missing("job"))?;
         let output = inner.applied.store().output.clone();
         let read = blocking(move || {
@@ -463,19 +479,20 @@ impl PeerService {
 /// Receives a snapshot, and rejects it early if this version cannot read its header.
 async fn receive(
     inner: Arc<Inner>,
-    place: (u64, u32),
+    transfer: u64,
+    from: u32,
     frames: Streaming<pb::SnapshotFrame>,
 ) -> Result<Received, Status> {
-    let judge = |head: &CheckpointHeader| {
+    let validate = |head: &CheckpointHeader| {
         let known = level_of_header(&head.header);
-        known.map(drop).map_err(|garbled| {
-            drop(inner.failure.unreadable("a snapshot", &garbled));
-            Status::failed_precondition(garbled.to_string())
+        known.map(drop).map_err(|error| {
+            drop(inner.failure.unreadable("a snapshot", &error));
+            Status::failed_precondition(error.to_string())
         })
     };
     let state = &inner.applied.store().state;
     tokio::select! {
-        received = inner.peers.incoming.receive(state, place, frames, judge) => received,
+        received = inner.peers.incoming.receive(state, transfer, from, frames, validate) => received,
         () = inner.failure.stopped() => Err(failed(Error::ShuttingDown)),
     }
 }

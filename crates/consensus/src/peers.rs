@@ -1,7 +1,7 @@
 //! Lazily created connections to the other replicas.
 
+pub(crate) mod failures;
 pub(crate) mod inbound;
-pub(crate) mod troubles;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,10 +15,10 @@ use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::limits::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, PING_INTERVAL};
-use crate::peers::troubles::Troubles;
-use crate::snapshot::held::Held;
+use crate::peers::failures::FailureLog;
 use crate::snapshot::incoming::Incoming;
 use crate::snapshot::outgoing::Outgoing;
+use crate::snapshot::retention::RetainedLogs;
 
 pub(crate) type Client = PeerClient<Channel>;
 
@@ -40,14 +40,14 @@ pub(crate) struct Peers {
     tls: Option<stint_tls::Peers>,
     /// A simulated network, or `None` for TCP.
     network: Option<Arc<dyn Network>>,
-    known: Mutex<BTreeMap<(u64, String, Lane), Client>>,
-    pub(crate) troubles: Troubles,
+    clients: Mutex<BTreeMap<(u64, String, Lane), Client>>,
+    pub(crate) failures: FailureLog,
     /// Outgoing snapshot transfers, including interrupted ones.
     pub(crate) outgoing: Arc<Outgoing>,
     /// The incoming snapshot transfer.
     pub(crate) incoming: Incoming,
     /// Log retention for peers that receive a snapshot.
-    pub(crate) held: Held,
+    pub(crate) retention: RetainedLogs,
 }
 
 impl Peers {
@@ -60,11 +60,11 @@ impl Peers {
         Self {
             tls,
             network,
-            known: Mutex::default(),
-            troubles: Troubles::default(),
+            clients: Mutex::default(),
+            failures: FailureLog::default(),
             outgoing: Arc::new(Outgoing::new(snapshot_bytes_per_second)),
             incoming: Incoming::new(),
-            held: Held::default(),
+            retention: RetainedLogs::default(),
         }
     }
 
@@ -75,9 +75,9 @@ impl Peers {
         address: &str,
         lane: Lane,
     ) -> Result<Client, tonic::Status> {
-        let mut known = self.known.lock();
+        let mut clients = self.clients.lock();
         let key = (peer, address.to_owned(), lane);
-        if let Some(client) = known.get(&key) {
+        if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
         }
         // The connector handles TLS, so the scheme is always `http`.
@@ -99,7 +99,7 @@ impl Peers {
         let client = Client::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        known.insert(key, client.clone());
+        clients.insert(key, client.clone());
         Ok(client)
     }
 }

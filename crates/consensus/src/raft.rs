@@ -3,10 +3,10 @@
 pub(crate) mod appends;
 pub(crate) mod handover;
 pub(crate) mod heartbeat;
+pub(crate) mod leader_contact;
 pub(crate) mod log_store;
 pub(crate) mod network;
-pub(crate) mod pulse;
-pub(crate) mod silence;
+pub(crate) mod timers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use stint_core::WorkerId;
 
 use crate::apply::state_machine::StateMachine;
 use crate::codec::raft::Types;
-use crate::config::{Founders, Keep, Member, Timing};
+use crate::config::{InitialMembers, LogRetention, Member, Timing};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits;
 
 /// Builds the openraft configuration.
-pub(crate) fn config(timing: &Timing, keep: &Keep) -> Result<openraft::Config, Error> {
+pub(crate) fn config(timing: &Timing, retention: &LogRetention) -> Result<openraft::Config, Error> {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let config = openraft::Config {
         cluster_name: "stint".to_owned(),
@@ -33,10 +33,10 @@ pub(crate) fn config(timing: &Timing, keep: &Keep) -> Result<openraft::Config, E
         election_timeout_min: ms(timing.election_min),
         election_timeout_max: ms(timing.election_max),
         max_payload_entries: limits::ENTRIES_PER_MESSAGE_MAX,
-        snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(keep.checkpoint_entries),
+        snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(retention.checkpoint_entries),
         // `tasks/purge.rs` decides what to purge.
         max_in_snapshot_log_to_keep: u64::MAX,
-        replication_lag_threshold: keep.checkpoint_entries + keep.entries,
+        replication_lag_threshold: retention.checkpoint_entries + retention.entries,
         // A restarted leader must not resume its term. It may have replicated entries that it had not synced
         // locally, and a majority may hold them. After the restart it would reuse their log IDs for new
         // entries, which followers would acknowledge as duplicates without storing them. With openraft
@@ -59,13 +59,13 @@ pub(crate) fn config(timing: &Timing, keep: &Keep) -> Result<openraft::Config, E
 
 /// Bootstraps the cluster from an empty log. All initial members may do this concurrently, because they write
 /// the same first entry.
-pub(crate) async fn found(
+pub(crate) async fn bootstrap(
     raft: &Raft<Types, StateMachine>,
-    founders: &Founders,
+    initial_members: &InitialMembers,
 ) -> Result<(), Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Failed(error.to_string());
     let members: BTreeMap<u64, Member> =
-        founders.iter().map(|(id, member)| (id.get(), member.clone())).collect();
+        initial_members.iter().map(|(id, member)| (id.get(), member.clone())).collect();
     match raft.initialize(members).await {
         // `NotAllowed` means that a peer's first message has already initialized this replica.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
@@ -92,25 +92,25 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
         };
         if std::mem::replace(&mut has_led, is_leading) && !is_leading {
             // This replica was the leader until now, so its successor gets the full grace period.
-            inner.leader_contact.note();
+            inner.leader_contact.record();
         }
         if leads.is_some() && leads != leader {
             leader = leads;
             if leader == Some(inner.id.get()) {
                 // Winning an election counts as contact with a majority.
-                inner.leader_contact.note();
+                inner.leader_contact.record();
             }
-            inner.health.counts.leader_changes.add_one();
+            inner.health.counts.leader_changes.increment();
         }
         if server.changed().await.is_err() {
             break;
         }
     }
-    let why = match &inner.metrics().running_state {
+    let reason = match &inner.metrics().running_state {
         Err(fatal) => fatal.to_string(),
         // The Raft task exited without an error, so it panicked. Without it the replica would serve stale
         // data forever.
         Ok(()) => "the Raft task stopped unexpectedly; the cause is earlier in this log".to_owned(),
     };
-    inner.failure.note(Error::Failed(why));
+    inner.failure.record(Error::Failed(reason));
 }

@@ -15,25 +15,25 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, JoinSet};
 
 use crate::apply::events::Events;
+use crate::apply::observer::ApplyObserver;
 use crate::apply::restored::restored;
 use crate::apply::state_machine::StateMachine;
-use crate::apply::witness::Witness;
 use crate::clock::Clock;
 use crate::codec::audited::Origin;
-use crate::config::{Config, Keep};
+use crate::config::{Config, LogRetention};
 use crate::error::Error;
 use crate::failure::Failure;
 use crate::inner::{Health, Inner, Queues};
-use crate::measures::Measures;
 use crate::members::disks;
-use crate::members::others::Others;
-use crate::members::returned::{self, Past};
+use crate::members::peer_table::PeerTable;
+use crate::members::rollback::{self, RollbackState};
 use crate::members::status::ClusterStatus;
 use crate::peer_service::PeerService;
 use crate::peers::Peers;
 use crate::peers::inbound;
 use crate::raft::log_store::LogStore;
 use crate::raft::network::Network;
+use crate::stats::RaftStats;
 use crate::{limits, members, raft, tasks};
 
 /// A handle to one replica of the cluster. Clones refer to the same replica.
@@ -63,14 +63,14 @@ impl Replica {
     ///
     /// An initial member with an empty log bootstraps the cluster. Returns without waiting for a leader.
     pub async fn start(config: Config, store: Store) -> Result<Self, Error> {
-        Self::start_seen(config, store, None).await
+        Self::start_with_observer(config, store, None).await
     }
 
     /// Like [`Self::start`], with an observer for every applied entry.
-    pub async fn start_seen(
+    pub async fn start_with_observer(
         config: Config,
         store: Store,
-        witness: Option<Arc<dyn Witness>>,
+        observer: Option<Arc<dyn ApplyObserver>>,
     ) -> Result<Self, Error> {
         let failed = |error: &dyn std::fmt::Display| Error::Failed(error.to_string());
         let failure = Failure::new(config.id);
@@ -79,55 +79,60 @@ impl Replica {
         let log = LogStore::new(store.log.clone(), store.level().clone(), failure.clone());
         let store_log = store.log.clone();
         let store = Arc::new(store);
-        let applied = restored(store, failure.clone(), witness).await?;
+        let applied = restored(store, failure.clone(), observer).await?;
         let applied = Arc::new(applied);
         let network = config.peer_listener.network();
-        let pace = config.timing.snapshot_bytes_per_second;
-        let peers = Arc::new(Peers::new(config.peer_tls.clone(), network, pace));
-        let patience = config.timing.election_max * limits::APPEND_ELECTIONS;
-        let network = Network { cluster: cluster.clone(), peers: Arc::clone(&peers), patience };
+        let snapshot_rate = config.timing.snapshot_bytes_per_second;
+        let peers = Arc::new(Peers::new(config.peer_tls.clone(), network, snapshot_rate));
+        let timeout = config.timing.election_max * limits::APPEND_TIMEOUT_FACTOR;
+        let network = Network {
+            cluster: cluster.clone(),
+            peers: Arc::clone(&peers),
+            append_timeout: timeout,
+        };
         let raft = Raft::new(
             config.id.get(),
-            Arc::new(raft::config(&config.timing, &config.keep)?),
+            Arc::new(raft::config(&config.timing, &config.retention)?),
             network,
             log.clone(),
             StateMachine(Arc::clone(&applied)),
         )
         .await
-        .map_err(|error| failure.seen().unwrap_or_else(|| failed(&error)))?;
+        .map_err(|error| failure.current_error().unwrap_or_else(|| failed(&error)))?;
         let is_new = !raft.is_initialized().await.map_err(|error| failed(&error))?;
         let has_joined = disks::has_joined(&store_log)?;
-        let founds = is_new && !has_joined;
-        if founds && !config.founders.contains_key(&config.id) {
+        let bootstraps = is_new && !has_joined;
+        if bootstraps && !config.initial_members.contains_key(&config.id) {
             return Err(raft::not_invited(config.id));
         }
 
-        let (forwards, to_forward) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
-        let (barriers, to_answer) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
-        let founders = config.founders.keys().map(|id| id.get()).collect();
+        let (forwards, forward_queue) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
+        let (barriers, barrier_queue) = mpsc::channel(limits::FORWARD_QUEUE_MAX);
+        let initial_members = config.initial_members.keys().map(|id| id.get()).collect();
         let inner = Arc::new(Inner {
             id: config.id,
             cluster,
-            cluster_named: config.cluster,
+            configured_cluster: config.cluster,
             timing: config.timing,
             clock: Clock::new(config.wall_clock),
-            said: raft.metrics(),
+            raft_metrics: raft.metrics(),
             raft,
             log,
             applied,
             peers,
-            others: Others::new(founders, disks::Disks::read(&store_log)?),
-            past: Past::read(&store_log)?,
-            awaits_level: founds.into(),
-            leader_contact: raft::silence::LeaderContact::default(),
+            peer_table: PeerTable::new(initial_members, disks::Disks::read(&store_log)?),
+            rollback: RollbackState::read(&store_log)?,
+            awaits_level: bootstraps.into(),
+            leader_contact: raft::leader_contact::LeaderContact::default(),
             queues: Queues { forwards, barriers },
             health: Health::new(config.memory),
             failure,
         });
-        let listening = (listen(config.peer_listener)?, config.peer_tls);
-        let mut running = spawn(&inner, listening, config.keep, to_forward, to_answer);
-        let founders = founds.then_some(config.founders);
-        running.running.spawn(returned::run(Arc::clone(&inner), founders));
+        let (listener, tls) = (listen(config.peer_listener)?, config.peer_tls);
+        let mut running =
+            spawn(&inner, listener, tls, config.retention, forward_queue, barrier_queue);
+        let initial_members = bootstraps.then_some(config.initial_members);
+        running.running.spawn(rollback::run(Arc::clone(&inner), initial_members));
         Ok(Self(Arc::new(Handle { inner, tasks: Mutex::new(Some(running)) })))
     }
 
@@ -166,8 +171,8 @@ impl Replica {
     }
 
     /// Calls a closure with the locally applied state, which may be stale. The closure must not block.
-    pub fn with_state<T>(&self, look: impl FnOnce(&State) -> T) -> T {
-        look(&self.0.inner.applied.read().state)
+    pub fn with_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.0.inner.applied.read().state)
     }
 
     /// Waits until this replica has applied everything committed before the call. A following
@@ -186,7 +191,7 @@ impl Replica {
     /// Returns the cluster ID that configurations use, including those of joining replicas. These learn a
     /// restored cluster's lineage when they join.
     pub fn cluster(&self) -> [u8; 16] {
-        self.0.inner.cluster_named
+        self.0.inner.configured_cluster
     }
 
     /// Returns this replica's view of the cluster.
@@ -202,12 +207,12 @@ impl Replica {
 
     /// Returns the age of the oldest pending log write, if it is so old that the disk appears to hang.
     pub fn disk_hangs_for(&self) -> Option<Duration> {
-        Some(self.0.inner.log.waits_for()).filter(|waits| *waits >= limits::DISK_SLOW)
+        Some(self.0.inner.log.longest_wait()).filter(|waits| *waits >= limits::DISK_SLOW)
     }
 
     /// Returns the current metrics.
-    pub fn measures(&self) -> Measures {
-        crate::measures::of(&self.0.inner)
+    pub fn stats(&self) -> RaftStats {
+        crate::stats::of(&self.0.inner)
     }
 
     /// Returns the last known leader. This is cheap enough to call for every request.
@@ -235,11 +240,11 @@ impl Replica {
         let stopped = self.0.inner.raft.shutdown().await;
         running.abort_all();
         while running.join_next().await.is_some() {}
-        if tokio::time::timeout(limits::GOODBYE_TIMEOUT, &mut peer_service).await.is_err() {
+        if tokio::time::timeout(limits::SHUTDOWN_TIMEOUT, &mut peer_service).await.is_err() {
             peer_service.abort();
         }
-        self.0.inner.write_down_the_rest().await;
-        Inner::wait_until_let_go(&self.0.inner).await;
+        self.0.inner.flush_on_shutdown().await;
+        Inner::wait_until_released(&self.0.inner).await;
         stopped.map_err(|error| Error::Failed(error.to_string()))
     }
 }
@@ -252,10 +257,11 @@ fn listen(bound: BoundListener) -> Result<Listener, Error> {
 
 fn spawn(
     inner: &Arc<Inner>,
-    (listener, tls): (Listener, Option<stint_tls::Peers>),
-    keep: Keep,
-    to_forward: mpsc::Receiver<crate::requests::propose::Forward>,
-    to_answer: mpsc::Receiver<crate::requests::read::Waiting>,
+    listener: Listener,
+    tls: Option<stint_tls::Peers>,
+    retention: LogRetention,
+    forward_queue: mpsc::Receiver<crate::requests::propose::Forward>,
+    barrier_queue: mpsc::Receiver<crate::requests::read::Waiting>,
 ) -> Tasks {
     let (opened, incoming) = mpsc::channel(1);
     let incoming = tokio_stream::wrappers::ReceiverStream::new(incoming);
@@ -274,22 +280,22 @@ fn spawn(
             .add_service(service)
             .serve_with_incoming_shutdown(incoming, stop);
         if let Err(error) = server.await {
-            failure.note(Error::Failed(format!("the peer service failed: {error}")));
+            failure.record(Error::Failed(format!("the peer service failed: {error}")));
         }
     });
     // These two keep running during shutdown, so that pending callers get an answer while Raft stops.
-    running.spawn(Arc::clone(inner).forward(to_forward));
-    running.spawn(Arc::clone(inner).answer_barriers(to_answer));
+    running.spawn(Arc::clone(inner).forward(forward_queue));
+    running.spawn(Arc::clone(inner).answer_barriers(barrier_queue));
     let tasks: [BoxFuture<'static, ()>; 11] = [
         Box::pin(members::run(Arc::clone(inner))),
-        Box::pin(members::ask::run(Arc::clone(inner))),
+        Box::pin(members::poll::run(Arc::clone(inner))),
         Box::pin(members::condition::run(Arc::clone(inner))),
         Box::pin(members::level::run(Arc::clone(inner))),
-        Box::pin(raft::pulse::run(Arc::clone(inner))),
+        Box::pin(raft::timers::run(Arc::clone(inner))),
         Box::pin(raft::watch(Arc::clone(inner))),
         Box::pin(tasks::ticker::run(Arc::clone(inner))),
-        Box::pin(tasks::upkeep::run(Arc::clone(inner), keep)),
-        Box::pin(tasks::tidy::run(Arc::clone(inner))),
+        Box::pin(tasks::maintenance::run(Arc::clone(inner), retention)),
+        Box::pin(tasks::disk_usage::run(Arc::clone(inner))),
         Box::pin(tasks::refill::run(Arc::clone(inner))),
         Box::pin(tasks::sweep::run(Arc::clone(inner))),
     ];

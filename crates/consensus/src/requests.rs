@@ -2,12 +2,12 @@
 
 pub(crate) mod audit;
 pub(crate) mod backup;
+pub(crate) mod batcher;
 pub(crate) mod compaction;
 mod count;
-pub(crate) mod gather;
+pub(crate) mod disk_space;
+pub(crate) mod job_status;
 pub(crate) mod memory;
 pub(crate) mod page;
 pub(crate) mod propose;
 pub(crate) mod read;
-pub(crate) mod room;
-pub(crate) mod standings;

@@ -4,9 +4,9 @@
 //! and the frames that may have been lost in transit, and the receiver keeps what it has written. The
 //! transfer restarts from scratch if either side has expired that state, or if a newer snapshot exists.
 
-pub(crate) mod held;
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
+pub(crate) mod retention;
 
 use stint_storage::{Received, StateStore};
 

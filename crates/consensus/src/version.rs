@@ -29,15 +29,15 @@ impl Build {
     /// Decodes a peer's build. The version is shown to users, so it is truncated and stripped of control
     /// characters.
     pub(crate) fn of_wire(newest_level: u32, version: &str) -> Self {
-        let shown = version.chars().filter(|c| !c.is_control());
-        let mut kept = String::new();
-        for c in shown {
-            if kept.len() + c.len_utf8() > VERSION_BYTES_MAX {
+        let printable = version.chars().filter(|c| !c.is_control());
+        let mut truncated = String::new();
+        for c in printable {
+            if truncated.len() + c.len_utf8() > VERSION_BYTES_MAX {
                 break;
             }
-            kept.push(c);
+            truncated.push(c);
         }
-        Self { newest_level: Level::new(newest_level), version: kept }
+        Self { newest_level: Level::new(newest_level), version: truncated }
     }
 }
 

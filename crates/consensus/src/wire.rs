@@ -14,7 +14,7 @@ pub fn encode_command(command: &Command) -> Vec<u8> {
 
 /// Decodes a command, or describes why the bytes are invalid.
 pub fn decode_command(bytes: &[u8]) -> Result<Command, String> {
-    codec::decode_known(bytes).map_err(|garbled| garbled.to_string())
+    codec::decode_known(bytes).map_err(|error| error.to_string())
 }
 
 /// Encodes the reply or refusal for a command.
@@ -24,7 +24,7 @@ pub fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
 
 /// Decodes an answer, or describes why the bytes are invalid.
 pub fn decode_answer(bytes: &[u8]) -> Result<Result<Reply, Refusal>, String> {
-    codec::decode_answer(bytes).map_err(|garbled| garbled.to_string())
+    codec::decode_answer(bytes).map_err(|error| error.to_string())
 }
 
 /// Encodes a job record.
@@ -34,5 +34,5 @@ pub fn encode_job(job: &Job) -> Vec<u8> {
 
 /// Decodes a job record, or describes why the bytes are invalid.
 pub fn decode_job(bytes: &[u8]) -> Result<Job, String> {
-    codec::decode_job(bytes).map_err(|garbled| garbled.to_string())
+    codec::decode_job(bytes).map_err(|error| error.to_string())
 }

@@ -6,10 +6,10 @@
 #![deny(missing_docs)]
 
 mod limits;
-mod machine;
+mod remote;
 mod replica;
 mod wire;
 
-pub use machine::{Route, Tls, connect, join};
+pub use remote::{Route, Tls, connect, join};
 pub use replica::Dispatcher;
 pub use wire::Identity;

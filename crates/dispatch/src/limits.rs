@@ -4,17 +4,17 @@ use std::time::Duration;
 
 /// The capacity of a worker's update queue: a claim and a cancellation for every job that it can hold. A
 /// worker that falls further behind is resynchronized.
-pub(crate) const NEWS_MAX: usize = 40_000;
+pub(crate) const UPDATES_MAX: usize = 40_000;
 
 /// The maximum number of streams from one worker to one replica, since abandoned ones may linger.
-pub(crate) const SEATS_PER_WORKER_MAX: usize = 4;
+pub(crate) const SESSIONS_PER_WORKER_MAX: usize = 4;
 
 /// The maximum number of open offers on one replica. More would only make each claim smaller.
 pub(crate) const OFFERS_MAX: usize = 4;
 
 /// How long an offer reserves its jobs. After that they are offered to others, since the worker may be
 /// frozen.
-pub(crate) const OFFER_PATIENCE: Duration = Duration::from_millis(100);
+pub(crate) const OFFER_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How long a follower leaves a job to the replicas that won the last race for its action: a few commits.
 pub(crate) const CEDE_TIME: Duration = Duration::from_millis(10);
@@ -31,30 +31,30 @@ pub(crate) const SHARE_MIN: usize = 8;
 
 /// How often a replica refreshes what no event reports: member addresses, and the expiry of rejection
 /// warnings.
-pub(crate) const UPKEEP_PAUSE: Duration = Duration::from_secs(2);
+pub(crate) const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How often a replica checks the feature level while it is too low for worker profiles.
-pub(crate) const LEVEL_PAUSE: Duration = Duration::from_millis(50);
+pub(crate) const LEVEL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The maximum number of lease renewals in one entry.
 pub(crate) const RENEWALS_MAX: usize = 1_024;
 
 /// A worker's stream timeout is its lease divided by this, which leaves time to renew through another
 /// replica.
-pub(crate) const PATIENCE_PART: u32 = 4;
+pub(crate) const IDLE_TIMEOUT_DIVISOR: u32 = 4;
 
 /// The minimum stream timeout. A shorter one would make a busy worker drop all its connections.
-pub(crate) const PATIENCE_MIN: Duration = Duration::from_millis(500);
+pub(crate) const IDLE_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// The maximum stream timeout.
-pub(crate) const PATIENCE_MAX: Duration = Duration::from_millis(2_500);
+pub(crate) const IDLE_TIMEOUT_MAX: Duration = Duration::from_millis(2_500);
 
 /// How long before the stream timeout a replica sends a keepalive, but not earlier than halfway through it.
-pub(crate) const PULSE_LEAD: Duration = Duration::from_millis(700);
+pub(crate) const KEEPALIVE_LEAD: Duration = Duration::from_millis(700);
 
 /// Once the stream timeout divided by this has passed, a keepalive accompanies any answer and needs no packet
 /// of its own.
-pub(crate) const PULSE_ALONG_PART: u32 = 8;
+pub(crate) const KEEPALIVE_PIGGYBACK_DIVISOR: u32 = 8;
 
 /// The maximum number of pending calls of one worker. Renewals may use twice as many.
 pub(crate) const CALLS_MAX: usize = 128;
@@ -76,13 +76,13 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) const MISSES_MAX: u32 = 4;
 
 /// The backoff before retrying a replica is the time spent searching divided by this.
-pub(crate) const PAUSE_PART: u32 = 4;
+pub(crate) const BACKOFF_DIVISOR: u32 = 4;
 
 /// The minimum backoff.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(100);
+pub(crate) const BACKOFF_MIN: Duration = Duration::from_millis(100);
 
 /// The maximum backoff.
-pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// The size limit of a worker's message. None of its log entries is larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
@@ -110,7 +110,7 @@ pub(crate) const BACKGROUND_LINE_CHARS_MAX: usize = 4_096;
 pub(crate) const REFUSALS_MAX: usize = 4;
 
 /// How long a warning about a rejected worker stays.
-pub(crate) const REFUSAL_KEPT: Duration = Duration::from_mins(15);
+pub(crate) const REFUSAL_TTL: Duration = Duration::from_mins(15);
 
 /// The length limit of the version that a worker reports.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;

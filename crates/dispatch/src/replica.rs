@@ -1,35 +1,35 @@
 //! The replica's side: one task follows the log for all attached workers, including the local one.
 
 mod admission;
+mod authorization;
 mod compaction;
 mod downgrade;
-mod line;
 mod local;
-mod questions;
+mod offers;
+mod queries;
 mod races;
 mod renewals;
-mod rights;
-mod seats;
 mod service;
-mod session;
+mod sessions;
+mod worker_stream;
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stint_consensus::{Events, Happening, Replica};
+use stint_consensus::{EntryEvents, Events, Replica};
 use stint_core::{Level, State, WorkerId};
-use stint_work::{Error, Link, News, Want};
+use stint_work::{Error, Link, Update, Want};
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tonic::service::Routes;
 
-use crate::limits::{LEVEL_PAUSE, NEWS_MAX, OUTPUT_BYTES_MAX, UPKEEP_PAUSE};
+use crate::limits::{LEVEL_POLL_INTERVAL, MAINTENANCE_INTERVAL, OUTPUT_BYTES_MAX, UPDATES_MAX};
 
 use admission::Refusals;
-use line::SeatId;
+use offers::SessionId;
 use renewals::Renewals;
-use seats::Seats;
+use sessions::Sessions;
 
 /// Serves the workers of one replica. It runs until it and all its links and services are dropped.
 #[derive(Clone)]
@@ -42,9 +42,9 @@ pub struct Dispatcher {
 struct Hub {
     replica: Replica,
     /// Lock this before the replica's state.
-    seats: Mutex<Seats>,
+    sessions: Mutex<Sessions>,
     /// Notified when a worker asks for an offer or detaches.
-    stirred: Notify,
+    changed: Notify,
     renewals: Renewals,
     refusals: Mutex<Refusals>,
     /// Limits the bytes of remote workers' output in flight to the log.
@@ -59,8 +59,8 @@ impl Dispatcher {
         let mut tasks = JoinSet::new();
         let events = replica.events(None);
         let hub = Arc::new(Hub {
-            seats: Mutex::default(),
-            stirred: Notify::new(),
+            sessions: Mutex::default(),
+            changed: Notify::new(),
             renewals: Renewals::start(replica.clone(), &mut tasks),
             refusals: Mutex::default(),
             output: Arc::new(Semaphore::new(OUTPUT_BYTES_MAX)),
@@ -73,8 +73,8 @@ impl Dispatcher {
 
     /// Returns the link for the replica's own worker.
     pub fn link(&self) -> Link {
-        let (seat, news) = self.seat(self.hub.replica.id());
-        Link { cluster: Arc::new(local::Local(seat)), news }
+        let (session, updates) = self.open_session(self.hub.replica.id());
+        Link { cluster: Arc::new(local::Local(session)), updates }
     }
 
     /// Returns the gRPC service for remote workers, to be served on the client port.
@@ -82,18 +82,18 @@ impl Dispatcher {
         service::routes(self.clone())
     }
 
-    fn seat(&self, worker: WorkerId) -> (Seat, mpsc::Receiver<News>) {
-        let (tell, news) = mpsc::channel(NEWS_MAX);
-        let id = self.hub.seats.lock().attach(&self.hub.replica, worker, tell);
-        (Seat { dispatcher: self.clone(), id }, news)
+    fn open_session(&self, worker: WorkerId) -> (SessionHandle, mpsc::Receiver<Update>) {
+        let (updates_tx, updates) = mpsc::channel(UPDATES_MAX);
+        let id = self.hub.sessions.lock().attach(&self.hub.replica, worker, updates_tx);
+        (SessionHandle { dispatcher: self.clone(), id }, updates)
     }
 }
 
 impl Hub {
     async fn follow(self: Arc<Self>, mut events: Events) {
         let _closing = Closing(&self);
-        let (mut upkeep_at, mut known_level) = (Instant::now(), Level::FIRST);
-        let mut happened = Ok(Vec::new());
+        let (mut maintain_at, mut known_level) = (Instant::now(), Level::FIRST);
+        let mut received = Ok(Vec::new());
         loop {
             let now = Instant::now();
             // Announce the level before its first offer, because a worker's labels must be registered by
@@ -101,58 +101,59 @@ impl Hub {
             let level = self.replica.with_state(State::level);
             if level > known_level && level >= Level::FIFTH {
                 known_level = level;
-                self.seats.lock().tell_all(&News::Upgraded);
+                self.sessions.lock().notify_all(&Update::Upgraded);
             }
-            if upkeep_at <= now {
-                self.keep_up(now);
-                upkeep_at = now + UPKEEP_PAUSE;
+            if maintain_at <= now {
+                self.maintain(now);
+                maintain_at = now + MAINTENANCE_INTERVAL;
             }
-            let lapse_at = match happened {
-                Ok(happenings) => self.dispatch(Some(happenings.as_slice()), now),
+            let expires_at = match received {
+                Ok(entries) => self.dispatch(Some(entries.as_slice()), now),
                 Err(stint_consensus::Error::Compacted { .. }) => self.dispatch(None, now),
                 Err(_) => return,
             };
-            let look_at = if known_level >= Level::SIXTH { upkeep_at } else { now + LEVEL_PAUSE };
-            happened = tokio::select! {
+            let check_at =
+                if known_level >= Level::SIXTH { maintain_at } else { now + LEVEL_POLL_INTERVAL };
+            received = tokio::select! {
                 biased;
-                happened = events.next() => happened,
-                () = self.stirred.notified() => Ok(Vec::new()),
-                () = sleep_until(lapse_at.map_or(look_at, |at| at.min(look_at))) => Ok(Vec::new()),
+                received = events.next() => received,
+                () = self.changed.notified() => Ok(Vec::new()),
+                () = sleep_until(expires_at.map_or(check_at, |at| at.min(check_at))) => Ok(Vec::new()),
             };
         }
     }
 
     /// Sends updates for new events, or resynchronizes all workers if events were missed, then makes offers.
     /// Returns when the first offer expires.
-    fn dispatch(&self, happenings: Option<&[Happening]>, now: Instant) -> Option<Instant> {
+    fn dispatch(&self, entries: Option<&[EntryEvents]>, now: Instant) -> Option<Instant> {
         let (time, is_leader) = (self.replica.now(), self.replica.is_leader());
-        let mut seats = self.seats.lock();
+        let mut sessions = self.sessions.lock();
         self.replica.with_state(|state| {
-            match happenings {
+            match entries {
                 Some(all) => {
-                    for event in all.iter().flat_map(|happening| happening.events.iter()) {
-                        seats.hear(state, time, event);
+                    for event in all.iter().flat_map(|entry| entry.events.iter()) {
+                        sessions.handle_event(state, time, event);
                     }
                 }
-                None => seats.fall_behind(),
+                None => sessions.fall_behind(),
             }
             if is_leader {
-                seats.go_first();
+                sessions.reset_races();
             }
-            seats.catch_up(state, time);
-            seats.offer(state, now)
+            sessions.catch_up(state, time);
+            sessions.offer(state, now)
         })
     }
 
-    fn keep_up(&self, now: Instant) {
-        self.refusals.lock().show(&self.replica, now);
+    fn maintain(&self, now: Instant) {
+        self.refusals.lock().publish(&self.replica, now);
         if self.addresses.receiver_count() > 0 {
-            self.look_at_members();
+            self.refresh_addresses();
         }
     }
 
-    fn look_at_members(&self) {
-        let new = questions::addresses(&self.replica);
+    fn refresh_addresses(&self) {
+        let new = queries::addresses(&self.replica);
         self.addresses.send_if_modified(|known| std::mem::replace(known, new) != *known);
     }
 }
@@ -163,31 +164,31 @@ struct Closing<'a>(&'a Hub);
 
 impl Drop for Closing<'_> {
     fn drop(&mut self) {
-        self.0.seats.lock().close();
+        self.0.sessions.lock().close();
     }
 }
 
 /// A worker's attachment to a replica, which ends on drop.
-struct Seat {
+struct SessionHandle {
     dispatcher: Dispatcher,
-    id: SeatId,
+    id: SessionId,
 }
 
-impl Seat {
+impl SessionHandle {
     fn hub(&self) -> &Arc<Hub> {
         &self.dispatcher.hub
     }
 
     fn want(&self, want: Want) {
-        self.hub().seats.lock().want(self.id, want);
-        self.hub().stirred.notify_one();
+        self.hub().sessions.lock().want(self.id, want);
+        self.hub().changed.notify_one();
     }
 }
 
-impl Drop for Seat {
+impl Drop for SessionHandle {
     fn drop(&mut self) {
-        self.hub().seats.lock().detach(self.id);
-        self.hub().stirred.notify_one();
+        self.hub().sessions.lock().detach(self.id);
+        self.hub().changed.notify_one();
     }
 }
 

@@ -7,7 +7,7 @@ use stint_consensus::VERSION;
 use stint_consensus::wire::{decode_job, encode_job};
 use stint_core::{Epoch, LeaseId, Retention, Span, WorkerId, WorkerStatus};
 use stint_proto::work::v1::{self as pb, to_worker::Kind};
-use stint_work::{Catalog, Compacted, Error, Listed, News, Removed, Standing};
+use stint_work::{Catalog, CatalogEntry, Compacted, Error, Removed, Update, WorkerState};
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
@@ -69,59 +69,62 @@ pub(crate) fn ms(time: Duration) -> u64 {
 }
 
 /// Encodes an update. Returns `None` for one that ends the stream or is never sent to a remote worker.
-pub(crate) fn news(news: News) -> Option<Kind> {
-    Some(match news {
-        News::Anew { epoch, leases } => {
+pub(crate) fn update(update: Update) -> Option<Kind> {
+    Some(match update {
+        Update::Resync { epoch, leases } => {
             let leases = leases.iter().map(|lease| lease.0).collect();
             Kind::Anew(pb::Anew { epoch: epoch.0, leases })
         }
-        News::Standing(Standing { epoch, status, stops_in }) => Kind::Standing(pb::Standing {
-            epoch: epoch.0,
-            is_dead: status == WorkerStatus::Dead,
-            has_left: status == WorkerStatus::Shutdown,
-            stops_in_ms: stops_in.map(ms),
-        }),
-        News::Offered { max } => Kind::Offered(max),
-        News::Claimed { job, is_notification } => {
+        Update::WorkerState(WorkerState { epoch, status, stops_in }) => {
+            Kind::Standing(pb::Standing {
+                epoch: epoch.0,
+                is_dead: status == WorkerStatus::Dead,
+                has_left: status == WorkerStatus::Shutdown,
+                stops_in_ms: stops_in.map(ms),
+            })
+        }
+        Update::Offered { max } => Kind::Offered(max),
+        Update::Claimed { job, is_notification } => {
             Kind::Claimed(pb::Claimed { job: encode_job(&job), is_notification })
         }
-        News::Canceled(lease) => Kind::Canceled(lease.0),
-        News::Lost(lease) => Kind::Lost(lease.0),
-        News::Declared => Kind::Declared(true),
-        News::Stopped(Error::Revoked) => Kind::Revoked(true),
-        News::Upgraded => Kind::Upgraded(true),
-        News::Stopped(_) | News::ClockAhead(_) => return None,
+        Update::Canceled(lease) => Kind::Canceled(lease.0),
+        Update::Lost(lease) => Kind::Lost(lease.0),
+        Update::Declared => Kind::Declared(true),
+        Update::Stopped(Error::Revoked) => Kind::Revoked(true),
+        Update::Upgraded => Kind::Upgraded(true),
+        Update::Stopped(_) | Update::ClockAhead(_) => return None,
     })
 }
 
 /// Decodes an update. Returns `None` for other kinds of messages.
-pub(crate) fn news_of(kind: Kind) -> Option<News> {
+pub(crate) fn update_of(kind: Kind) -> Option<Update> {
     Some(match kind {
-        Kind::Anew(pb::Anew { epoch, leases }) => {
-            News::Anew { epoch: Epoch(epoch), leases: leases.into_iter().map(LeaseId).collect() }
-        }
-        Kind::Standing(standing) => News::Standing(Standing {
-            epoch: Epoch(standing.epoch),
-            status: match (standing.is_dead, standing.has_left) {
+        Kind::Anew(pb::Anew { epoch, leases }) => Update::Resync {
+            epoch: Epoch(epoch),
+            leases: leases.into_iter().map(LeaseId).collect(),
+        },
+        Kind::Standing(state) => Update::WorkerState(WorkerState {
+            epoch: Epoch(state.epoch),
+            status: match (state.is_dead, state.has_left) {
                 (true, _) => WorkerStatus::Dead,
                 (false, true) => WorkerStatus::Shutdown,
                 (false, false) => WorkerStatus::Running,
             },
-            stops_in: standing.stops_in_ms.map(Duration::from_millis),
+            stops_in: state.stops_in_ms.map(Duration::from_millis),
         }),
-        Kind::Offered(max) => News::Offered { max },
+        Kind::Offered(max) => Update::Offered { max },
         Kind::Claimed(pb::Claimed { job, is_notification }) => match decode_job(&job) {
-            Ok(job) => News::Claimed { job: Arc::new(job), is_notification },
+            Ok(job) => Update::Claimed { job: Arc::new(job), is_notification },
             // Stop the worker, which would otherwise hold the job forever without running it.
-            Err(why) => News::Stopped(Error::Refused(format!(
-                "version {VERSION} cannot read a job of this cluster ({why}): upgrade this worker"
+            Err(reason) => Update::Stopped(Error::Refused(format!(
+                "version {VERSION} cannot read a job of this cluster ({reason}): upgrade this worker"
             ))),
         },
-        Kind::Canceled(lease) => News::Canceled(LeaseId(lease)),
-        Kind::Lost(lease) => News::Lost(LeaseId(lease)),
-        Kind::Declared(_) => News::Declared,
-        Kind::Upgraded(_) => News::Upgraded,
-        Kind::Revoked(_) => News::Stopped(Error::Revoked),
+        Kind::Canceled(lease) => Update::Canceled(LeaseId(lease)),
+        Kind::Lost(lease) => Update::Lost(LeaseId(lease)),
+        Kind::Declared(_) => Update::Declared,
+        Kind::Upgraded(_) => Update::Upgraded,
+        Kind::Revoked(_) => Update::Stopped(Error::Revoked),
         Kind::Answer(_)
         | Kind::Catalog(_)
         | Kind::Compacted(_)
@@ -133,7 +136,7 @@ pub(crate) fn news_of(kind: Kind) -> Option<News> {
 }
 
 pub(crate) fn catalog(Catalog { number, actions, has_more }: Catalog) -> pb::Catalog {
-    let listed = |Listed { name, definition, is_leaving, is_for_others }| pb::Listed {
+    let listed = |CatalogEntry { name, definition, is_leaving, is_for_others }| pb::Listed {
         name,
         definition,
         is_leaving,
@@ -143,7 +146,7 @@ pub(crate) fn catalog(Catalog { number, actions, has_more }: Catalog) -> pb::Cat
 }
 
 pub(crate) fn catalog_of(pb::Catalog { number, actions, has_more }: pb::Catalog) -> Catalog {
-    let listed = |pb::Listed { name, definition, is_leaving, is_for_others }| Listed {
+    let listed = |pb::Listed { name, definition, is_leaving, is_for_others }| CatalogEntry {
         name,
         definition,
         is_leaving,

@@ -10,21 +10,21 @@ use std::fmt;
 use std::io;
 
 #[cfg(feature = "failpoints")]
-mod asked;
+mod enabled;
 
 #[cfg(feature = "failpoints")]
-pub use asked::reached;
+pub use enabled::reached;
 
 /// An error that a test injected at a failpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Injected {
     /// The name of the failpoint.
-    pub place: &'static str,
+    pub name: &'static str,
 }
 
 impl fmt::Display for Injected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "failpoint {}", self.place)
+        write!(f, "failpoint {}", self.name)
     }
 }
 
@@ -41,8 +41,8 @@ impl From<Injected> for io::Error {
 #[cfg(feature = "failpoints")]
 #[macro_export]
 macro_rules! failpoint {
-    ($place:literal) => {
-        $crate::reached($place)
+    ($name:literal) => {
+        $crate::reached($name)
     };
 }
 
@@ -50,7 +50,7 @@ macro_rules! failpoint {
 #[cfg(not(feature = "failpoints"))]
 #[macro_export]
 macro_rules! failpoint {
-    ($place:literal) => {
+    ($name:literal) => {
         ::core::result::Result::<(), $crate::Injected>::Ok(())
     };
 }

@@ -287,12 +287,12 @@ impl From<Error> for ApiError {
             | Error::TooOld { .. }
             | Error::Removed(_) => Self::NoLeader(message),
             Error::NoSuchMember(id) => Self::NoSuchMember(id.to_string()),
-            Error::MembersStay(_) => Self::Conflict(message),
+            Error::MembershipRefused(_) => Self::Conflict(message),
             Error::Unknown(_) => Self::OutcomeUnknown(message),
             Error::Compacted { oldest, .. } => Self::Compacted { oldest, why: message },
             Error::DiskFull(_) => Self::InsufficientStorage(message),
             Error::MemoryFull(_) => Self::TooManyRequests(message),
-            Error::Failed(_) | Error::Unfit(_) | Error::Storage(_) => Self::internal(&message),
+            Error::Failed(_) | Error::Invalid(_) | Error::Storage(_) => Self::internal(&message),
         }
     }
 }

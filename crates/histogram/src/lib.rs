@@ -36,7 +36,7 @@ fn bucket_of(value: u64) -> usize {
 }
 
 /// Returns the smallest value in a bucket.
-fn least_of(bucket: usize) -> u64 {
+fn lower_bound(bucket: usize) -> u64 {
     let shift = (bucket / STEPS).saturating_sub(1);
     let first_bits = u64::try_from(bucket - shift * STEPS).unwrap_or(0);
     first_bits << shift
@@ -73,7 +73,7 @@ impl<T> Histogram<T> {
             seen += u128::from(*count);
             seen >= wanted
         });
-        reached.map_or(0, least_of)
+        reached.map_or(0, lower_bound)
     }
 
     /// Returns the standard percentiles.
@@ -151,8 +151,11 @@ mod tests {
         let near = |bit: u32| [(1_u64 << bit) - 1, 1 << bit, (1 << bit) + 1, 3 << bit.min(62)];
         for value in (0..u64::BITS).flat_map(near).chain([u64::MAX]) {
             let bucket = bucket_of(value);
-            assert!(bucket < BUCKETS && least_of(bucket) <= value, "{value} in {bucket}");
-            assert!(bucket + 1 == BUCKETS || least_of(bucket + 1) > value, "{value} in {bucket}");
+            assert!(bucket < BUCKETS && lower_bound(bucket) <= value, "{value} in {bucket}");
+            assert!(
+                bucket + 1 == BUCKETS || lower_bound(bucket + 1) > value,
+                "{value} in {bucket}"
+            );
         }
     }
 

@@ -1,6 +1,6 @@
 //! Lock-free counters and latency histograms that many threads update and that are read occasionally.
 //!
-//! This crate does not know what is measured or how it is exported. Start at [`Times`].
+//! This crate does not know what is measured or how it is exported. Start at [`LatencyHistogram`].
 #![deny(missing_docs)]
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -31,11 +31,11 @@ const BOUNDS_US: [u64; 18] = [
 
 /// A monotonic counter.
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Counter(AtomicU64);
 
-impl Count {
+impl Counter {
     /// Increments the counter.
-    pub fn add_one(&self) {
+    pub fn increment(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -47,13 +47,13 @@ impl Count {
 
 /// A histogram of durations.
 #[derive(Debug, Default)]
-pub struct Times {
+pub struct LatencyHistogram {
     /// One bucket for each bound, and one for longer durations.
     counts: [AtomicU64; BOUNDS_US.len() + 1],
     sum_us: AtomicU64,
 }
 
-/// A snapshot of a [`Times`] histogram.
+/// A snapshot of a [`LatencyHistogram`] histogram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
     /// Each bucket's inclusive upper bound in seconds, and its non-cumulative count. The last bound is
@@ -65,12 +65,12 @@ pub struct Distribution {
     pub count: u64,
 }
 
-impl Times {
+impl LatencyHistogram {
     /// Records a duration.
-    pub fn note(&self, time: Duration) {
+    pub fn record(&self, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let place = BOUNDS_US.partition_point(|bound| *bound < us);
-        if let Some(count) = self.counts.get(place) {
+        let bucket = BOUNDS_US.partition_point(|bound| *bound < us);
+        if let Some(count) = self.counts.get(bucket) {
             count.fetch_add(1, Ordering::Relaxed);
         }
         self.sum_us.fetch_add(us, Ordering::Relaxed);
@@ -96,11 +96,11 @@ mod tests {
 
     #[test]
     fn bucket_upper_bounds_are_inclusive() {
-        let times = Times::default();
+        let histogram = LatencyHistogram::default();
         for us in [0, 250, 251, 1_000_000, 3_600_000_001] {
-            times.note(Duration::from_micros(us));
+            histogram.record(Duration::from_micros(us));
         }
-        let read = times.read();
+        let read = histogram.read();
         let of = |bound: f64| read.buckets.iter().find(|(at, _)| *at >= bound).expect("a bound").1;
         assert_eq!([of(0.000_25), of(0.000_5), of(1.0), of(f64::INFINITY)], [2, 1, 1, 1]);
         assert_eq!(read.count, 5);
@@ -109,18 +109,18 @@ mod tests {
 
     #[test]
     fn concurrent_updates_are_not_lost() {
-        let (times, count) = (Times::default(), Count::default());
+        let (histogram, count) = (LatencyHistogram::default(), Counter::default());
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
                     for _ in 0..10_000 {
-                        times.note(Duration::from_millis(3));
-                        count.add_one();
+                        histogram.record(Duration::from_millis(3));
+                        count.increment();
                     }
                 });
             }
         });
-        assert_eq!((times.read().count, count.read()), (40_000, 40_000));
-        assert!((times.read().sum - 120.0).abs() < 1e-6);
+        assert_eq!((histogram.read().count, count.read()), (40_000, 40_000));
+        assert!((histogram.read().sum - 120.0).abs() < 1e-6);
     }
 }

@@ -53,7 +53,7 @@ async fn report_conditions(replica: &Replica, commit_error: &CommitError) -> Inf
             continue;
         };
         let (status, now) = (replica.status(), Instant::now());
-        if status.silence.is_some() {
+        if status.outage.is_some() {
             changing.clear();
             continue;
         }

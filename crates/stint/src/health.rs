@@ -39,7 +39,7 @@ pub(crate) async fn run(args: &Health) -> anyhow::Result<Exit> {
 /// replica is running with.
 async fn probe(address: &str) -> io::Result<String> {
     let stream = TcpStream::connect(address).await?;
-    match stint_tls::connect_to_anybody(stream).await {
+    match stint_tls::connect_unverified(stream).await {
         Ok(stream) => exchange(stream).await,
         Err(_) => exchange(TcpStream::connect(address).await?).await,
     }

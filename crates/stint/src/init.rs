@@ -47,7 +47,7 @@ fn check_with_peers(config: &Config) -> anyhow::Result<()> {
         return Ok(());
     };
     let (id, founders, peers) = (config.id, &config.founders, certificates.peers);
-    let check = stint_consensus::may_begin(id, config.cluster, founders, peers);
+    let check = stint_consensus::check_can_bootstrap(id, config.cluster, founders, peers);
     Ok(command::runtime()?.block_on(check)?)
 }
 

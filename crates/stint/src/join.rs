@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
-use stint_consensus::{Joining, join};
+use stint_consensus::{JoinConfig, join};
 use stint_gateway::Invitation;
 use stint_storage::Store;
 
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Join) -> anyhow::Result<Exit> {
     }
     let store = prepare(&config)?;
     let certificates = Certificates::load(&config)?;
-    let joining = Joining {
+    let joining = JoinConfig {
         id: config.id,
         cluster: config.cluster,
         member: config.member.clone(),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use stint_work::Error::{Forgotten, Refused, Revoked};
-use stint_work::News;
+use stint_work::Update;
 use stint_worker::Error::Stopped;
 use stint_worker::Worker;
 
@@ -103,8 +103,8 @@ async fn check_connection(config: &Machine) -> anyhow::Result<()> {
     let saved = saved.with_context(|| format!("{}: no worker has joined here", dir.display()))?;
     let mut link =
         stint_dispatch::connect(routing::route(config, &saved.addresses), saved.identity);
-    match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.news.recv()).await {
-        Ok(Some(News::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
+    match tokio::time::timeout(UPGRADE_CONNECT_MAX, link.updates.recv()).await {
+        Ok(Some(Update::Stopped(error))) => bail!("the cluster rejected this worker: {error}"),
         Ok(Some(_)) => Ok(()),
         Ok(None) | Err(_) => bail!("no replica answered within {UPGRADE_CONNECT_MAX:?}"),
     }

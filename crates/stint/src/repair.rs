@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, bail};
-use stint_consensus::{Member, Recovered, Recovering, Survivor};
+use stint_consensus::{Member, RecoverConfig, Recovered, SurvivorInfo};
 use stint_core::{Level, Timestamp};
 use stint_storage::Store;
 
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &Repair) -> anyhow::Result<Exit> {
 fn from_peers(args: &Repair, config: &Config) -> anyhow::Result<Exit> {
     let founders = config.founders.iter();
     let founders = founders.map(|(id, member)| (*id, member.peer_address.clone()));
-    let recovering = Recovering {
+    let recovering = RecoverConfig {
         dir: config.data_dir.clone(),
         identity: config.identity(),
         peers: args.peer.iter().cloned().chain(founders).collect(),
@@ -123,7 +123,7 @@ fn downgrade(config: &Config) -> anyhow::Result<Exit> {
     Ok(Exit::Done)
 }
 
-fn describe_survivor(dir: &Path, survivor: &Survivor) -> String {
+fn describe_survivor(dir: &Path, survivor: &SurvivorInfo) -> String {
     let (term, index) = survivor.last;
     let at = survivor.last_at.map_or_else(|| "an unknown time".to_owned(), backup::rfc3339);
     let mut text = format!(
@@ -148,7 +148,7 @@ fn describe_survivor(dir: &Path, survivor: &Survivor) -> String {
 
 /// Prints the state of the other survivors, and returns the directory of the newest if it is newer than this
 /// one.
-fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
+fn compare(own: &SurvivorInfo, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
     let mut newest = (own.last, None);
     for dir in also {
         let other = stint_consensus::examine(dir)
@@ -168,7 +168,7 @@ fn compare(own: &Survivor, also: &[PathBuf]) -> anyhow::Result<Option<String>> {
     Ok(newest.1)
 }
 
-fn data_loss_warning(own: &Survivor) -> String {
+fn data_loss_warning(own: &SurvivorInfo) -> String {
     let majority = own.voters() / 2 + 1;
     format!(
         "\n\
@@ -187,7 +187,7 @@ fn data_loss_warning(own: &Survivor) -> String {
     )
 }
 
-fn is_confirmed(given: Option<u64>, own: &Survivor) -> anyhow::Result<bool> {
+fn is_confirmed(given: Option<u64>, own: &SurvivorInfo) -> anyhow::Result<bool> {
     let expected = own.last.1;
     if let Some(given) = given {
         if given != expected {
@@ -202,7 +202,7 @@ fn is_confirmed(given: Option<u64>, own: &Survivor) -> anyhow::Result<bool> {
 }
 
 /// Returns the replica's addresses from its log, for a configuration without `cluster.members`.
-fn member(own: &Survivor) -> Option<Member> {
+fn member(own: &SurvivorInfo) -> Option<Member> {
     let id = own.identity.replica;
     own.members.iter().find(|(member, _, _)| *member == id).map(|(_, member, _)| member.clone())
 }

@@ -166,13 +166,13 @@ async fn start(
     let consensus_config = stint_consensus::Config {
         id,
         cluster: config.cluster,
-        founders: config.founders,
+        initial_members: config.founders,
         peer_listener: peers.into(),
         wall_clock: stint_consensus::WallClock::default(),
         memory: crate::memory::of_this_process(config.memory_bytes),
         peer_tls: certificates.peers,
         timing: config.timing,
-        keep: stint_consensus::Keep::default(),
+        retention: stint_consensus::LogRetention::default(),
     };
     let replica = match Replica::start(consensus_config, store).await {
         Err(stint_consensus::Error::Storage(error)) => return Err(storage_error(id, error)),
@@ -313,7 +313,7 @@ fn check_initialized(config: &Config, args: &Serve) -> anyhow::Result<()> {
 /// Converts a storage error at startup, adding recovery advice if the data is damaged.
 fn storage_error(replica: WorkerId, error: stint_storage::Error) -> anyhow::Error {
     if error.is_damage() {
-        return anyhow::anyhow!("{}", stint_consensus::damage_in_words(&error, replica));
+        return anyhow::anyhow!("{}", stint_consensus::describe_damage(&error, replica));
     }
     error.into()
 }

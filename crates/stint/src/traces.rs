@@ -15,7 +15,7 @@ pub(crate) async fn export(replica: &Replica, traces: &Traces) -> Error {
             // the job record is authoritative.
             Ok(batch) if replica.is_leader() => {
                 for event in batch.iter().flat_map(|happening| happening.events.iter()) {
-                    traces.happened(event);
+                    traces.record_event(event);
                 }
             }
             Ok(_) | Err(Error::Compacted { .. }) => {}

@@ -19,8 +19,8 @@ use redb::{Durability, ReadableDatabase as _};
 
 use crate::{
     Error,
-    directory::{check_reserve, io_error},
-    disk::{DiskFile, Health, Tap, Trouble},
+    directory::{check_free_space, io_error},
+    disk::{DiskFile, DiskState, FileHook, Health},
     limits::FORMATS_AHEAD_MAX,
 };
 
@@ -29,7 +29,7 @@ use crate::{
 pub(crate) enum Fault {
     Engine(Box<redb::Error>),
     Damaged(String),
-    Ours(Error),
+    Storage(Error),
 }
 
 impl Fault {
@@ -41,17 +41,17 @@ impl Fault {
 
 impl From<stint_failpoint::Injected> for Fault {
     fn from(injected: stint_failpoint::Injected) -> Self {
-        Self::Ours(injected.into())
+        Self::Storage(injected.into())
     }
 }
 
 impl From<Error> for Fault {
     fn from(error: Error) -> Self {
-        Self::Ours(error)
+        Self::Storage(error)
     }
 }
 
-macro_rules! of_engine {
+macro_rules! from_engine_errors {
     ($($error:ty),*) => {$(
         impl From<$error> for Fault {
             fn from(error: $error) -> Self {
@@ -61,7 +61,7 @@ macro_rules! of_engine {
     )*};
 }
 
-of_engine!(
+from_engine_errors!(
     redb::StorageError,
     TableError,
     redb::TransactionError,
@@ -100,7 +100,7 @@ enum Slot {
 pub(crate) struct Database {
     path: PathBuf,
     cache_bytes: usize,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
     slot: RwLock<Slot>,
     /// Whether readers can see commits that reopening the file would lose.
     has_unsynced: AtomicBool,
@@ -119,7 +119,7 @@ impl Pinned {
         &self,
         work: impl FnOnce(&ReadTransaction) -> Result<T, Fault>,
     ) -> Result<T, Error> {
-        caught(|| work(&self.txn)).map_err(|fault| self.database.judge(&self.engine, fault))
+        catch_panic(|| work(&self.txn)).map_err(|fault| self.database.classify(&self.engine, fault))
     }
 }
 
@@ -128,7 +128,7 @@ impl Database {
     pub(crate) fn create(
         path: &Path,
         cache_bytes: usize,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
     ) -> Result<Self, Error> {
         let file = File::options()
             .create_new(true)
@@ -136,28 +136,34 @@ impl Database {
             .write(true)
             .open(path)
             .map_err(|error| io_error("create", path, error))?;
-        let engine = connect(path, file, cache_bytes, tap.clone())?;
-        Ok(Self::around(path, cache_bytes, tap, engine))
+        let engine = connect(path, file, cache_bytes, hook.clone())?;
+        Ok(Self::from_parts(path, cache_bytes, hook, engine))
     }
 
     /// Opens an existing database file.
     pub(crate) fn open(
         path: &Path,
         cache_bytes: usize,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
     ) -> Result<Self, Error> {
-        let engine = reconnect(path, cache_bytes, tap.clone())?;
-        Ok(Self::around(path, cache_bytes, tap, engine))
+        let engine = reconnect(path, cache_bytes, hook.clone())?;
+        Ok(Self::from_parts(path, cache_bytes, hook, engine))
     }
 
-    fn around(
+    fn from_parts(
         path: &Path,
         cache_bytes: usize,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
         engine: Arc<Engine>,
     ) -> Self {
         let slot = RwLock::new(Slot::Open(engine));
-        Self { path: path.to_owned(), cache_bytes, tap, slot, has_unsynced: AtomicBool::new(false) }
+        Self {
+            path: path.to_owned(),
+            cache_bytes,
+            hook,
+            slot,
+            has_unsynced: AtomicBool::new(false),
+        }
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -176,19 +182,19 @@ impl Database {
         work: impl FnOnce(&ReadTransaction) -> Result<T, Fault>,
     ) -> Result<T, Error> {
         let engine = self.engine()?;
-        let result = caught(|| {
+        let result = catch_panic(|| {
             let txn = engine.db.begin_read()?;
             work(&txn)
         });
-        result.map_err(|fault| self.judge(&engine, fault))
+        result.map_err(|fault| self.classify(&engine, fault))
     }
 
     /// Starts a long-lived read transaction.
     pub(crate) fn pin(self: &Arc<Self>) -> Result<Pinned, Error> {
         let engine = self.engine()?;
-        match caught(|| Ok(engine.db.begin_read()?)) {
+        match catch_panic(|| Ok(engine.db.begin_read()?)) {
             Ok(txn) => Ok(Pinned { txn, engine, database: Arc::clone(self) }),
-            Err(fault) => Err(self.judge(&engine, fault)),
+            Err(fault) => Err(self.classify(&engine, fault)),
         }
     }
 
@@ -199,7 +205,7 @@ impl Database {
         work: impl FnOnce(&WriteTransaction) -> Result<T, Fault>,
     ) -> Result<T, Error> {
         let engine = self.engine()?;
-        let result = caught(|| {
+        let result = catch_panic(|| {
             let mut txn = engine.db.begin_write()?;
             let durability = match commit {
                 Commit::Durable | Commit::Checkpoint => Durability::Immediate,
@@ -221,7 +227,7 @@ impl Database {
             }
             (Ok(_), Commit::Lazy) | (Err(_), _) => {}
         }
-        result.map_err(|fault| self.judge(&engine, fault))
+        result.map_err(|fault| self.classify(&engine, fault))
     }
 
     /// Marks the database as permanently failed, and returns the [`Error::Failed`] that later calls get.
@@ -243,16 +249,16 @@ impl Database {
             Slot::Failed(error) => return Err(error.clone()),
             Slot::Full => {}
         }
-        check_reserve(&self.path)?;
-        let engine = reconnect(&self.path, self.cache_bytes, self.tap.clone())?;
+        check_free_space(&self.path)?;
+        let engine = reconnect(&self.path, self.cache_bytes, self.hook.clone())?;
         *slot = Slot::Open(Arc::clone(&engine));
         Ok(engine)
     }
 
     /// Updates the database state after a failed transaction, and returns the error for the caller.
-    fn judge(&self, engine: &Arc<Engine>, fault: Fault) -> Error {
+    fn classify(&self, engine: &Arc<Engine>, fault: Fault) -> Error {
         let error = match fault {
-            Fault::Ours(error) => return error,
+            Fault::Storage(error) => return error,
             Fault::Damaged(detail) => return Error::Damaged { path: self.path.clone(), detail },
             Fault::Engine(error) => *error,
         };
@@ -266,7 +272,7 @@ impl Database {
             }
             Slot::Open(_) => {}
         }
-        let is_full = engine.health.trouble() == Trouble::Full;
+        let is_full = engine.health.state() == DiskState::Full;
         if is_full && !self.has_unsynced.load(Ordering::Acquire) {
             // redb now rejects all I/O on this engine. The last reader to drop it closes the file.
             *slot = Slot::Full;
@@ -279,13 +285,13 @@ impl Database {
         };
         tracing::error!(path = %self.path.display(), detail, "database failed");
         // If no I/O operation failed, the file's contents must be corrupt.
-        let answer = if engine.health.trouble() == Trouble::None {
+        let failure = if engine.health.state() == DiskState::Healthy {
             Error::Damaged { path: self.path.clone(), detail }
         } else {
             self.failed(&detail)
         };
-        *slot = Slot::Failed(answer.clone());
-        answer
+        *slot = Slot::Failed(failure.clone());
+        failure
     }
 
     fn failed(&self, detail: &str) -> Error {
@@ -296,7 +302,7 @@ impl Database {
 fn reconnect(
     path: &Path,
     cache_bytes: usize,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
 ) -> Result<Arc<Engine>, Error> {
     let file = File::options().read(true).write(true).open(path).map_err(|error| {
         if error.kind() == std::io::ErrorKind::NotFound {
@@ -309,29 +315,29 @@ fn reconnect(
         // redb would initialize an empty file as a new database.
         return Err(Error::Damaged { path: path.to_owned(), detail: "the file is empty".into() });
     }
-    connect(path, file, cache_bytes, tap)
+    connect(path, file, cache_bytes, hook)
 }
 
 fn connect(
     path: &Path,
     file: File,
     cache_bytes: usize,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
 ) -> Result<Arc<Engine>, Error> {
     let health = Health::default();
-    let tap = tap.map(|tap| tap.of(path).unwrap_or(tap));
+    let hook = hook.map(|hook| hook.of(path).unwrap_or(hook));
     let dir = path.parent().unwrap_or(Path::new("."));
-    let backend = DiskFile::new((dir, file), health.clone(), tap);
-    let opened = caught(|| {
+    let backend = DiskFile::new(dir, file, health.clone(), hook);
+    let opened = catch_panic(|| {
         let mut builder = redb::Builder::new();
         builder.set_cache_size(cache_bytes);
         Ok(builder.create_with_backend(backend)?)
     });
     match opened {
         Ok(db) => Ok(Arc::new(Engine { db, health })),
-        Err(Fault::Ours(error)) => Err(error),
+        Err(Fault::Storage(error)) => Err(error),
         Err(Fault::Damaged(detail)) => Err(Error::Damaged { path: path.to_owned(), detail }),
-        Err(Fault::Engine(_)) if health.trouble() == Trouble::Full => {
+        Err(Fault::Engine(_)) if health.state() == DiskState::Full => {
             Err(Error::DiskFull { path: path.to_owned() })
         }
         Err(Fault::Engine(error)) => {
@@ -354,7 +360,7 @@ fn newer_format(detail: &str) -> Option<(u32, u32)> {
 }
 
 /// Runs `work`, and converts a panic to a corruption error. redb panics on some kinds of corruption.
-fn caught<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+fn catch_panic<T>(work: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let detail = format!("the engine panicked: {}", panic_text(panic.as_ref()));
         Err(Fault::Engine(Box::new(redb::Error::Corrupted(detail))))

@@ -15,7 +15,7 @@ use stint_failpoint::failpoint;
 use crate::{
     Error,
     error::is_full,
-    limits::{LOCK_TRIES, LOCK_WAIT_MS, RESERVE_BYTES},
+    limits::{LOCK_TRIES, LOCK_WAIT_MS, WRITE_FREE_BYTES},
     private::restrict_to_owner,
     reserve,
 };
@@ -97,17 +97,17 @@ fn create_dir_with_mode(dir: &Path, mode: u32) -> Result<(), Error> {
 
 /// Atomically replaces the contents of `path`. A crash leaves either the old or the new contents.
 pub(crate) fn write_file(path: &Path, content: &[u8]) -> Result<(), Error> {
-    let beside = beside(path, "new");
+    let temporary = with_suffix(path, "new");
     failpoint!("storage::file::write")?;
-    path.parent().inspect(|dir| reserve::make_room(dir));
-    File::create(&beside)
+    path.parent().inspect(|dir| reserve::release_if_needed(dir));
+    File::create(&temporary)
         .and_then(|mut file| {
             file.write_all(content)?;
             file.sync_all()
         })
-        .map_err(|error| io_error("write", &beside, error))?;
+        .map_err(|error| io_error("write", &temporary, error))?;
     failpoint!("storage::file::rename")?;
-    rename(&beside, path)
+    rename(&temporary, path)
 }
 
 /// Durably renames a file or directory within its directory.
@@ -118,15 +118,15 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), Error> {
 
 /// Removes a file if it exists. The removal is not durable until the directory is synced.
 pub(crate) fn remove_file(path: &Path) -> Result<(), Error> {
-    absent_is_fine(fs::remove_file(path)).map_err(|error| io_error("remove", path, error))
+    ignore_not_found(fs::remove_file(path)).map_err(|error| io_error("remove", path, error))
 }
 
 /// Removes a directory recursively, if it exists.
 pub(crate) fn remove_dir(path: &Path) -> Result<(), Error> {
-    absent_is_fine(fs::remove_dir_all(path)).map_err(|error| io_error("remove", path, error))
+    ignore_not_found(fs::remove_dir_all(path)).map_err(|error| io_error("remove", path, error))
 }
 
-fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
@@ -134,7 +134,7 @@ fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
 }
 
 /// Appends an extension to `path`: `state.redb` becomes `state.redb.new`.
-pub(crate) fn beside(path: &Path, extension: &str) -> PathBuf {
+pub(crate) fn with_suffix(path: &Path, extension: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(".");
     name.push(extension);
@@ -156,20 +156,20 @@ pub(crate) fn names(dir: &Path) -> Result<Vec<String>, Error> {
 
 /// Fails if only the reserve is left, which is kept for votes and for operations that free space. `path` is
 /// inside the data directory, whose reserve file counts as free space.
-pub(crate) fn check_reserve(path: &Path) -> Result<(), Error> {
-    let held = path.parent().map_or(0, reserve::bytes);
-    if free_bytes(path)? + held < RESERVE_BYTES {
+pub(crate) fn check_free_space(path: &Path) -> Result<(), Error> {
+    let reserved = path.parent().map_or(0, reserve::bytes);
+    if free_bytes(path)? + reserved < WRITE_FREE_BYTES {
         return Err(Error::DiskFull { path: path.to_owned() });
     }
     Ok(())
 }
 
 pub(crate) fn free_bytes(path: &Path) -> Result<u64, Error> {
-    Ok(room(path)?.0)
+    Ok(free_and_total_bytes(path)?.0)
 }
 
 /// Returns the bytes available to unprivileged users, and the total size of the file system.
-pub(crate) fn room(path: &Path) -> Result<(u64, u64), Error> {
+pub(crate) fn free_and_total_bytes(path: &Path) -> Result<(u64, u64), Error> {
     let stat = rustix::fs::statvfs(path)
         .map_err(|error| io_error("read the free space", path, error.into()))?;
     let bytes = |blocks: u64| blocks.saturating_mul(stat.f_frsize);
@@ -178,6 +178,6 @@ pub(crate) fn room(path: &Path) -> Result<(u64, u64), Error> {
 
 /// A guard even if a thread panicked while it held the lock: what we keep behind locks is replaced
 /// whole or not at all.
-pub(crate) fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(crate) fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -16,9 +16,9 @@ use crate::{database::StorageBackend, error::is_full, reserve};
 
 /// The I/O health of a file, ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Trouble {
+pub(crate) enum DiskState {
     /// No operation has failed.
-    None,
+    Healthy,
     /// A write ran out of space. No acknowledged data was lost.
     Full,
     /// A read, write or sync failed, so the contents on disk are unknown.
@@ -30,15 +30,15 @@ pub(crate) enum Trouble {
 pub(crate) struct Health(Arc<AtomicU8>);
 
 impl Health {
-    pub(crate) fn trouble(&self) -> Trouble {
+    pub(crate) fn state(&self) -> DiskState {
         match self.0.load(Ordering::Acquire) {
-            0 => Trouble::None,
-            1 => Trouble::Full,
-            _ => Trouble::Broken,
+            0 => DiskState::Healthy,
+            1 => DiskState::Full,
+            _ => DiskState::Broken,
         }
     }
 
-    fn note<T>(&self, result: io::Result<T>, is_sync: bool) -> io::Result<T> {
+    fn record<T>(&self, result: io::Result<T>, is_sync: bool) -> io::Result<T> {
         if let Err(error) = &result {
             // A sync that runs out of space has dropped pages that an earlier write accepted.
             let level = if is_full(error) && !is_sync { 1 } else { 2 };
@@ -50,7 +50,7 @@ impl Health {
 
 /// A hook that observes file operations before they run, and can fail them. Tests use it to record writes and
 /// inject faults; production replicas have none.
-pub trait Tap: Debug + Send + Sync {
+pub trait FileHook: Debug + Send + Sync {
     /// Called before `data` is written at `offset`.
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()>;
     /// Called before the file's length is set.
@@ -62,13 +62,13 @@ pub trait Tap: Debug + Send + Sync {
         Ok(())
     }
     /// Returns the hook for a file that was just opened or created, or `None` to use this one.
-    fn of(&self, _path: &Path) -> Option<Arc<dyn Tap>> {
+    fn of(&self, _path: &Path) -> Option<Arc<dyn FileHook>> {
         None
     }
 }
 
 /// Overrides the free space of a simulated disk. Production replicas ask the operating system.
-pub trait Room: Debug + Send + Sync {
+pub trait FreeSpace: Debug + Send + Sync {
     /// Returns the number of free bytes.
     fn free_bytes(&self) -> u64;
 }
@@ -80,61 +80,62 @@ pub(crate) struct DiskFile {
     dir: PathBuf,
     file: File,
     health: Health,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
 }
 
 impl DiskFile {
     pub(crate) fn new(
-        (dir, file): (&Path, File),
+        dir: &Path,
+        file: File,
         health: Health,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
     ) -> Self {
-        Self { dir: dir.to_owned(), file, health, tap }
+        Self { dir: dir.to_owned(), file, health, hook }
     }
 
     /// Runs a write. While the disk is full, releases part of the reserve file and retries.
-    fn insist(&self, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
+    fn retry_with_reserve(&self, work: impl Fn() -> io::Result<()>) -> io::Result<()> {
         loop {
             match work() {
-                Err(error) if is_full(&error) && reserve::give_back(&self.dir) => {}
+                Err(error) if is_full(&error) && reserve::release_step(&self.dir) => {}
                 done => return done,
             }
         }
     }
 
-    fn tapped(&self, see: impl FnOnce(&dyn Tap) -> io::Result<()>) -> io::Result<()> {
-        self.tap.as_deref().map_or(Ok(()), see)
+    fn with_hook(&self, call: impl FnOnce(&dyn FileHook) -> io::Result<()>) -> io::Result<()> {
+        self.hook.as_deref().map_or(Ok(()), call)
     }
 }
 
 /// There is no file locking here, because the data directory's lock excludes other processes.
 impl StorageBackend for DiskFile {
     fn len(&self) -> io::Result<u64> {
-        self.health.note(self.file.metadata().map(|metadata| metadata.len()), false)
+        self.health.record(self.file.metadata().map(|metadata| metadata.len()), false)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let result =
-            self.tapped(|tap| tap.read()).and_then(|()| self.file.read_exact_at(out, offset));
-        self.health.note(result, false)
+            self.with_hook(|hook| hook.read()).and_then(|()| self.file.read_exact_at(out, offset));
+        self.health.record(result, false)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let result = self
-            .tapped(|tap| tap.set_len(len))
-            .and_then(|()| self.insist(|| self.file.set_len(len)));
-        self.health.note(result, false)
+            .with_hook(|hook| hook.set_len(len))
+            .and_then(|()| self.retry_with_reserve(|| self.file.set_len(len)));
+        self.health.record(result, false)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let result = self.tapped(|tap| tap.sync()).and_then(|()| self.file.sync_data());
-        self.health.note(result, true)
+        let result = self.with_hook(|hook| hook.sync()).and_then(|()| self.file.sync_data());
+        self.health.record(result, true)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let result = self
-            .tapped(|tap| tap.write(offset, data))
-            .and_then(|()| self.insist(|| self.file.write_all_at(data, offset)));
-        self.health.note(result, false)
+            .with_hook(|hook| hook.write(offset, data))
+            .and_then(|()| self.retry_with_reserve(|| self.file.write_all_at(data, offset)));
+        self.health.record(result, false)
     }
 }

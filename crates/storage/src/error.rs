@@ -176,18 +176,18 @@ pub enum Error {
 impl From<stint_failpoint::Injected> for Error {
     fn from(injected: stint_failpoint::Injected) -> Self {
         let source = Arc::new(io::Error::from(injected));
-        Self::Io { what: "continue", path: injected.place.into(), source }
+        Self::Io { what: "continue", path: injected.name.into(), source }
     }
 }
 
 impl Error {
     /// Returns whether the component that returned this error is unusable until the process restarts.
-    pub fn is_final(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         matches!(self, Self::Failed { .. })
     }
 
     /// Returns whether the state file is corrupt or missing. Peers have the same data.
-    pub fn matches_only_live(&self) -> bool {
+    pub fn is_in_state_file(&self) -> bool {
         let (Self::Damaged { path, .. } | Self::Missing { path }) = self else { return false };
         path.file_name().is_some_and(|name| name == crate::store::STATE)
     }

@@ -14,7 +14,7 @@ use crate::{
 pub(crate) const FORMAT: u32 = 2;
 
 /// The older format, which stores the log in a redb file.
-pub(crate) const FORMAT_OF_REDB: u32 = 1;
+pub(crate) const REDB_FORMAT: u32 = 1;
 
 const NAME: &str = "format.toml";
 

@@ -13,18 +13,18 @@ use std::{
 
 use stint_failpoint::failpoint;
 
-use crate::{Error, Identity, directory::held};
+use crate::{Error, Identity, directory::lock_mutex};
 
 /// The recorded feature level of a data directory. Clones share it.
 #[derive(Debug, Clone)]
-pub struct LevelMark {
+pub struct StoredLevel {
     dir: PathBuf,
     /// The level on disk. Reading it never waits for a write.
     known: Arc<AtomicU32>,
     writing: Arc<Mutex<()>>,
 }
 
-impl LevelMark {
+impl StoredLevel {
     pub(crate) fn read(dir: &Path) -> Result<Self, Error> {
         let known = Arc::new(AtomicU32::new(Identity::level(dir)?));
         Ok(Self { dir: dir.to_owned(), known, writing: Arc::default() })
@@ -33,7 +33,7 @@ impl LevelMark {
     /// Durably records that the directory needs `level`. Does nothing, and does not touch the disk, unless
     /// the level rises.
     pub fn raise(&self, level: u32) -> Result<(), Error> {
-        let _writing = held(&self.writing);
+        let _writing = lock_mutex(&self.writing);
         if level <= self.get() {
             return Ok(());
         }

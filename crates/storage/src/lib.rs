@@ -15,7 +15,7 @@
 //!
 //! [`Error::Failed`] is permanent. A sync failed or a file broke, every later call on that component returns
 //! the same error, and the replica should stop. [`Error::DiskFull`] is temporary. Nothing was changed, and
-//! the same call succeeds once there is space. Check [`Store::has_room`] before accepting new work; it
+//! the same call succeeds once there is space. Check [`Store::has_free_space`] before accepting new work; it
 //! returns false while the log still has space in reserve.
 
 mod backup;
@@ -39,21 +39,21 @@ mod testing;
 
 pub use backup::{BackupEncoder, BackupReader};
 pub use directory::is_in_use;
-pub use disk::{Room, Tap};
+pub use disk::{FileHook, FreeSpace};
 pub use error::Error;
 pub use identity::{Identity, Lineage};
-pub use level::LevelMark;
+pub use level::StoredLevel;
 pub use limits::{
     ACTION_BYTES_MAX, AUDIT_BYTES_MAX, BATCH_BYTES_MAX, BLOCK_BYTES_MAX, CHUNK_BYTES_MAX,
-    ENTRY_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, RECORD_BYTES_MAX, ROOM_BYTES,
+    ENTRY_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, NEW_WORK_FREE_BYTES, RECORD_BYTES_MAX,
     VALUE_BYTES_MAX,
 };
-pub use log::{Durable, Log, Pace, Turn};
+pub use log::{Durable, Log, Scheduler, WritePermit};
 pub use output::{Batch, Loss, Output, Swept};
 pub use private::restrict_to_owner;
 pub use snapshot::{Received, SnapshotReader, SnapshotWriter};
 pub use state::{
-    Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Gone, Key, Kind, Oldest, Record,
+    Audited, CheckpointHeader, Counted, Counts, Ended, Filter, Key, Kind, Oldest, Record, Removed,
     StateStore,
 };
-pub use store::{Disk, StateAnew, Store, Usage};
+pub use store::{Disk, StateRebuild, Store, Usage};

@@ -58,13 +58,13 @@ pub(crate) const FILL_SECTORS: usize = 8;
 
 /// The most bytes read from a segment to find one small entry. The in-memory index takes about 40 bytes for
 /// each such extent.
-pub(crate) const STRETCH_BYTES_MAX: usize = 64 * KIB;
+pub(crate) const EXTENT_BYTES_MAX: usize = 64 * KIB;
 
 /// How often opening a segment is tried while the process is out of file descriptors. This lasts five
 /// minutes, by which time idle connections have been closed.
 pub(crate) const OPEN_TRIES: u32 = 30_000;
 /// See [`OPEN_TRIES`].
-pub(crate) const OPEN_PAUSE: Duration = Duration::from_millis(10);
+pub(crate) const OPEN_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The page cache size for converting `log.redb`, enough for the branch pages of its tree.
 pub(crate) const COPY_CACHE_BYTES: usize = 4 * MIB;
@@ -106,32 +106,32 @@ pub(crate) const RECEIVE_STEP_BYTES: usize = 2 * MIB;
 
 /// The free space below which only votes and operations that free space are written. It fits one log segment,
 /// so a purge still works on an otherwise full disk.
-pub(crate) const RESERVE_BYTES: u64 = 16 << 20;
+pub(crate) const WRITE_FREE_BYTES: u64 = 16 << 20;
 
 /// The size of the reserve file, for when another program fills the disk. It is enough to continue accepted
-/// work for a while ([`CARRY_ON_BYTES`]), and then to vote and purge the log.
-pub(crate) const HELD_BYTES: u64 = 48 << 20;
+/// work for a while ([`ESSENTIAL_FREE_BYTES`]), and then to vote and purge the log.
+pub(crate) const RESERVE_FILE_BYTES: u64 = 48 << 20;
 
 /// How much of the reserve file is released at a time. Whatever a write leaves unused may be taken by the
 /// program that fills the disk.
-pub(crate) const HELD_STEP_BYTES: u64 = 2 << 20;
+pub(crate) const RESERVE_STEP_BYTES: u64 = 2 << 20;
 
-/// The free space below which a replica should reject new work. It is above `RESERVE_BYTES`, so that accepted
+/// The free space below which a replica should reject new work. It is above `WRITE_FREE_BYTES`, so that accepted
 /// work can still be written.
-pub const ROOM_BYTES: u64 = 64 << 20;
+pub const NEW_WORK_FREE_BYTES: u64 = 64 << 20;
 
-/// The free space below which even accepted work is rejected. It is well above [`RESERVE_BYTES`], so that
+/// The free space below which even accepted work is rejected. It is well above [`WRITE_FREE_BYTES`], so that
 /// other programs' writes cannot make an admitted append fail.
-pub(crate) const CARRY_ON_BYTES: u64 = 32 << 20;
+pub(crate) const ESSENTIAL_FREE_BYTES: u64 = 32 << 20;
 
-/// The free space above which the disk is not checked again for [`PLENTY_LASTS`]. No disk can fill from here
-/// down to [`ROOM_BYTES`] in that time.
-pub(crate) const PLENTY_BYTES: u64 = 1 << 30;
-/// See [`PLENTY_BYTES`].
-pub(crate) const PLENTY_LASTS: Duration = Duration::from_millis(100);
+/// The free space above which the disk is not checked again for [`AMPLE_FREE_TTL`]. No disk can fill from here
+/// down to [`NEW_WORK_FREE_BYTES`] in that time.
+pub(crate) const AMPLE_FREE_BYTES: u64 = 1 << 30;
+/// See [`AMPLE_FREE_BYTES`].
+pub(crate) const AMPLE_FREE_TTL: Duration = Duration::from_millis(100);
 
 /// The size limit of a stored piece of output. sled keeps up to 16 pieces in a page, and caches thousands of
-/// pages beyond its configured size (see `one_by_one`). After 768 MiB of output a replica used 240 MiB of
+/// pages beyond its configured size (see `range_lazily`). After 768 MiB of output a replica used 240 MiB of
 /// memory with 32 KiB pieces, and 115 MiB with this size. sled also moves values above 32 KiB to separate
 /// files, which it syncs even less than its log.
 pub(crate) const PIECE_BYTES_MAX: usize = 2 * KIB;
@@ -154,7 +154,7 @@ pub(crate) const SWEEP_JOBS: usize = 256;
 
 /// A period is rewritten once its removed jobs reach one part in this many of its remaining jobs. Until then
 /// they are deleted in place, and their bytes stay in the file for a while.
-pub(crate) const SWEEP_ANEW_PART: u64 = 4;
+pub(crate) const SWEEP_REWRITE_DIVISOR: u64 = 4;
 
 /// The maximum number of open periods: the one being written, and one more. Each uses about 20 MiB of memory
 /// in addition to its cache.

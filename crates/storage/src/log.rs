@@ -8,10 +8,10 @@ mod fuzz;
 mod record;
 mod redb_file;
 mod replay;
+mod scheduler;
 mod sector;
 mod segment;
 mod segments;
-mod turn;
 mod window;
 mod writer;
 
@@ -31,17 +31,17 @@ use stint_measure::Distribution;
 
 use crate::{
     Error,
-    directory::{DirLock, held},
-    disk::Tap,
+    directory::{DirLock, lock_mutex},
+    disk::FileHook,
     limits::{ENTRY_BYTES_MAX, QUEUE_BYTES_MAX, VALUE_BYTES_MAX},
 };
 
 pub(crate) use self::redb_file::RedbFile;
-pub use self::turn::{Pace, Turn};
+pub use self::scheduler::{Scheduler, WritePermit};
 use self::{
     segments::Segments,
     window::Bounds,
-    writer::{Done, Shared, Task, Work},
+    writer::{Done, Request, Shared, Task},
 };
 
 /// When a named value becomes durable.
@@ -87,9 +87,9 @@ impl Log {
     pub(crate) fn open(
         path: &Path,
         lock: Arc<DirLock>,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
     ) -> Result<Self, Error> {
-        let shared = Self::open_shared(path, lock, tap, None)?;
+        let shared = Self::open_shared(path, lock, hook, None)?;
         let thread = thread::Builder::new()
             .name("log-writer".into())
             .spawn({
@@ -103,24 +103,24 @@ impl Log {
         Ok(Self { handle: Arc::new(Handle { shared, thread }) })
     }
 
-    /// Opens the log without a writer thread. `pace` decides when queued changes are written.
-    pub(crate) fn open_paced(
+    /// Opens the log without a writer thread. `scheduler` decides when queued changes are written.
+    pub(crate) fn open_scheduled(
         path: &Path,
         lock: Arc<DirLock>,
-        tap: Option<Arc<dyn Tap>>,
-        pace: Arc<dyn Pace>,
+        hook: Option<Arc<dyn FileHook>>,
+        scheduler: Arc<dyn Scheduler>,
     ) -> Result<Self, Error> {
-        let shared = Self::open_shared(path, lock, tap, Some(pace))?;
+        let shared = Self::open_shared(path, lock, hook, Some(scheduler))?;
         Ok(Self { handle: Arc::new(Handle { shared, thread: Mutex::new(None) }) })
     }
 
     fn open_shared(
         path: &Path,
         lock: Arc<DirLock>,
-        tap: Option<Arc<dyn Tap>>,
-        pace: Option<Arc<dyn Pace>>,
+        hook: Option<Arc<dyn FileHook>>,
+        scheduler: Option<Arc<dyn Scheduler>>,
     ) -> Result<Arc<Shared>, Error> {
-        Ok(Arc::new(Shared::new(Segments::open(path, tap)?, lock, pace)))
+        Ok(Arc::new(Shared::new(Segments::open(path, hook)?, lock, scheduler)))
     }
 
     /// Returns the last index, including queued entries, or `None` if the log is empty or fully purged.
@@ -162,7 +162,7 @@ impl Log {
         }
         let entries =
             entries.into_iter().map(|(index, entry)| (index, Arc::new(entry))).collect::<Vec<_>>();
-        self.shared().queue(Work { task: Task::Append(entries), done: Box::new(done) });
+        self.shared().queue(Request { task: Task::Append(entries), done: Box::new(done) });
     }
 
     /// Returns whether the write queue is so long that the next [`Log::append`] may block.
@@ -223,9 +223,9 @@ impl Log {
 
     fn queue_and_wait(&self, task: Task) -> Result<(), Error> {
         let (done, answer) = waiter();
-        self.shared().queue(Work { task, done });
-        self.shared().write_if_paced();
-        answer.recv().unwrap_or_else(|_| Err(self.shared().writer_is_gone()))
+        self.shared().queue(Request { task, done });
+        self.shared().write_if_scheduled();
+        answer.recv().unwrap_or_else(|_| Err(self.shared().writer_stopped()))
     }
 
     fn shared(&self) -> &Arc<Shared> {
@@ -236,8 +236,8 @@ impl Log {
 impl Drop for Handle {
     fn drop(&mut self) {
         self.shared.close();
-        self.shared.write_if_paced();
-        let thread = held(&self.thread).take();
+        self.shared.write_if_scheduled();
+        let thread = lock_mutex(&self.thread).take();
         // A `done` callback may drop the last clone on the writer thread, which cannot join itself.
         if let Some(thread) = thread.filter(|thread| thread.thread().id() != thread::current().id())
             && thread.join().is_err()

@@ -4,7 +4,7 @@
 //! so they can be fetched again.
 
 mod ledger;
-mod mark;
+mod manifest;
 mod period;
 mod piece;
 mod sweep;
@@ -27,14 +27,14 @@ use stint_failpoint::failpoint;
 
 use crate::{
     Error,
-    directory::{DirLock, check_reserve, create_dir, held, io_error, names},
+    directory::{DirLock, check_free_space, create_dir, io_error, lock_mutex, names},
     limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
     reserve,
 };
 
 use self::{
     ledger::Ledger,
-    period::{Harm, Period},
+    period::{Period, PeriodError},
 };
 
 pub use self::{ledger::Loss, piece::Batch, sweep::Swept};
@@ -43,7 +43,7 @@ pub use self::{ledger::Loss, piece::Batch, sweep::Swept};
 const DATA: &str = "output";
 
 /// The directory of the manifests, which record which databases must exist.
-const MARKS: &str = "periods";
+const MANIFESTS: &str = "periods";
 
 /// How often an operation is tried when it finds its period corrupt or just replaced. Each retry uses a new
 /// database.
@@ -76,25 +76,25 @@ impl Output {
     /// Creates the directories that [`Output::open`] requires.
     pub(crate) fn create(dir: &Path) -> Result<(), Error> {
         create_dir(&dir.join(DATA))?;
-        create_dir(&dir.join(MARKS))
+        create_dir(&dir.join(MANIFESTS))
     }
 
     /// Returns whether no period was ever created.
     pub(crate) fn is_blank(dir: &Path) -> Result<bool, Error> {
-        let marks = dir.join(MARKS);
-        Ok(!marks.is_dir() || names(&marks)?.is_empty())
+        let manifests = dir.join(MANIFESTS);
+        Ok(!manifests.is_dir() || names(&manifests)?.is_empty())
     }
 
     /// Opens the output. The newest periods are opened now, so that power cut damage is found early, and the
     /// others on first use.
     pub(crate) fn open(dir: &Path, lock: Arc<DirLock>) -> Result<Self, Error> {
-        let (data, marks) = (dir.join(DATA), dir.join(MARKS));
-        if !marks.is_dir() {
-            return Err(Error::Missing { path: marks });
+        let (data, manifests) = (dir.join(DATA), dir.join(MANIFESTS));
+        if !manifests.is_dir() {
+            return Err(Error::Missing { path: manifests });
         }
         // If this directory was missing, every period with a manifest is reported as lost.
         create_dir(&data)?;
-        let ledger = Ledger::open(&data, &marks)?;
+        let ledger = Ledger::open(&data, &manifests)?;
         let newest = ledger.periods()?.into_iter().rev().take(PERIODS_OPEN_MAX);
         let newest = newest.collect::<Vec<_>>();
         let (open, bytes) = (Mutex::default(), AtomicU64::new(0));
@@ -135,10 +135,10 @@ impl Output {
             let (bytes, bytes_max) = (batch.len(), BATCH_BYTES_MAX);
             return Err(Error::TooLarge { what: "an output batch", bytes, bytes_max });
         }
-        check_reserve(self.inner.ledger.data())?;
-        self.inner.ledger.data().parent().inspect(|dir| reserve::make_room(dir));
+        check_free_space(self.inner.ledger.data())?;
+        self.inner.ledger.data().parent().inspect(|dir| reserve::release_if_needed(dir));
         failpoint!("storage::output::append")?;
-        self.on(period, Absent::Create, |period| {
+        self.with_period(period, Absent::Create, |period| {
             period.append(job, first_line, line_count, batch)
         })?;
         Ok(())
@@ -153,8 +153,8 @@ impl Output {
         from_line: u64,
         bytes_max: usize,
     ) -> Result<Vec<Batch>, Error> {
-        let batches =
-            self.on(period, Absent::Skip, |period| period.read(job, from_line, bytes_max))?;
+        let batches = self
+            .with_period(period, Absent::Skip, |period| period.read(job, from_line, bytes_max))?;
         Ok(batches.unwrap_or_default())
     }
 
@@ -165,13 +165,14 @@ impl Output {
         job: &[u8; 16],
         from_line: u64,
     ) -> Result<Option<u64>, Error> {
-        let found = self.on(period, Absent::Skip, |period| period.next_line(job, from_line))?;
+        let found =
+            self.with_period(period, Absent::Skip, |period| period.next_line(job, from_line))?;
         Ok(found.flatten())
     }
 
     /// Removes the output of a job. This may use the reserve of a full disk.
     pub fn delete(&self, period: u32, job: &[u8; 16]) -> Result<(), Error> {
-        self.on(period, Absent::Skip, |period| period.delete(&[*job]))?;
+        self.with_period(period, Absent::Skip, |period| period.delete(&[*job]))?;
         Ok(())
     }
 
@@ -198,8 +199,8 @@ impl Output {
     pub fn sync(&self) -> Result<(), Error> {
         let periods = self.opened()?.periods.clone();
         for period in periods {
-            if let Err(harm) = period.sync() {
-                self.suffer(&period, harm)?;
+            if let Err(failure) = period.sync() {
+                self.handle_failure(&period, failure)?;
             }
         }
         Ok(())
@@ -213,22 +214,22 @@ impl Output {
 
     /// Clears a loss after its output was fetched again, and removes the quarantined files.
     pub fn recovered(&self, period: u32) -> Result<(), Error> {
-        self.inner.ledger.forget(period)
+        self.inner.ledger.clear_loss(period)
     }
 
     /// Runs `work` on a period. If the period is corrupt, quarantines it and retries on a new database.
-    fn on<T>(
+    fn with_period<T>(
         &self,
         number: u32,
         absent: Absent,
-        work: impl Fn(&Period) -> Result<T, Harm>,
+        work: impl Fn(&Period) -> Result<T, PeriodError>,
     ) -> Result<Option<T>, Error> {
         for _ in 0..TRIES {
             let Some(period) = self.period(number, absent)? else { return Ok(None) };
             match work(&period) {
                 Ok(value) => return Ok(Some(value)),
-                Err(Harm::Replaced) => {}
-                Err(harm) => self.suffer(&period, harm)?,
+                Err(PeriodError::Replaced) => {}
+                Err(failure) => self.handle_failure(&period, failure)?,
             }
         }
         Err(Error::Damaged {
@@ -254,8 +255,8 @@ impl Output {
             && let Some(at) = open.periods.iter().position(idle)
         {
             let oldest = open.periods.remove(at);
-            if let Err(harm) = oldest.sync() {
-                self.settle(&mut open, &oldest, harm)?;
+            if let Err(failure) = oldest.sync() {
+                self.apply_failure(&mut open, &oldest, failure)?;
             }
         }
         let period = Arc::new(period);
@@ -264,7 +265,7 @@ impl Output {
     }
 
     /// Takes a failed period out of use. Returns `Ok` if the operation can be retried on a new database.
-    fn suffer(&self, period: &Arc<Period>, harm: Harm) -> Result<(), Error> {
+    fn handle_failure(&self, period: &Arc<Period>, failure: PeriodError) -> Result<(), Error> {
         let mut open = self.opened()?;
         let before = open.periods.len();
         open.periods.retain(|one| !Arc::ptr_eq(one, period));
@@ -272,23 +273,29 @@ impl Output {
             // Another thread has already handled this failure.
             return Ok(());
         }
-        self.settle(&mut open, period, harm)
+        self.apply_failure(&mut open, period, failure)
     }
 
-    fn settle(&self, open: &mut Open, period: &Period, harm: Harm) -> Result<(), Error> {
+    fn apply_failure(
+        &self,
+        open: &mut Open,
+        period: &Period,
+        failure: PeriodError,
+    ) -> Result<(), Error> {
         let ledger = &self.inner.ledger;
         let path = ledger.period_dir(period.number());
-        match harm {
-            Harm::Damaged(reason) => ledger.set_aside(period.number(), &reason),
-            Harm::Full => {
+        match failure {
+            PeriodError::Damaged(reason) => ledger.quarantine(period.number(), &reason),
+            PeriodError::Full => {
                 if period.has_unsynced() {
-                    ledger.note(period.number(), "the disk filled up before it was synced")?;
+                    ledger
+                        .record_loss(period.number(), "the disk filled up before it was synced")?;
                 }
                 Err(Error::DiskFull { path })
             }
             // The replacement is already in use.
-            Harm::Replaced => Ok(()),
-            Harm::Broken(detail) => {
+            PeriodError::Replaced => Ok(()),
+            PeriodError::Broken(detail) => {
                 tracing::error!(path = %path.display(), detail, "output failed");
                 let error = Error::Failed { path, detail };
                 open.failure = Some(error.clone());
@@ -298,7 +305,7 @@ impl Output {
     }
 
     fn opened(&self) -> Result<MutexGuard<'_, Open>, Error> {
-        let open = held(&self.inner.open);
+        let open = lock_mutex(&self.inner.open);
         match &open.failure {
             Some(error) => Err(error.clone()),
             None => Ok(open),
@@ -309,7 +316,7 @@ impl Output {
 /// Returns the total size of the files under `dir`. Files removed during the scan count as empty.
 fn bytes_below(dir: &Path) -> Result<u64, Error> {
     let gone = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-    let look = |path: &Path| -> io::Result<u64> {
+    let measure_dir = |path: &Path| -> io::Result<u64> {
         let mut bytes = 0;
         let mut dirs = vec![path.to_owned()];
         while let Some(dir) = dirs.pop() {
@@ -329,7 +336,7 @@ fn bytes_below(dir: &Path) -> Result<u64, Error> {
         }
         Ok(bytes)
     };
-    look(dir).map_err(|error| io_error("measure the size", dir, error))
+    measure_dir(dir).map_err(|error| io_error("measure the size", dir, error))
 }
 
 /// How to handle a period that does not exist.

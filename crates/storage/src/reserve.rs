@@ -15,7 +15,7 @@ use rustix::{
 use crate::{
     Error,
     directory::{free_bytes, io_error},
-    limits::{HELD_BYTES, HELD_STEP_BYTES, ROOM_BYTES},
+    limits::{NEW_WORK_FREE_BYTES, RESERVE_FILE_BYTES, RESERVE_STEP_BYTES},
 };
 
 const NAME: &str = "reserve";
@@ -26,15 +26,15 @@ pub(crate) fn bytes(dir: &Path) -> u64 {
 }
 
 /// Refills the reserve file if that leaves enough space for new work. Returns whether it changed.
-pub(crate) fn hold(dir: &Path) -> Result<bool, Error> {
-    let missing = HELD_BYTES.saturating_sub(bytes(dir));
-    if missing == 0 || free_bytes(dir)? < 2 * ROOM_BYTES + missing {
+pub(crate) fn refill(dir: &Path) -> Result<bool, Error> {
+    let missing = RESERVE_FILE_BYTES.saturating_sub(bytes(dir));
+    if missing == 0 || free_bytes(dir)? < 2 * NEW_WORK_FREE_BYTES + missing {
         return Ok(false);
     }
     let path = dir.join(NAME);
     let file = File::options().create(true).truncate(false).write(true).open(&path);
     let file = file.map_err(|error| io_error("create", &path, error))?;
-    match fallocate(&file, FallocateFlags::empty(), 0, HELD_BYTES) {
+    match fallocate(&file, FallocateFlags::empty(), 0, RESERVE_FILE_BYTES) {
         Ok(()) => Ok(true),
         // Some file systems cannot preallocate, and give no guarantee before data is written.
         Err(Errno::OPNOTSUPP) => Ok(false),
@@ -43,16 +43,16 @@ pub(crate) fn hold(dir: &Path) -> Result<bool, Error> {
 }
 
 /// Releases one step of the reserve to the file system. Returns `false` if none is left.
-pub(crate) fn give_back(dir: &Path) -> bool {
+pub(crate) fn release_step(dir: &Path) -> bool {
     let left = bytes(dir);
     let file = File::options().write(true).open(dir.join(NAME));
-    let cut = |file: File| file.set_len(left.saturating_sub(HELD_STEP_BYTES));
+    let cut = |file: File| file.set_len(left.saturating_sub(RESERVE_STEP_BYTES));
     left > 0 && file.and_then(cut).is_ok()
 }
 
 /// Releases reserve until one step is free, before a write that cannot retry on a full disk.
-pub(crate) fn make_room(dir: &Path) {
-    while free_bytes(dir).is_ok_and(|free| free < HELD_STEP_BYTES) && give_back(dir) {}
+pub(crate) fn release_if_needed(dir: &Path) {
+    while free_bytes(dir).is_ok_and(|free| free < RESERVE_STEP_BYTES) && release_step(dir) {}
 }
 
 #[cfg(test)]
@@ -63,15 +63,15 @@ mod tests {
     fn the_reserve_is_released_in_steps_and_refilled() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(bytes(dir.path()), 0);
-        assert!(!give_back(dir.path()));
+        assert!(!release_step(dir.path()));
         for _ in 0..2 {
-            assert!(hold(dir.path()).unwrap());
-            assert!(!hold(dir.path()).unwrap());
-            assert_eq!(bytes(dir.path()), HELD_BYTES);
-            assert!(give_back(dir.path()));
-            assert_eq!(bytes(dir.path()), HELD_BYTES - HELD_STEP_BYTES);
+            assert!(refill(dir.path()).unwrap());
+            assert!(!refill(dir.path()).unwrap());
+            assert_eq!(bytes(dir.path()), RESERVE_FILE_BYTES);
+            assert!(release_step(dir.path()));
+            assert_eq!(bytes(dir.path()), RESERVE_FILE_BYTES - RESERVE_STEP_BYTES);
         }
-        while give_back(dir.path()) {}
+        while release_step(dir.path()) {}
         assert_eq!(bytes(dir.path()), 0);
     }
 }

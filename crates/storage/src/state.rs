@@ -1,11 +1,11 @@
 //! The state file: the checkpoint of the in-memory state, and the history of finished jobs.
 
 mod audit;
-mod census;
 mod checkpoint;
+mod counts;
+mod garbage;
 mod history;
 mod record;
-mod room;
 mod shrink;
 
 #[cfg(test)]
@@ -28,8 +28,8 @@ use stint_failpoint::failpoint;
 use crate::{
     Error,
     database::{Commit, Database, Fault, WriteTransaction},
-    directory::{DirLock, check_reserve, held, names, remove_file, sync_dir},
-    disk::Tap,
+    directory::{DirLock, check_free_space, lock_mutex, names, remove_file, sync_dir},
+    disk::FileHook,
     limits::{
         AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, HEADER_BYTES_MAX, REMOVAL_BYTES, STATE_CACHE_BYTES,
         UNSYNCED_BYTES_MAX,
@@ -39,11 +39,11 @@ use crate::{
 
 pub use self::{
     audit::Audited,
-    census::{Counted, Counts, Kind},
     checkpoint::CheckpointHeader,
+    counts::{Counted, Counts, Kind},
+    garbage::Removed,
     history::Oldest,
     record::{Ended, Filter, Key, Record},
-    room::Gone,
 };
 pub(crate) use self::{
     audit::{audit_page, put as put_audit},
@@ -69,7 +69,7 @@ pub struct StateStore {
 
 struct Inner {
     path: PathBuf,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
     database: RwLock<Arc<Database>>,
     writer: Mutex<Writer>,
     /// Held while the checkpoint is replaced. Lock this before `writer`.
@@ -104,17 +104,17 @@ impl StateStore {
     pub(crate) fn open(
         path: &Path,
         lock: Arc<DirLock>,
-        tap: Option<Arc<dyn Tap>>,
+        hook: Option<Arc<dyn FileHook>>,
     ) -> Result<Self, Error> {
         remove_incoming(path)?;
-        let database = Database::open(path, STATE_CACHE_BYTES, tap.clone())?;
+        let database = Database::open(path, STATE_CACHE_BYTES, hook.clone())?;
         checkpoint::clear_others(&database)?;
-        if database.read(history::lacks_ends)? {
-            database.write(Commit::Durable, |txn| Tables::open(txn, None)?.index_ends())?;
+        if database.read(history::lacks_end_index)? {
+            database.write(Commit::Durable, |txn| Tables::open(txn, None)?.build_end_index())?;
         }
         let inner = Inner {
             path: path.to_owned(),
-            tap,
+            hook,
             database: RwLock::new(Arc::new(database)),
             writer: Mutex::new(Writer::default()),
             checkpoint: Mutex::new(()),
@@ -142,7 +142,7 @@ impl StateStore {
         let bytes: usize =
             records.iter().map(|record| record.body.len() + record.action.len()).sum();
         let bytes = bytes + audited.iter().map(|audited| audited.body.len()).sum::<usize>();
-        check_reserve(&self.inner.path)?;
+        check_free_space(&self.inner.path)?;
         failpoint!("storage::state::batch")?;
         self.change(bytes, records.iter().map(|record| record.id), |txn| {
             if !records.is_empty() {
@@ -230,19 +230,19 @@ impl StateStore {
     }
 
     /// Returns the output periods that contain removed jobs.
-    pub fn gone(&self) -> Result<Vec<Gone>, Error> {
-        self.database().read(room::gone)
+    pub fn removed_by_period(&self) -> Result<Vec<Removed>, Error> {
+        self.database().read(garbage::removed_by_period)
     }
 
     /// Marks periods for sweeping, because they may contain removed jobs that were never counted.
-    pub fn suspect(&self, periods: &[u32]) -> Result<(), Error> {
-        self.change(0, [], |txn| room::suspect(txn, periods))
+    pub fn mark_for_sweep(&self, periods: &[u32]) -> Result<(), Error> {
+        self.change(0, [], |txn| garbage::mark_for_sweep(txn, periods))
     }
 
-    /// Records that the removed jobs counted in `seen` were swept, either in place or by rewriting the
+    /// Records that the removed jobs in `counts` were swept, either in place or by rewriting the
     /// period.
-    pub fn swept(&self, seen: Gone, is_anew: bool) -> Result<(), Error> {
-        self.change(0, [], |txn| room::swept(txn, seen, is_anew))
+    pub fn swept(&self, counts: Removed, was_rewritten: bool) -> Result<(), Error> {
+        self.change(0, [], |txn| garbage::swept(txn, counts, was_rewritten))
     }
 
     /// Returns the number of records, without tombstones.
@@ -282,15 +282,15 @@ impl StateStore {
         chunks: impl Iterator<Item = Vec<u8>>,
     ) -> Result<(), Error> {
         fits("a checkpoint header", header, HEADER_BYTES_MAX)?;
-        let _alone = held(&self.inner.checkpoint);
-        check_reserve(&self.inner.path)?;
+        let _exclusive = lock_mutex(&self.inner.checkpoint);
+        check_free_space(&self.inner.path)?;
         failpoint!("storage::checkpoint::begin")?;
         let database = self.database();
         let slot = Slot::next(&database)?;
         let mut count = 0;
         for chunk in chunks {
             fits("a checkpoint chunk", &chunk, CHUNK_BYTES_MAX)?;
-            check_reserve(&self.inner.path)?;
+            check_free_space(&self.inner.path)?;
             failpoint!("storage::checkpoint::chunk")?;
             let _writer = self.writer();
             database.write(Commit::Visible, |txn| slot.put_chunk(txn, count, &chunk))?;
@@ -355,16 +355,16 @@ impl StateStore {
     /// Starts receiving a snapshot into a temporary file. Unless [`StateStore::install`] is called, the file
     /// is removed on drop or at the next open.
     pub fn receive(&self) -> Result<SnapshotWriter, Error> {
-        check_reserve(&self.inner.path)?;
+        check_free_space(&self.inner.path)?;
         let number = self.inner.incoming.fetch_add(1, Ordering::Relaxed);
         let path = self.inner.path.with_file_name(format!("{INCOMING}{number}.redb"));
-        Ok(SnapshotWriter::new(create(&path, self.inner.tap.clone())?, self.kind()))
+        Ok(SnapshotWriter::new(create(&path, self.inner.hook.clone())?, self.kind()))
     }
 
     /// Atomically and durably replaces the checkpoint and history with a received snapshot. Open readers keep
     /// seeing the old state.
     pub fn install(&self, received: Received) -> Result<(), Error> {
-        let _alone = held(&self.inner.checkpoint);
+        let _exclusive = lock_mutex(&self.inner.checkpoint);
         self.replace(&mut self.writer(), received.into_incoming())
     }
 
@@ -412,7 +412,7 @@ impl StateStore {
     }
 
     fn writer(&self) -> MutexGuard<'_, Writer> {
-        held(&self.inner.writer)
+        lock_mutex(&self.inner.writer)
     }
 
     fn database(&self) -> Arc<Database> {
@@ -420,8 +420,8 @@ impl StateStore {
     }
 }
 
-fn create(path: &Path, tap: Option<Arc<dyn Tap>>) -> Result<Database, Error> {
-    let database = Database::create(path, STATE_CACHE_BYTES, tap)?;
+fn create(path: &Path, hook: Option<Arc<dyn FileHook>>) -> Result<Database, Error> {
+    let database = Database::create(path, STATE_CACHE_BYTES, hook)?;
     database.write(Commit::Durable, |txn| {
         Tables::open(txn, None)?.begin()?;
         checkpoint::create(txn)

@@ -1,7 +1,7 @@
 //! The data directory. One process opens it at a time, and it is either new or complete, never partial.
 
-mod anew;
 mod format;
+mod rebuild;
 
 use std::{
     fs,
@@ -13,17 +13,17 @@ use std::{
 use stint_failpoint::failpoint;
 
 use crate::{
-    Error, Identity, LevelMark, Lineage, Log, Output, Pace, Room, StateStore, Tap,
+    Error, FileHook, FreeSpace, Identity, Lineage, Log, Output, Scheduler, StateStore, StoredLevel,
     directory::{
-        DirLock, beside, create_dir, free_bytes, held, io_error, names, remove_dir, remove_file,
-        rename, room,
+        DirLock, create_dir, free_and_total_bytes, free_bytes, io_error, lock_mutex, names,
+        remove_dir, remove_file, rename, with_suffix,
     },
-    limits::{CARRY_ON_BYTES, PLENTY_BYTES, PLENTY_LASTS, ROOM_BYTES},
+    limits::{AMPLE_FREE_BYTES, AMPLE_FREE_TTL, ESSENTIAL_FREE_BYTES, NEW_WORK_FREE_BYTES},
     log::RedbFile,
     reserve,
 };
 
-pub use anew::StateAnew;
+pub use rebuild::StateRebuild;
 
 /// A replica's data directory. It stays locked until the store and all clones of its components are dropped.
 pub struct Store {
@@ -33,12 +33,12 @@ pub struct Store {
     pub state: StateStore,
     /// Job output.
     pub output: Output,
-    level: LevelMark,
+    level: StoredLevel,
     dir: PathBuf,
-    room: Option<Arc<dyn Room>>,
+    free_space: Option<Arc<dyn FreeSpace>>,
     /// When the disk last had plenty of free space. This is wall clock time; a jump only causes an extra
     /// check.
-    plenty: Mutex<Option<SystemTime>>,
+    ample_at: Mutex<Option<SystemTime>>,
     is_new: bool,
 }
 
@@ -57,7 +57,7 @@ impl Store {
     pub fn open_on(dir: &Path, identity: Identity, disk: &Disk) -> Result<Self, Error> {
         create_dir(dir)?;
         if Identity::read(dir)?.is_none() {
-            is_free(dir)?;
+            check_unused(dir)?;
         }
         let lock = DirLock::take(dir)?;
         let found = Identity::read(dir)?;
@@ -101,19 +101,19 @@ impl Store {
         is_new: bool,
         disk: &Disk,
     ) -> Result<Self, Error> {
-        reserve::make_room(dir);
+        reserve::release_if_needed(dir);
         let log = format::open_log(dir, &lock, disk)?;
         if !dir.join(STATE).is_file() {
             return Err(Error::Missing { path: dir.join(STATE) });
         }
         Ok(Self {
             log,
-            state: StateStore::open(&dir.join(STATE), Arc::clone(&lock), disk.tap.clone())?,
+            state: StateStore::open(&dir.join(STATE), Arc::clone(&lock), disk.hook.clone())?,
             output: Output::open(dir, lock)?,
-            level: LevelMark::read(dir)?,
+            level: StoredLevel::read(dir)?,
             dir: dir.to_owned(),
-            room: disk.room.as_ref().map(Arc::clone),
-            plenty: Mutex::default(),
+            free_space: disk.free_space.as_ref().map(Arc::clone),
+            ample_at: Mutex::default(),
             is_new,
         })
     }
@@ -131,7 +131,7 @@ impl Store {
     }
 
     /// Returns the highest feature level that the stored data needs.
-    pub fn level(&self) -> &LevelMark {
+    pub fn level(&self) -> &StoredLevel {
         &self.level
     }
 
@@ -153,39 +153,41 @@ impl Store {
 
     /// Returns whether there is enough free space for new work. If not, reject it; accepted work can still be
     /// written for a while.
-    pub fn has_room(&self) -> Result<bool, Error> {
-        self.has(ROOM_BYTES, |_| 0)
+    pub fn has_free_space(&self) -> Result<bool, Error> {
+        self.has_free(NEW_WORK_FREE_BYTES, |_| 0)
     }
 
     /// Returns whether there is enough space to continue accepted work and to free space. If not, only votes
     /// and log purges may be written.
     pub fn has_reserve(&self) -> Result<bool, Error> {
-        self.has(CARRY_ON_BYTES, reserve::bytes)
+        self.has_free(ESSENTIAL_FREE_BYTES, reserve::bytes)
     }
 
     /// Refills the reserve file, unless it is full or free space is low.
-    pub fn hold_reserve(&self) -> Result<(), Error> {
-        if self.room.is_none() && reserve::hold(&self.dir)? {
+    pub fn refill_reserve(&self) -> Result<(), Error> {
+        if self.free_space.is_none() && reserve::refill(&self.dir)? {
             tracing::info!(dir = %self.dir.display(), "reserved disk space for when the disk is full");
         }
         Ok(())
     }
 
-    /// Returns whether `bytes` are free, including the space that `besides` reports. This runs for every
+    /// Returns whether `bytes` are free, including the space that `extra` reports. This runs for every
     /// proposal, so a recent result with plenty of space is reused.
-    fn has(&self, bytes: u64, besides: impl Fn(&Path) -> u64) -> Result<bool, Error> {
-        let is_fresh = |found: SystemTime| found.elapsed().is_ok_and(|age| age < PLENTY_LASTS);
-        if held(&self.plenty).is_some_and(is_fresh) {
+    fn has_free(&self, bytes: u64, extra: impl Fn(&Path) -> u64) -> Result<bool, Error> {
+        let is_fresh = |found: SystemTime| found.elapsed().is_ok_and(|age| age < AMPLE_FREE_TTL);
+        if lock_mutex(&self.ample_at).is_some_and(is_fresh) {
             return Ok(true);
         }
         let free = self.free_bytes()?;
-        *held(&self.plenty) = (free >= PLENTY_BYTES).then(SystemTime::now);
-        Ok(free + besides(&self.dir) >= bytes)
+        *lock_mutex(&self.ample_at) = (free >= AMPLE_FREE_BYTES).then(SystemTime::now);
+        Ok(free + extra(&self.dir) >= bytes)
     }
 
     /// Returns the free disk space.
     pub fn free_bytes(&self) -> Result<u64, Error> {
-        self.room.as_ref().map_or_else(|| free_bytes(&self.dir), |room| Ok(room.free_bytes()))
+        self.free_space
+            .as_ref()
+            .map_or_else(|| free_bytes(&self.dir), |free_space| Ok(free_space.free_bytes()))
     }
 
     /// Returns the free space and the size of each component.
@@ -197,7 +199,7 @@ impl Store {
                 .map(|found| found.len())
                 .map_err(|error| io_error("read the size", &path, error))
         };
-        let (_, total_bytes) = room(&self.dir)?;
+        let (_, total_bytes) = free_and_total_bytes(&self.dir)?;
         Ok(Usage {
             free_bytes: self.free_bytes()?,
             total_bytes,
@@ -217,11 +219,11 @@ impl Store {
 #[derive(Debug, Clone, Default)]
 pub struct Disk {
     /// Observes all operations on the log and state files.
-    pub tap: Option<Arc<dyn Tap>>,
+    pub hook: Option<Arc<dyn FileHook>>,
     /// Schedules the log's writes.
-    pub pace: Option<Arc<dyn Pace>>,
+    pub scheduler: Option<Arc<dyn Scheduler>>,
     /// Overrides the free space.
-    pub room: Option<Arc<dyn Room>>,
+    pub free_space: Option<Arc<dyn FreeSpace>>,
 }
 
 /// The disk usage of a data directory.
@@ -240,21 +242,21 @@ pub struct Usage {
 }
 
 const LOG: &str = "log";
-const LOG_OF_REDB: &str = "log.redb";
+const REDB_LOG: &str = "log.redb";
 pub(crate) const STATE: &str = "state.redb";
 
 /// The names allowed in a directory that has no identity yet. A dedicated file system has `lost+found`.
-const FREE: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lost+found"];
+const IGNORED: [&str; 5] = ["LOCK", "log.redb.new", "state.redb.new", "output", "lost+found"];
 
 /// Rejects a directory with unrelated files, such as a home directory, a backup or another program's data. If
 /// it has files of ours, [`create`] checks them.
-fn is_free(dir: &Path) -> Result<(), Error> {
+fn check_unused(dir: &Path) -> Result<(), Error> {
     let names = names(dir)?;
     // `log` is too common a name to show that the directory is ours.
-    if names.iter().any(|name| [LOG_OF_REDB, STATE, "periods"].contains(&name.as_str())) {
+    if names.iter().any(|name| [REDB_LOG, STATE, "periods"].contains(&name.as_str())) {
         return Ok(());
     }
-    match names.into_iter().find(|name| !FREE.contains(&name.as_str())) {
+    match names.into_iter().find(|name| !IGNORED.contains(&name.as_str())) {
         Some(found) => Err(Error::NotEmpty { dir: dir.to_owned(), found }),
         None => Ok(()),
     }
@@ -265,9 +267,9 @@ fn is_free(dir: &Path) -> Result<(), Error> {
 /// identity file, which is an error.
 fn create(dir: &Path) -> Result<(), Error> {
     let (log, state) = (dir.join(LOG), dir.join(STATE));
-    let former = dir.join(LOG_OF_REDB);
+    let previous = dir.join(REDB_LOG);
     let is_blank = (!log.exists() || Log::is_blank(&log)?)
-        && (!former.is_file() || RedbFile::open(&former)?.is_blank())
+        && (!previous.is_file() || RedbFile::open(&previous)?.is_blank())
         && (!state.is_file() || StateStore::is_blank(&state)?)
         && Output::is_blank(dir)?;
     if !is_blank {
@@ -275,7 +277,7 @@ fn create(dir: &Path) -> Result<(), Error> {
     }
     create_file(&state, StateStore::create)?;
     if !log.exists() {
-        let new = beside(&log, "new");
+        let new = with_suffix(&log, "new");
         remove_dir(&new)?;
         Log::create(&new)?;
         rename(&new, &log)?;
@@ -288,8 +290,8 @@ fn create_file(path: &Path, create: impl Fn(&Path) -> Result<(), Error>) -> Resu
     if path.is_file() {
         return Ok(());
     }
-    let beside = beside(path, "new");
-    remove_file(&beside)?;
-    create(&beside)?;
-    rename(&beside, path)
+    let temporary = with_suffix(path, "new");
+    remove_file(&temporary)?;
+    create(&temporary)?;
+    rename(&temporary, path)
 }

@@ -13,15 +13,15 @@ use std::{
 use tempfile::TempDir;
 
 use crate::{
-    directory::{DirLock, held},
-    disk::Tap,
+    directory::{DirLock, lock_mutex},
+    disk::FileHook,
 };
 
 /// A seeded random generator (xorshift64*).
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -47,12 +47,12 @@ impl Dice {
 }
 
 /// A locked temporary directory.
-pub(crate) struct Scratch {
+pub(crate) struct TestDir {
     pub(crate) dir: TempDir,
     pub(crate) lock: Arc<DirLock>,
 }
 
-impl Scratch {
+impl TestDir {
     pub(crate) fn new() -> Self {
         let dir = TempDir::new().unwrap();
         let lock = DirLock::take(dir.path()).unwrap();
@@ -94,12 +94,12 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
     }
 
     /// Returns this recorder as a hook for a database.
-    pub(crate) fn tap(self: &Arc<Self>) -> Arc<dyn Tap> {
+    pub(crate) fn hook(self: &Arc<Self>) -> Arc<dyn FileHook> {
         Arc::<Self>::clone(self)
     }
 
     pub(crate) fn note(&self, note: N) {
-        held(&self.events).push(Event::Note(note));
+        lock_mutex(&self.events).push(Event::Note(note));
     }
 
     /// Sets whether all writes fail as if the disk were full.
@@ -113,21 +113,21 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
     }
 
     pub(crate) fn len(&self) -> usize {
-        held(&self.events).len()
+        lock_mutex(&self.events).len()
     }
 
     /// Returns the number of syncs so far.
     pub(crate) fn syncs(&self) -> usize {
-        held(&self.events).iter().filter(|event| matches!(event, Event::Sync)).count()
+        lock_mutex(&self.events).iter().filter(|event| matches!(event, Event::Sync)).count()
     }
 
     /// Returns a possible file image after a power cut following `len` events, and the markers up to then.
     /// Everything before the last sync is kept, and each later 512-byte sector is kept or lost at random.
-    pub(crate) fn cut(&self, len: usize, dice: &mut Dice) -> (Vec<u8>, Vec<N>) {
+    pub(crate) fn cut(&self, len: usize, rng: &mut Rng) -> (Vec<u8>, Vec<N>) {
         let mut image = self.base.clone();
         let mut notes = Vec::new();
         let mut pending = Vec::new();
-        let events = held(&self.events);
+        let events = lock_mutex(&self.events);
         for event in &events[..len] {
             match event {
                 Event::Sync => {
@@ -139,12 +139,12 @@ impl<N: Debug + Clone + Send + 'static> Recorder<N> {
                 Event::Write { .. } | Event::SetLen(_) => pending.push(event),
             }
         }
-        let mood = dice.below(4);
+        let mode = rng.below(4);
         for event in pending {
-            match (mood, dice.below(3)) {
+            match (mode, rng.below(3)) {
                 (0, _) | (2 | 3, 0) => {}
                 (1, _) | (2 | 3, 1) => apply(&mut image, event, |_| true),
-                _ => apply(&mut image, event, |_| dice.below(2) == 0),
+                _ => apply(&mut image, event, |_| rng.below(2) == 0),
             }
         }
         (image, notes)
@@ -174,16 +174,16 @@ fn apply<N>(image: &mut Vec<u8>, event: &Event<N>, mut keeps: impl FnMut(usize) 
     }
 }
 
-impl<N: Debug + Clone + Send + 'static> Tap for Recorder<N> {
+impl<N: Debug + Clone + Send + 'static> FileHook for Recorder<N> {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.check_room()?;
-        held(&self.events).push(Event::Write { offset, data: data.to_vec() });
+        lock_mutex(&self.events).push(Event::Write { offset, data: data.to_vec() });
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.check_room()?;
-        held(&self.events).push(Event::SetLen(len));
+        lock_mutex(&self.events).push(Event::SetLen(len));
         Ok(())
     }
 
@@ -191,7 +191,7 @@ impl<N: Debug + Clone + Send + 'static> Tap for Recorder<N> {
         if self.sync_fails.load(Ordering::SeqCst) {
             return Err(rustix::io::Errno::IO.into());
         }
-        held(&self.events).push(Event::Sync);
+        lock_mutex(&self.events).push(Event::Sync);
         Ok(())
     }
 }

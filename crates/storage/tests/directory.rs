@@ -47,7 +47,7 @@ fn a_new_directory_is_created_once_and_then_opened() {
     assert_eq!(Store::identity_of(&dir).unwrap(), None);
     let store = Store::open(&dir, IDENTITY).unwrap();
     assert!(store.is_new());
-    assert!(store.has_room().unwrap());
+    assert!(store.has_free_space().unwrap());
     assert_eq!(store.dir(), dir);
     drop(store);
     assert_eq!(Store::identity_of(&dir).unwrap(), Some(IDENTITY));
@@ -88,12 +88,12 @@ fn a_second_process_gets_a_clear_lock_error() {
         .output()
         .unwrap();
     drop(store);
-    let said = String::from_utf8(second.stderr).unwrap();
+    let stderr = String::from_utf8(second.stderr).unwrap();
     let expected = format!(
         "{}: the data directory is in use by another process; stop it first",
         dir.path().display()
     );
-    assert!(said.contains(&expected), "{said}");
+    assert!(stderr.contains(&expected), "{stderr}");
 }
 
 #[test]
@@ -228,8 +228,8 @@ fn entries() -> Vec<(u64, Vec<u8>)> {
 
 /// Returns the same directory in format 1 and in format 2.
 fn both_formats() -> [TempDir; 2] {
-    let (former, present) = (TempDir::new().expect("a temporary directory"), used());
-    let store = Store::open(present.path(), IDENTITY).expect("the store opens");
+    let (previous, current) = (TempDir::new().expect("a temporary directory"), used());
+    let store = Store::open(current.path(), IDENTITY).expect("the store opens");
     store.log.append(entries(), |result| result.expect("the append succeeds"));
     store.log.purge_to(99, b"marker").expect("the purge succeeds");
     store
@@ -237,34 +237,34 @@ fn both_formats() -> [TempDir; 2] {
         .raise(3)
         .and_then(|()| store.begin_lineage([9; 16]))
         .expect("the identity is updated");
-    assert!(matches!(Store::downgrade(present.path(), IDENTITY), Err(Error::Locked { .. })));
+    assert!(matches!(Store::downgrade(current.path(), IDENTITY), Err(Error::Locked { .. })));
     drop(store);
-    copy(present.path(), former.path());
+    copy(current.path(), previous.path());
     for was_needed in [true, false] {
-        assert_eq!(Store::downgrade(former.path(), IDENTITY).expect("a downgrade"), was_needed);
+        assert_eq!(Store::downgrade(previous.path(), IDENTITY).expect("a downgrade"), was_needed);
     }
-    [former, present]
+    [previous, current]
 }
 
 #[test]
 fn an_interrupted_conversion_keeps_the_whole_log() {
-    let [former, present] = both_formats();
-    let (stale, stale_former) = (used(), used());
-    Store::downgrade(stale_former.path(), IDENTITY).unwrap();
+    let [previous, current] = both_formats();
+    let (stale, stale_previous) = (used(), used());
+    Store::downgrade(stale_previous.path(), IDENTITY).unwrap();
     // Each case pairs the authoritative log with a leftover that is complete, stale or partly written.
     let cases = [
-        (&former, "format.toml.new", None),
-        (&former, "log/0000000001.seg.new", None),
-        (&former, "log", Some(&stale)),
-        (&former, "log", Some(&present)),
-        (&present, "log.redb", Some(&former)),
-        (&present, "log.redb", Some(&stale_former)),
-        (&present, "log.redb", None),
+        (&previous, "format.toml.new", None),
+        (&previous, "log/0000000001.seg.new", None),
+        (&previous, "log", Some(&stale)),
+        (&previous, "log", Some(&current)),
+        (&current, "log.redb", Some(&previous)),
+        (&current, "log.redb", Some(&stale_previous)),
+        (&current, "log.redb", None),
     ];
-    for (in_force, name, from) in cases {
+    for (source, name, from) in cases {
         let dir = TempDir::new().unwrap();
         let (dir, path) = (dir.path(), dir.path().join(name));
-        copy(in_force.path(), dir);
+        copy(source.path(), dir);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         match from {
             Some(from) => copy(&from.path().join(name), &path),
@@ -282,17 +282,17 @@ fn an_interrupted_conversion_keeps_the_whole_log() {
 
 #[test]
 fn a_corrupt_or_missing_old_log_is_not_converted() {
-    let [former, present] = both_formats();
-    let path = former.path().join("log.redb");
+    let [previous, current] = both_formats();
+    let path = previous.path().join("log.redb");
     let mut bytes = fs::read(&path).unwrap();
     let at = bytes.windows(10).position(|found| found == b"entry 800;").unwrap();
     bytes[at] ^= 1;
     fs::write(&path, bytes).unwrap();
-    assert!(refused(former.path(), IDENTITY).is_damage());
-    assert!(path.exists() && !former.path().join("log").exists());
+    assert!(refused(previous.path(), IDENTITY).is_damage());
+    assert!(path.exists() && !previous.path().join("log").exists());
 
     // Simulate an operator who edits the format number to downgrade.
-    copy(&former.path().join("format.toml"), &present.path().join("format.toml"));
-    assert!(matches!(refused(present.path(), IDENTITY), Error::Missing { .. }));
-    assert!(present.path().join("log/0000000002.seg").exists());
+    copy(&previous.path().join("format.toml"), &current.path().join("format.toml"));
+    assert!(matches!(refused(current.path(), IDENTITY), Error::Missing { .. }));
+    assert!(current.path().join("log/0000000002.seg").exists());
 }

@@ -9,8 +9,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+use crate::explain::explain;
 use crate::plain_text::{self, HANDSHAKE_RECORD};
-use crate::words::explained;
 
 /// The reason why a connection was rejected.
 #[derive(Debug, Error)]
@@ -47,7 +47,7 @@ pub(crate) async fn accept(
             return Err(Refused::PlainText);
         }
         let accepted = TlsAcceptor::from(config).accept(stream).await;
-        accepted.map_err(|error| Refused::Handshake(explained(error)))
+        accepted.map_err(|error| Refused::Handshake(explain(error)))
     };
     match tokio::time::timeout(timeout, handshake).await {
         Ok(outcome) => outcome,

@@ -8,35 +8,35 @@
 
 mod accept;
 mod error;
+mod expiry;
+mod explain;
 mod files;
-mod lasting;
 mod limits;
 mod listener;
-mod live;
 mod name;
 mod outgoing;
 mod peers;
 mod plain_text;
+mod reloadable;
 mod server;
 mod trusted;
 mod unverified;
 mod verify;
-mod words;
 
 use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 pub use accept::Refused;
 pub use error::Error;
+pub use expiry::{Notice, Urgency};
 pub use files::{Files, PeerFiles};
-pub use lasting::{Notice, Urgency};
 pub use listener::{BoundListener, Carrier, Listener, Network, Socket};
 pub use name::PeerName;
-pub use outgoing::{Outgoing, Outward};
+pub use outgoing::{ClientStream, Outgoing};
 pub use peers::Peers;
 pub use server::Server;
 pub use trusted::Encrypted;
-pub use unverified::connect_to_anybody;
+pub use unverified::connect_unverified;
 
 /// A plaintext or TLS connection.
 pub type Stream = Either<TcpStream, Encrypted>;

@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::files::{Files, Pem};
 
 /// An outbound plaintext or TLS connection.
-pub type Outward = Either<TcpStream, TlsStream<TcpStream>>;
+pub type ClientStream = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// A TLS client. Certificate verification cannot be disabled.
 #[derive(Clone)]
@@ -40,7 +40,7 @@ impl Outgoing {
         if let Some(ca) = ca {
             roots.roots.extend(Pem::read(ca)?.roots()?.roots);
         }
-        Ok(Self(Arc::new(believing(roots).with_no_client_auth())))
+        Ok(Self(Arc::new(client_builder(roots).with_no_client_auth())))
     }
 
     /// Creates a worker's client for replicas. It trusts only `ca` if given, and presents the certificate
@@ -50,7 +50,7 @@ impl Outgoing {
     /// If a file is unreadable or invalid.
     pub fn to_replicas(ca: Option<&Path>, own: Option<&Files>) -> Result<Self, Error> {
         let builder =
-            believing(ca.map_or_else(|| Ok(system_roots()), |ca| Pem::read(ca)?.roots())?);
+            client_builder(ca.map_or_else(|| Ok(system_roots()), |ca| Pem::read(ca)?.roots())?);
         let mut config = match own {
             Some(own) => {
                 let (chain, key) = (Pem::read(&own.certificate)?, Pem::read(&own.key)?);
@@ -69,11 +69,11 @@ impl Outgoing {
     ///
     /// # Errors
     /// If the server's certificate is not valid for `host`.
-    pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<Outward> {
+    pub async fn connect(&self, stream: TcpStream, host: &str) -> io::Result<ClientStream> {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| io::Error::other("the host is not a valid TLS server name"))?;
         let stream = TlsConnector::from(Arc::clone(&self.0)).connect(name, stream).await?;
-        Ok(Outward::Right(stream))
+        Ok(ClientStream::Right(stream))
     }
 }
 
@@ -83,7 +83,7 @@ fn system_roots() -> RootCertStore {
     roots
 }
 
-fn believing(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+fn client_builder(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")

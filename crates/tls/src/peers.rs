@@ -19,13 +19,13 @@ use tokio_util::sync::CancellationToken;
 use crate::Stream;
 use crate::accept::{self, Refused};
 use crate::error::Error;
+use crate::expiry::Notice;
+use crate::explain::explain;
 use crate::files::{PeerFiles, Pem};
-use crate::lasting::Notice;
-use crate::live::Live;
 use crate::name::PeerName;
+use crate::reloadable::Reloadable;
 use crate::trusted::Encrypted;
 use crate::verify::Verifier;
-use crate::words::explained;
 
 /// The ALPN protocol. Peers only use gRPC.
 const PROTOCOL: &[u8] = b"h2";
@@ -34,17 +34,17 @@ const PROTOCOL: &[u8] = b"h2";
 #[derive(Clone)]
 pub struct Peers {
     me: PeerName,
-    live: Arc<Live<Sides>>,
+    live: Arc<Reloadable<Configs>>,
     /// Canceled and replaced when the CAs change, which closes existing connections.
     trust: Arc<Mutex<CancellationToken>>,
 }
 
 /// The server and client configurations, built from the same files.
-struct Sides {
+struct Configs {
     /// The CA certificates, in file order.
     authorities: Vec<CertificateDer<'static>>,
-    listening: Arc<ServerConfig>,
-    dialing: Arc<ClientConfig>,
+    server: Arc<ServerConfig>,
+    client: Arc<ClientConfig>,
 }
 
 impl fmt::Debug for Peers {
@@ -58,21 +58,23 @@ impl Peers {
     pub fn load(me: PeerName, files: PeerFiles) -> Result<Self, Error> {
         let PeerFiles { own, ca } = files;
         let files = vec![own.certificate, own.key, ca];
-        let live = Live::load("the certificate for peers", files, move |files| sides(me, files))?;
+        let live = Reloadable::load("the certificate for peers", files, move |files| {
+            build_configs(me, files)
+        })?;
         Ok(Self { me, live: Arc::new(live), trust: Arc::default() })
     }
 
     /// See [`crate::Server::reload`]. If the CAs have changed, all existing connections are closed, so both
     /// sides reconnect and authenticate again.
-    pub fn reload(&self, is_asked: bool) {
+    pub fn reload(&self, force: bool) {
         let before = self.live.current();
-        self.live.reload(is_asked);
+        self.live.reload(force);
         if self.live.current().authorities == before.authorities {
             return;
         }
         // Replace the token after the reload, so that a connection with the new token also has the new CAs.
-        let former = std::mem::take(&mut *self.trust());
-        former.cancel();
+        let previous = std::mem::take(&mut *self.trust());
+        previous.cancel();
         tracing::info!("the peer CAs have changed; reconnecting to all peers");
     }
 
@@ -93,11 +95,11 @@ impl Peers {
         timeout: Duration,
     ) -> Result<(Stream, PeerName), Refused> {
         let trust = self.trust().clone();
-        let config = Arc::clone(&self.live.current().listening);
+        let config = Arc::clone(&self.live.current().server);
         let stream = accept::accept(stream, config, timeout).await?;
         let (_, connection) = stream.get_ref();
-        let shown = connection.peer_certificates().and_then(<[_]>::first);
-        let name = shown.and_then(|certificate| PeerName::of(certificate, self.me).ok());
+        let presented = connection.peer_certificates().and_then(<[_]>::first);
+        let name = presented.and_then(|certificate| PeerName::of(certificate, self.me).ok());
         let name = name.expect("the handshake fails without a certificate that names a replica");
         Ok((Stream::Right(Encrypted::until(stream, trust)), name))
     }
@@ -105,24 +107,25 @@ impl Peers {
     /// Performs the handshake of an outbound connection, and verifies that the peer is replica `to`.
     pub async fn connect(&self, stream: TcpStream, to: u64) -> io::Result<Stream> {
         let trust = self.trust().clone();
-        let config = Arc::clone(&self.live.current().dialing);
+        let config = Arc::clone(&self.live.current().client);
         let name = PeerName { replica: to, cluster: self.me.cluster }.server_name();
-        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(explained)?;
+        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(explain)?;
         Ok(Stream::Right(Encrypted::until(stream, trust)))
     }
 }
 
 /// Builds both configurations. Session resumption is disabled, so every connection is authenticated against
 /// the current certificates and CAs.
-fn sides(me: PeerName, files: &[Pem]) -> Result<Sides, Error> {
+fn build_configs(me: PeerName, files: &[Pem]) -> Result<Configs, Error> {
     let [certificate, key, ca] = files else { unreachable!("three files are read") };
     let provider = Arc::new(default_provider());
-    let verifier = Verifier::new(me, ca.roots()?, &provider).map_err(|why| ca.unusable(why))?;
+    let verifier =
+        Verifier::new(me, ca.roots()?, &provider).map_err(|reason| ca.unusable(reason))?;
     let verifier = Arc::new(verifier);
     let clients: Arc<dyn ClientCertVerifier> = Arc::<Verifier>::clone(&verifier);
     let chain = certificate.certificates()?;
-    verifier.own(&chain).map_err(|why| certificate.unusable(why))?;
-    let unfit = |error: rustls::Error| {
+    verifier.own(&chain).map_err(|reason| certificate.unusable(reason))?;
+    let key_mismatch = |error: rustls::Error| {
         key.unusable(format!("the key does not match peer_certificate: {error}"))
     };
     let mut listening = ServerConfig::builder_with_provider(Arc::clone(&provider))
@@ -130,7 +133,7 @@ fn sides(me: PeerName, files: &[Pem]) -> Result<Sides, Error> {
         .expect("ring has the ciphers of TLS 1.3")
         .with_client_cert_verifier(clients)
         .with_single_cert(chain.clone(), key.key()?)
-        .map_err(unfit)?;
+        .map_err(key_mismatch)?;
     listening.alpn_protocols = vec![PROTOCOL.to_vec()];
     listening.session_storage = Arc::new(NoServerSessionStorage {});
     listening.send_tls13_tickets = 0;
@@ -140,9 +143,9 @@ fn sides(me: PeerName, files: &[Pem]) -> Result<Sides, Error> {
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_client_auth_cert(chain, key.key()?)
-        .map_err(unfit)?;
+        .map_err(key_mismatch)?;
     dialing.alpn_protocols = vec![PROTOCOL.to_vec()];
     dialing.resumption = Resumption::disabled();
     let authorities = ca.certificates()?;
-    Ok(Sides { authorities, listening: Arc::new(listening), dialing: Arc::new(dialing) })
+    Ok(Configs { authorities, server: Arc::new(listening), client: Arc::new(dialing) })
 }

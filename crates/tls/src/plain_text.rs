@@ -48,7 +48,7 @@ pub(crate) async fn refuse(mut stream: TcpStream, first: u8) {
         b'A'..=b'Z' => http1(),
         _ => Vec::new(),
     };
-    let say = async {
+    let respond = async {
         stream.write_all(&answer).await?;
         stream.shutdown().await?;
         let (mut buffer, mut drained) = ([0; 1_024], 0);
@@ -61,7 +61,7 @@ pub(crate) async fn refuse(mut stream: TcpStream, first: u8) {
         std::io::Result::Ok(())
     };
     // Delivery is best effort.
-    drop(tokio::time::timeout(limits::PLAIN_TEXT_DRAIN_MAX, say).await);
+    drop(tokio::time::timeout(limits::PLAIN_TEXT_DRAIN_MAX, respond).await);
 }
 
 async fn is_http2(stream: &TcpStream) -> bool {

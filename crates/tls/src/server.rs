@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 use crate::Stream;
 use crate::accept::{self, Refused};
 use crate::error::Error;
+use crate::expiry::Notice;
 use crate::files::{Files, Pem};
-use crate::lasting::Notice;
-use crate::live::Live;
+use crate::reloadable::Reloadable;
 use crate::trusted::Encrypted;
 
 /// The ALPN protocols: HTTP/2 and HTTP/1.1.
@@ -27,12 +27,12 @@ const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// Accepts client connections. Clones share the certificate.
 #[derive(Clone)]
 pub struct Server {
-    live: Arc<Live<Side>>,
+    live: Arc<Reloadable<Configs>>,
     /// Canceled and replaced when the workers' CAs change, which closes their connections.
     trust: Arc<Mutex<CancellationToken>>,
 }
 
-struct Side {
+struct Configs {
     config: Arc<ServerConfig>,
     /// The CAs for worker certificates; empty if workers need none.
     authorities: Vec<CertificateDer<'static>>,
@@ -53,15 +53,15 @@ impl Server {
     /// Reads the certificate and key, and optionally the CAs that must sign worker certificates.
     pub fn load_with_workers(files: Files, workers_ca: Option<PathBuf>) -> Result<Self, Error> {
         let files = [files.certificate, files.key].into_iter().chain(workers_ca).collect();
-        let live = Live::load("the certificate for clients", files, side)?;
+        let live = Reloadable::load("the certificate for clients", files, build_configs)?;
         Ok(Self { live: Arc::new(live), trust: Arc::default() })
     }
 
     /// Reloads the files, and keeps the current ones if the new ones are invalid. That error is logged once,
     /// or on every explicitly requested reload. Blocks on the disk.
-    pub fn reload(&self, is_asked: bool) {
+    pub fn reload(&self, force: bool) {
         let before = self.live.current();
-        self.live.reload(is_asked);
+        self.live.reload(force);
         if self.live.current().authorities != before.authorities {
             std::mem::take(&mut *self.trust()).cancel();
             tracing::info!("the worker CAs have changed; workers must reconnect");
@@ -81,7 +81,7 @@ impl Server {
         Ok(Stream::Right(if stream.get_ref().1.peer_certificates().is_some() {
             Encrypted::until(stream, trust)
         } else {
-            Encrypted::lasting(stream)
+            Encrypted::permanent(stream)
         }))
     }
 
@@ -95,7 +95,7 @@ impl Server {
     }
 }
 
-fn side(files: &[Pem]) -> Result<Side, Error> {
+fn build_configs(files: &[Pem]) -> Result<Configs, Error> {
     let [certificate, key, ca @ ..] = files else { unreachable!("at least two files are read") };
     let provider = Arc::new(default_provider());
     let (verifier, authorities) = match ca.first() {
@@ -117,5 +117,5 @@ fn side(files: &[Pem]) -> Result<Side, Error> {
             key.unusable(format!("the key does not match the certificate: {error}"))
         })?;
     config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-    Ok(Side { config: Arc::new(config), authorities })
+    Ok(Configs { config: Arc::new(config), authorities })
 }

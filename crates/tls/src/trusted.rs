@@ -12,25 +12,25 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 /// A TLS connection that fails once its trusted CAs have changed.
 pub struct Encrypted {
     stream: TlsStream<TcpStream>,
-    distrust: Option<Distrust>,
+    revocation: Option<Revocation>,
 }
 
 /// Wakes a pending read when the CAs change.
-struct Distrust {
+struct Revocation {
     token: CancellationToken,
     wait: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
 impl Encrypted {
     /// Wraps a connection without a peer certificate, which a CA change does not affect.
-    pub(crate) fn lasting(stream: impl Into<TlsStream<TcpStream>>) -> Self {
-        Self { stream: stream.into(), distrust: None }
+    pub(crate) fn permanent(stream: impl Into<TlsStream<TcpStream>>) -> Self {
+        Self { stream: stream.into(), revocation: None }
     }
 
     /// Wraps a connection that fails once `token` is canceled.
     pub(crate) fn until(stream: impl Into<TlsStream<TcpStream>>, token: CancellationToken) -> Self {
         let wait = Box::pin(token.clone().cancelled_owned());
-        Self { stream: stream.into(), distrust: Some(Distrust { token, wait }) }
+        Self { stream: stream.into(), revocation: Some(Revocation { token, wait }) }
     }
 
     /// Returns whether the other side presented a certificate, which the handshake has verified.
@@ -46,8 +46,8 @@ impl Encrypted {
     }
 
     fn check(&self) -> io::Result<()> {
-        match &self.distrust {
-            Some(distrust) if distrust.token.is_cancelled() => Err(Self::broken()),
+        match &self.revocation {
+            Some(revocation) if revocation.token.is_cancelled() => Err(Self::broken()),
             Some(_) | None => Ok(()),
         }
     }
@@ -60,8 +60,8 @@ impl AsyncRead for Encrypted {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         // There is always a pending read, so this also closes an idle connection.
-        if let Some(distrust) = &mut self.distrust
-            && distrust.wait.as_mut().poll(cx).is_ready()
+        if let Some(revocation) = &mut self.revocation
+            && revocation.wait.as_mut().poll(cx).is_ready()
         {
             return Poll::Ready(Err(Self::broken()));
         }

@@ -19,22 +19,22 @@ use tokio_rustls::client::TlsStream;
 ///
 /// # Errors
 /// If the other side does not speak TLS.
-pub async fn connect_to_anybody(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+pub async fn connect_unverified(stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     let provider = Arc::new(default_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("ring has the ciphers of TLS 1.2 and 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Anybody(provider)))
+        .with_custom_certificate_verifier(Arc::new(AcceptAny(provider)))
         .with_no_client_auth();
     let name = ServerName::try_from("localhost").expect("a valid DNS name");
     TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAny(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAny {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

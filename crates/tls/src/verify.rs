@@ -17,7 +17,7 @@ use rustls::{
 };
 use thiserror::Error;
 
-use crate::name::{Nameless, PeerName};
+use crate::name::{NameError, PeerName};
 
 /// Verifies replica certificates, as both client and server.
 #[derive(Debug)]
@@ -29,20 +29,20 @@ pub(crate) struct Verifier {
 
 /// The reason for rejecting a certificate that the CA has signed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-enum Stranger {
+enum PeerError {
     #[error("the certificate does not identify a replica: {0}")]
-    Nameless(#[from] Nameless),
+    NameError(#[from] NameError),
     #[error("the certificate belongs to {0} of another cluster; this replica is {1}")]
     OtherCluster(PeerName, PeerName),
     #[error("the certificate belongs to {0}, which is this replica itself; each needs its own")]
-    Myself(PeerName),
+    OwnName(PeerName),
     #[error("the certificate belongs to {found}, expected {expected}")]
-    Another { found: PeerName, expected: String },
+    WrongReplica { found: PeerName, expected: String },
 }
 
-impl From<Stranger> for Error {
-    fn from(stranger: Stranger) -> Self {
-        CertificateError::Other(OtherError(Arc::new(stranger))).into()
+impl From<PeerError> for Error {
+    fn from(mismatch: PeerError) -> Self {
+        CertificateError::Other(OtherError(Arc::new(mismatch))).into()
     }
 }
 
@@ -66,7 +66,7 @@ impl Verifier {
 
     /// Verifies this replica's own certificate as its peers will.
     pub(crate) fn own(&self, chain: &[CertificateDer<'static>]) -> Result<(), String> {
-        let Some((own, between)) = chain.split_first() else {
+        let Some((own, intermediates)) = chain.split_first() else {
             return Err("the certificate chain is empty".to_owned());
         };
         let name = PeerName::of(own, self.me).map_err(|error| error.to_string())?;
@@ -77,18 +77,18 @@ impl Verifier {
             ));
         }
         let now = UnixTime::now();
-        let as_client = self.clients.verify_client_cert(own, between, now).map(|_| ());
+        let as_client = self.clients.verify_client_cert(own, intermediates, now).map(|_| ());
         let server_name = self.me.server_name();
-        let as_server = self.servers.verify_server_cert(own, between, &server_name, &[], now);
+        let as_server = self.servers.verify_server_cert(own, intermediates, &server_name, &[], now);
         as_client.and(as_server.map(|_| ())).map_err(|error| {
             format!("the other replicas would not accept it under peer_ca: {error}")
         })
     }
 
-    fn peer(&self, certificate: &CertificateDer<'_>) -> Result<PeerName, Stranger> {
+    fn peer(&self, certificate: &CertificateDer<'_>) -> Result<PeerName, PeerError> {
         let name = PeerName::of(certificate, self.me)?;
         if name.cluster != self.me.cluster {
-            return Err(Stranger::OtherCluster(name, self.me));
+            return Err(PeerError::OtherCluster(name, self.me));
         }
         Ok(name)
     }
@@ -167,12 +167,12 @@ impl ServerCertVerifier for Verifier {
         let found = self.peer(end_entity)?;
         let expected = server_name.to_str().into_owned();
         if found.to_string() != expected {
-            let stranger = if found == self.me {
-                Stranger::Myself(found)
+            let mismatch = if found == self.me {
+                PeerError::OwnName(found)
             } else {
-                Stranger::Another { found, expected }
+                PeerError::WrongReplica { found, expected }
             };
-            return Err(stranger.into());
+            return Err(mismatch.into());
         }
         verified
     }

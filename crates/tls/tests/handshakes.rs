@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 const CLUSTER: [u8; 16] = [7; 16];
 /// A counter that gives each CA a unique name.
 static AUTHORITIES: AtomicU8 = AtomicU8::new(1);
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn name(replica: u64) -> PeerName {
     PeerName { replica, cluster: CLUSTER }
@@ -95,14 +95,14 @@ async fn pair() -> (TcpStream, TcpStream) {
 
 /// Connects `dialing` to `listening`, expecting replica `to`. Returns the listener's result, and the dialer's
 /// result after reading a greeting.
-async fn meet(
+async fn handshake(
     dialing: &Peers,
     to: u64,
     listening: &Peers,
 ) -> (Result<PeerName, String>, Result<(), String>) {
     let (out, into) = pair().await;
     let listen = async {
-        let accepted = listening.accept(into, PATIENCE).await;
+        let accepted = listening.accept(into, TIMEOUT).await;
         let (mut stream, name) = accepted.map_err(|error| error.to_string())?;
         stream.write_all(b"hello").await.map_err(|error| error.to_string())?;
         Ok(name)
@@ -120,27 +120,27 @@ async fn meet(
 async fn replicas_of_one_ca_authenticate_each_other() {
     let authority = Authority::new();
     let (one, two) = (authority.peers(1), authority.peers(2));
-    assert_eq!(meet(&one, 2, &two).await, (Ok(name(1)), Ok(())));
-    assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())));
+    assert_eq!(handshake(&one, 2, &two).await, (Ok(name(1)), Ok(())));
+    assert_eq!(handshake(&two, 1, &one).await, (Ok(name(2)), Ok(())));
 }
 
 #[tokio::test]
 async fn a_replica_of_another_ca_is_rejected() {
     let (one, two) = (Authority::new().peers(1), Authority::new().peers(2));
-    let (listened, dialed) = meet(&one, 2, &two).await;
+    let (listened, dialed) = handshake(&one, 2, &two).await;
     let dialed = dialed.unwrap_err();
     assert!(dialed.contains("not signed by an authority that is trusted here"), "{dialed}");
     assert!(listened.unwrap_err().contains("does not know the authority"));
 
     // This replica trusts the cluster's CA, but is not signed by it.
     let ours = Authority::new();
-    let stranger = Authority::new();
-    let own = stranger.sign("own", &[&name(1).to_string()]);
-    let mixed = stranger.path("mixed.pem");
-    let both = [stranger.path("ca.pem"), ours.path("ca.pem")].map(|ca| fs::read(ca).unwrap());
+    let foreign = Authority::new();
+    let own = foreign.sign("own", &[&name(1).to_string()]);
+    let mixed = foreign.path("mixed.pem");
+    let both = [foreign.path("ca.pem"), ours.path("ca.pem")].map(|ca| fs::read(ca).unwrap());
     fs::write(&mixed, both.concat()).unwrap();
     let one = Peers::load(name(1), PeerFiles { own, ca: mixed }).unwrap();
-    let (listened, dialed) = meet(&one, 2, &ours.peers(2)).await;
+    let (listened, dialed) = handshake(&one, 2, &ours.peers(2)).await;
     assert!(listened.unwrap_err().contains("not signed by an authority that is trusted here"));
     assert!(dialed.unwrap_err().contains("alert"));
 }
@@ -148,12 +148,12 @@ async fn a_replica_of_another_ca_is_rejected() {
 #[tokio::test]
 async fn dialing_the_wrong_replica_fails() {
     let authority = Authority::new();
-    let (listened, dialed) = meet(&authority.peers(1), 3, &authority.peers(2)).await;
+    let (listened, dialed) = handshake(&authority.peers(1), 3, &authority.peers(2)).await;
     let dialed = dialed.unwrap_err();
     assert!(dialed.contains(&name(2).to_string()), "{dialed}");
     assert!(dialed.contains(&name(3).to_string()), "{dialed}");
     assert!(listened.unwrap_err().contains("its log says why"));
-    let (_, dialed) = meet(&authority.peers(1), 2, &authority.peers(1)).await;
+    let (_, dialed) = handshake(&authority.peers(1), 2, &authority.peers(1)).await;
     assert!(dialed.unwrap_err().contains("this replica itself"), "a wrong address was not noticed");
 }
 
@@ -161,7 +161,7 @@ async fn dialing_the_wrong_replica_fails() {
 #[tokio::test]
 async fn a_replica_can_dial_its_own_name() {
     let authority = Authority::new();
-    let (listened, dialed) = meet(&authority.peers(1), 1, &authority.peers(1)).await;
+    let (listened, dialed) = handshake(&authority.peers(1), 1, &authority.peers(1)).await;
     assert!(listened.is_ok() && dialed.is_ok(), "{listened:?} {dialed:?}");
 }
 
@@ -171,12 +171,12 @@ async fn another_cluster_of_the_same_ca_is_rejected() {
     let theirs = PeerName { replica: 1, cluster: [8; 16] };
     let files = authority.peer_files(&[&theirs.to_string()]);
     let (listened, dialed) =
-        meet(&Peers::load(theirs, files).unwrap(), 2, &authority.peers(2)).await;
+        handshake(&Peers::load(theirs, files).unwrap(), 2, &authority.peers(2)).await;
     assert!(listened.is_err() && dialed.is_err(), "{listened:?} {dialed:?}");
 }
 
 /// Connects with a certificate for `names` and a standard verifier. Returns the listener's rejection.
-async fn shown(authority: &Authority, names: &[&str], listening: &Peers) -> String {
+async fn rejection_for(authority: &Authority, names: &[&str], listening: &Peers) -> String {
     let files = authority.sign("shown", names);
     let ca = CertificateDer::from_pem_file(authority.path("ca.pem")).unwrap();
     let mut roots = RootCertStore::empty();
@@ -196,7 +196,7 @@ async fn shown(authority: &Authority, names: &[&str], listening: &Peers) -> Stri
         let mut stream = connector.connect(server_name, out).await.unwrap();
         drop(stream.read_exact(&mut [0; 1]).await);
     };
-    let accept = async { listening.accept(into, PATIENCE).await.map(|(_, name)| name) };
+    let accept = async { listening.accept(into, TIMEOUT).await.map(|(_, name)| name) };
     let (accepted, ()) = tokio::join!(accept, dial);
     accepted.unwrap_err().to_string()
 }
@@ -207,13 +207,13 @@ async fn a_client_without_a_valid_replica_name_is_rejected() {
     let two = authority.peers(2);
     let elsewhere = PeerName { replica: 1, cluster: [8; 16] }.to_string();
     let one = name(1).to_string();
-    for (names, why) in [
+    for (names, reason) in [
         (vec![elsewhere.as_str()], "of another cluster"),
         (vec!["db.example.com"], "does not identify a replica"),
         (vec![&one, &elsewhere], "does not identify a replica"),
     ] {
-        let said = shown(&authority, &names, &two).await;
-        assert!(said.contains(why), "{names:?}: {said}");
+        let message = rejection_for(&authority, &names, &two).await;
+        assert!(message.contains(reason), "{names:?}: {message}");
     }
 }
 
@@ -274,7 +274,7 @@ async fn reload_uses_valid_files_and_ignores_broken_ones() {
 
     replace("-----BEGIN CERTIFICATE-----\nbroken");
     one.reload(false);
-    assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())), "the old one stays in use");
+    assert_eq!(handshake(&two, 1, &one).await, (Ok(name(2)), Ok(())), "the old one stays in use");
 
     // Switch to a new CA and certificate. Peers of the old CA are then rejected.
     let next = Authority::new();
@@ -287,8 +287,8 @@ async fn reload_uses_valid_files_and_ignores_broken_ones() {
         fs::copy(from, to).unwrap();
     }
     one.reload(false);
-    assert!(meet(&two, 1, &one).await.1.is_err());
-    assert_eq!(meet(&next.peers(2), 1, &one).await, (Ok(name(2)), Ok(())));
+    assert!(handshake(&two, 1, &one).await.1.is_err());
+    assert_eq!(handshake(&next.peers(2), 1, &one).await, (Ok(name(2)), Ok(())));
 }
 
 #[tokio::test]
@@ -297,7 +297,7 @@ async fn only_a_ca_change_closes_connections() {
     let files = authority.peer_files(&[&name(1).to_string()]);
     let (one, two) = (Peers::load(name(1), files.clone()).unwrap(), authority.peers(2));
     let (out, into) = pair().await;
-    let (listening, dialing) = tokio::join!(one.accept(into, PATIENCE), two.connect(out, 1));
+    let (listening, dialing) = tokio::join!(one.accept(into, TIMEOUT), two.connect(out, 1));
     let ((mut inner, _), mut outer) = (listening.unwrap(), dialing.unwrap());
 
     // Only the replica's own certificate changes, not the trusted CAs.
@@ -319,7 +319,7 @@ async fn only_a_ca_change_closes_connections() {
     assert!(inner.write_all(b"x").await.is_err());
     drop(inner);
     assert!(outer.read_u8().await.is_err(), "the other side sees the end");
-    assert_eq!(meet(&two, 1, &one).await, (Ok(name(2)), Ok(())), "reconnecting works");
+    assert_eq!(handshake(&two, 1, &one).await, (Ok(name(2)), Ok(())), "reconnecting works");
 }
 
 #[test]
@@ -328,10 +328,10 @@ fn a_world_accessible_key_is_rejected() {
 
     let authority = Authority::new();
     let files = authority.sign("own", &["localhost"]);
-    for (mode, is_taken) in [(0o600, true), (0o640, true), (0o644, false), (0o601, false)] {
+    for (mode, is_accepted) in [(0o600, true), (0o640, true), (0o644, false), (0o601, false)] {
         fs::set_permissions(&files.key, fs::Permissions::from_mode(mode)).unwrap();
         let loaded = server(&files);
-        assert_eq!(loaded.is_ok(), is_taken, "{mode:o}");
+        assert_eq!(loaded.is_ok(), is_accepted, "{mode:o}");
         if let Err(error) = loaded {
             assert!(
                 error.contains(&format!("{mode:04o}")) && error.contains("chmod 600"),
@@ -362,7 +362,7 @@ fn expiry_warnings_last_until_renewal() {
 }
 
 /// Sends raw bytes to a server. Returns its response and its reason for rejecting the connection.
-async fn say(bytes: &[u8], timeout: Duration) -> (String, Refused) {
+async fn send_plaintext(bytes: &[u8], timeout: Duration) -> (String, Refused) {
     let authority = Authority::new();
     let server = server(&authority.sign("own", &["localhost"])).unwrap();
     let (mut out, into) = pair().await;
@@ -374,30 +374,30 @@ async fn say(bytes: &[u8], timeout: Duration) -> (String, Refused) {
         String::from_utf8_lossy(&answer).into_owned()
     };
     let both = async { tokio::join!(ask, accept) };
-    tokio::time::timeout(PATIENCE, both).await.expect("the server closes the connection")
+    tokio::time::timeout(TIMEOUT, both).await.expect("the server closes the connection")
 }
 
 #[tokio::test]
 async fn plaintext_gets_an_error_in_its_own_protocol() {
-    let (said, why) = say(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", PATIENCE).await;
-    assert!(said.starts_with("HTTP/1.1 400 "), "{said}");
-    assert!(said.contains("https://"), "{said}");
-    assert!(matches!(why, Refused::PlainText), "{why}");
-    let (said, _) = say(b"POST / HTTP/1.1\r\nHost: x\r\n\r\n", PATIENCE).await;
-    assert!(said.starts_with("HTTP/1.1 400 "), "{said}");
-    let (said, _) = say(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", PATIENCE).await;
-    assert!(said.contains("this port speaks TLS"), "{said}");
-    let (said, _) = say(b"\0\0\0", PATIENCE).await;
-    assert_eq!(said, "");
+    let (message, reason) = send_plaintext(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", TIMEOUT).await;
+    assert!(message.starts_with("HTTP/1.1 400 "), "{message}");
+    assert!(message.contains("https://"), "{message}");
+    assert!(matches!(reason, Refused::PlainText), "{reason}");
+    let (message, _) = send_plaintext(b"POST / HTTP/1.1\r\nHost: x\r\n\r\n", TIMEOUT).await;
+    assert!(message.starts_with("HTTP/1.1 400 "), "{message}");
+    let (message, _) = send_plaintext(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", TIMEOUT).await;
+    assert!(message.contains("this port speaks TLS"), "{message}");
+    let (message, _) = send_plaintext(b"\0\0\0", TIMEOUT).await;
+    assert_eq!(message, "");
 }
 
 #[tokio::test]
 async fn a_stalled_handshake_times_out() {
     let short = Duration::from_millis(100);
     for beginning in [&b""[..], b"\x16\x03\x01\x02\x00\x01"] {
-        let (said, why) = say(beginning, short).await;
-        assert_eq!(said, "");
-        assert!(matches!(why, Refused::TooSlow(_)), "{why}");
+        let (message, reason) = send_plaintext(beginning, short).await;
+        assert_eq!(message, "");
+        assert!(matches!(reason, Refused::TooSlow(_)), "{reason}");
     }
 }
 

@@ -4,13 +4,13 @@ use opentelemetry::trace::{SpanContext, SpanId, TraceFlags, TraceId, TraceState}
 use stint_core::JobId;
 
 /// The odd number closest to 2^64 divided by the golden ratio. Its multiples are well spread out.
-const APART: u64 = 0x9e37_79b9_7f4a_7c15;
+const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// One of a job's spans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Which {
+pub(crate) enum SpanRole {
     /// The root span, from the job's creation to its end.
-    Whole,
+    Job,
     /// The wait before this attempt was claimed.
     Wait(u32),
     /// This attempt's run, from its claim to its end.
@@ -24,31 +24,31 @@ fn low(job: JobId) -> u64 {
 }
 
 /// Returns the ID of a span in the job's trace. It is never zero, which is invalid.
-pub(crate) fn span(job: JobId, which: Which) -> SpanId {
-    let place = match which {
-        Which::Whole => 0,
-        Which::Wait(attempt) => u64::from(attempt) * 2 - 1,
-        Which::Run(attempt) => u64::from(attempt) * 2,
+pub(crate) fn span(job: JobId, role: SpanRole) -> SpanId {
+    let position = match role {
+        SpanRole::Job => 0,
+        SpanRole::Wait(attempt) => u64::from(attempt) * 2 - 1,
+        SpanRole::Run(attempt) => u64::from(attempt) * 2,
     };
-    let id = low(job).wrapping_add(place.wrapping_mul(APART));
-    SpanId::from_bytes(if id == 0 { APART } else { id }.to_be_bytes())
+    let id = low(job).wrapping_add(position.wrapping_mul(GOLDEN_RATIO));
+    SpanId::from_bytes(if id == 0 { GOLDEN_RATIO } else { id }.to_be_bytes())
 }
 
 /// Returns the context of a span, with the job ID as its trace ID.
-pub(crate) fn context(job: JobId, which: Which) -> SpanContext {
+pub(crate) fn context(job: JobId, role: SpanRole) -> SpanContext {
     let trace = TraceId::from_bytes(job.to_bytes());
     let state = TraceState::default();
-    SpanContext::new(trace, span(job, which), TraceFlags::SAMPLED, true, state)
+    SpanContext::new(trace, span(job, role), TraceFlags::SAMPLED, true, state)
 }
 
 /// Returns whether a job is sampled. All replicas reach the same decision.
-pub(crate) fn is_told(job: JobId, share: f64) -> bool {
-    is_among(low(job), share)
+pub(crate) fn is_sampled(job: JobId, share: f64) -> bool {
+    is_in_sample(low(job), share)
 }
 
 /// Returns whether an arbitrary number falls within the sampled fraction `share`.
-pub(crate) fn is_among(number: u64, share: f64) -> bool {
+pub(crate) fn is_in_sample(number: u64, share: f64) -> bool {
     // Use the upper 32 bits of the product, which mix in the lower ones and convert to a float exactly.
-    let place = u32::try_from(number.wrapping_mul(APART) >> 32).unwrap_or(u32::MAX);
-    f64::from(place) < share * (f64::from(u32::MAX) + 1.0)
+    let position = u32::try_from(number.wrapping_mul(GOLDEN_RATIO) >> 32).unwrap_or(u32::MAX);
+    f64::from(position) < share * (f64::from(u32::MAX) + 1.0)
 }

@@ -6,24 +6,26 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::{SpanId, SpanKind};
 use stint_core::{Attempt, AttemptEnd, Event, Job, Status, Timestamp};
 
-use crate::identity::{self, Which};
-use crate::{Open, Span};
+use crate::identity::{self, SpanRole};
+use crate::{Exporter, Span};
 
-pub(crate) fn tell(open: &Open, event: &Event) {
-    let Some(job) = event.job().filter(|job| identity::is_told(job.id, open.share)) else { return };
+pub(crate) fn export(exporter: &Exporter, event: &Event) {
+    let Some(job) = event.job().filter(|job| identity::is_sampled(job.id, exporter.share)) else {
+        return;
+    };
     if let (Event::Claimed(_), Some(attempt)) = (event, job.attempts.last()) {
-        open.tell(wait(job, attempt));
+        exporter.export(wait(job, attempt));
     }
     if let Some((attempt, end)) = event.ended_run() {
-        open.tell(run(job, attempt, end));
+        exporter.export(run(job, attempt, end));
     }
     if matches!(event, Event::Ended(_)) {
-        open.tell(whole(job));
+        exporter.export(job_span(job));
     }
 }
 
 /// Builds the root span, from the job's creation to its end.
-fn whole(job: &Job) -> Span {
+fn job_span(job: &Job) -> Span {
     let mut attributes = vec![
         KeyValue::new("stint.job.id", job.id.to_string()),
         KeyValue::new("stint.job.action", job.spec.action.clone()),
@@ -43,9 +45,9 @@ fn whole(job: &Job) -> Span {
         name: format!("job {}", job.spec.action),
         parent: SpanId::INVALID,
         attributes,
-        link: first.map(|other| identity::context(other, Which::Whole)),
+        link: first.map(|other| identity::context(other, SpanRole::Job)),
         failure: (job.status == Status::Error).then(|| "the job has failed".to_owned()),
-        ..of(job, Which::Whole, job.created_at, job.last_updated)
+        ..of(job, SpanRole::Job, job.created_at, job.last_updated)
     }
 }
 
@@ -56,7 +58,7 @@ fn wait(job: &Job, attempt: &Attempt) -> Span {
     Span {
         name: "wait".to_owned(),
         attributes: of_attempt(attempt),
-        ..of(job, Which::Wait(attempt.number), since, attempt.started_at)
+        ..of(job, SpanRole::Wait(attempt.number), since, attempt.started_at)
     }
 }
 
@@ -78,7 +80,7 @@ fn run(job: &Job, attempt: &Attempt, (at, end): &(Timestamp, AttemptEnd)) -> Spa
         name: "run".to_owned(),
         attributes,
         failure,
-        ..of(job, Which::Run(attempt.number), attempt.started_at, *at)
+        ..of(job, SpanRole::Run(attempt.number), attempt.started_at, *at)
     }
 }
 
@@ -91,10 +93,10 @@ fn of_attempt(attempt: &Attempt) -> Vec<KeyValue> {
 }
 
 /// Builds an unnamed child of the job's root span.
-fn of(job: &Job, which: Which, start: Timestamp, end: Timestamp) -> Span {
+fn of(job: &Job, role: SpanRole, start: Timestamp, end: Timestamp) -> Span {
     Span {
-        context: identity::context(job.id, which),
-        parent: identity::span(job.id, Which::Whole),
+        context: identity::context(job.id, role),
+        parent: identity::span(job.id, SpanRole::Job),
         is_parent_remote: false,
         kind: SpanKind::Internal,
         name: String::new(),

@@ -52,10 +52,10 @@ pub struct Error {
 
 /// A handle for emitting spans. It is cheap to clone.
 #[derive(Clone, Default)]
-pub struct Traces(Option<Arc<Open>>);
+pub struct Traces(Option<Arc<Exporter>>);
 
 /// The exporter for one collector.
-struct Open {
+struct Exporter {
     processor: BatchSpanProcessor,
     scope: InstrumentationScope,
     share: f64,
@@ -88,8 +88,8 @@ impl Traces {
         }
         let exporter = exporter.build().map_err(|error| failed(error.to_string()))?;
         let batches = BatchConfigBuilder::default()
-            .with_max_queue_size(limits::SPANS_WAITING_MAX)
-            .with_max_export_batch_size(limits::SPANS_AT_ONCE_MAX)
+            .with_max_queue_size(limits::SPANS_QUEUED_MAX)
+            .with_max_export_batch_size(limits::EXPORT_BATCH_MAX)
             .with_scheduled_delay(limits::EXPORT_INTERVAL)
             .build();
         let mut processor = BatchSpanProcessor::new(exporter, batches);
@@ -101,7 +101,7 @@ impl Traces {
             .build();
         processor.set_resource(&resource);
         let scope = InstrumentationScope::builder("stint").build();
-        Ok(Self(Some(Arc::new(Open { processor, scope, share: config.share }))))
+        Ok(Self(Some(Arc::new(Exporter { processor, scope, share: config.share }))))
     }
 
     /// Returns whether tracing is enabled.
@@ -110,24 +110,24 @@ impl Traces {
     }
 
     /// Emits the spans for a job event. Only one replica should call this for each event.
-    pub fn happened(&self, event: &Event) {
-        if let Some(open) = &self.0 {
-            job::tell(open, event);
+    pub fn record_event(&self, event: &Event) {
+        if let Some(exporter) = &self.0 {
+            job::export(exporter, event);
         }
     }
 
     /// Emits the span of an answered request.
-    pub fn answered(&self, request: &Request<'_>) {
-        if let Some(open) = &self.0 {
-            request::tell(open, request);
+    pub fn record_request(&self, request: &Request<'_>) {
+        if let Some(exporter) = &self.0 {
+            request::export(exporter, request);
         }
     }
 
     /// Flushes pending spans and stops. Blocks up to a timeout.
     pub fn shutdown(&self) {
-        if let Some(open) = &self.0 {
+        if let Some(exporter) = &self.0 {
             // Spans that are not exported in time are dropped, as usual.
-            drop(open.processor.shutdown_with_timeout(limits::SHUTDOWN_TIMEOUT));
+            drop(exporter.processor.shutdown_with_timeout(limits::SHUTDOWN_TIMEOUT));
         }
     }
 }
@@ -146,8 +146,8 @@ struct Span {
     failure: Option<String>,
 }
 
-impl Open {
-    fn tell(&self, span: Span) {
+impl Exporter {
+    fn export(&self, span: Span) {
         let mut links = SpanLinks::default();
         links.links.extend(span.link.map(Link::with_context));
         self.processor.on_end(SpanData {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 /// The capacity of the span queue, about 2 MiB. Further spans are dropped.
-pub(crate) const SPANS_WAITING_MAX: usize = 4096;
+pub(crate) const SPANS_QUEUED_MAX: usize = 4096;
 
 /// The maximum number of spans in one export request.
-pub(crate) const SPANS_AT_ONCE_MAX: usize = 512;
+pub(crate) const EXPORT_BATCH_MAX: usize = 512;
 
 /// How long spans wait to be batched.
 pub(crate) const EXPORT_INTERVAL: Duration = Duration::from_secs(1);

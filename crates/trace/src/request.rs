@@ -7,8 +7,8 @@ use opentelemetry::trace::{SpanContext, SpanId, SpanKind, TraceFlags, TraceId, T
 use opentelemetry_sdk::trace::{IdGenerator as _, RandomIdGenerator};
 use stint_core::JobId;
 
-use crate::identity::{self, Which};
-use crate::{Open, Span};
+use crate::identity::{self, SpanRole};
+use crate::{Exporter, Span};
 
 /// An answered request. For a streaming response, the span ends when the response starts.
 #[derive(Debug)]
@@ -50,8 +50,9 @@ impl TraceParent {
         };
         // Later versions may append fields, but the known ones keep their positions.
         let is_known = is_hex(version, 2) && version != "ff";
-        let is_whole = version != "00" || parts.next().is_none();
-        if !is_known || !is_whole || !is_hex(trace, 32) || !is_hex(span, 16) || !is_hex(flags, 2) {
+        let is_complete = version != "00" || parts.next().is_none();
+        if !is_known || !is_complete || !is_hex(trace, 32) || !is_hex(span, 16) || !is_hex(flags, 2)
+        {
             return None;
         }
         let (trace, span) = (TraceId::from_hex(trace).ok()?, SpanId::from_hex(span).ok()?);
@@ -64,14 +65,14 @@ impl TraceParent {
     }
 }
 
-pub(crate) fn tell(open: &Open, request: &Request<'_>) {
+pub(crate) fn export(exporter: &Exporter, request: &Request<'_>) {
     let ids = RandomIdGenerator::default();
     let own = ids.new_span_id();
-    let is_told = match request.parent {
+    let is_sampled = match request.parent {
         Some(parent) => parent.is_sampled,
-        None => identity::is_among(u64::from_be_bytes(own.to_bytes()), open.share),
+        None => identity::is_in_sample(u64::from_be_bytes(own.to_bytes()), exporter.share),
     };
-    if !is_told {
+    if !is_sampled {
         return;
     }
     let (trace, parent) = match request.parent {
@@ -85,7 +86,7 @@ pub(crate) fn tell(open: &Open, request: &Request<'_>) {
     ];
     attributes.extend(request.job.map(|job| KeyValue::new("stint.job.id", job.to_string())));
     let (flags, state) = (TraceFlags::SAMPLED, TraceState::default());
-    open.tell(Span {
+    exporter.export(Span {
         context: SpanContext::new(trace, own, flags, false, state),
         parent,
         is_parent_remote: request.parent.is_some(),
@@ -94,7 +95,7 @@ pub(crate) fn tell(open: &Open, request: &Request<'_>) {
         start: request.start,
         end: request.end,
         attributes,
-        link: request.job.map(|job| identity::context(job, Which::Whole)),
+        link: request.job.map(|job| identity::context(job, SpanRole::Job)),
         failure: request.is_failure.then(|| request.code.clone()),
     });
 }

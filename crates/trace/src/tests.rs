@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::identity::{Which, context, is_among, span};
+use super::identity::{SpanRole, context, is_in_sample, span};
 use super::*;
 use stint_core::JobId;
 
@@ -12,22 +12,22 @@ const JOB: [u8; 16] =
 #[test]
 fn span_ids_are_unique_within_a_jobs_trace() {
     let job = JobId::from_bytes(JOB);
-    let whole = context(job, Which::Whole);
-    assert_eq!(whole.trace_id().to_string(), job.to_string().replace('-', ""));
-    assert!(whole.is_valid() && whole.is_sampled());
-    let attempts = (1..1000).flat_map(|n| [Which::Wait(n), Which::Run(n)]);
+    let root = context(job, SpanRole::Job);
+    assert_eq!(root.trace_id().to_string(), job.to_string().replace('-', ""));
+    assert!(root.is_valid() && root.is_sampled());
+    let attempts = (1..1000).flat_map(|n| [SpanRole::Wait(n), SpanRole::Run(n)]);
     let ids: BTreeSet<_> =
-        attempts.chain([Which::Whole]).map(|which| span(job, which).to_bytes()).collect();
+        attempts.chain([SpanRole::Job]).map(|role| span(job, role).to_bytes()).collect();
     assert_eq!(ids.len(), 1999);
-    assert_ne!(span(JobId::from_bytes([0; 16]), Which::Whole), SpanId::INVALID);
+    assert_ne!(span(JobId::from_bytes([0; 16]), SpanRole::Job), SpanId::INVALID);
 }
 
 #[test]
 fn sampling_selects_the_configured_fraction() {
-    let told = |share| (0..10_000_u64).filter(|n| is_among(n * n, share)).count();
-    assert_eq!(told(0.0), 0);
-    assert_eq!(told(1.0), 10_000);
-    let tenth = told(0.1);
+    let sampled = |share| (0..10_000_u64).filter(|n| is_in_sample(n * n, share)).count();
+    assert_eq!(sampled(0.0), 0);
+    assert_eq!(sampled(1.0), 10_000);
+    let tenth = sampled(0.1);
     assert!((800..1200).contains(&tenth), "{tenth}");
 }
 

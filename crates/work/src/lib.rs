@@ -5,8 +5,8 @@
 //! Start at [`Link`].
 #![deny(missing_docs)]
 
-mod news;
-mod reach;
+mod client;
+mod update;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,29 +14,31 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
-pub use news::{News, Standing};
-pub use reach::{Background, Call, Catalog, Compacted, Host, Listed, Reach, Removed, Want};
+pub use client::{
+    Call, Catalog, CatalogEntry, ClusterClient, Compacted, Host, NotificationContext, Removed, Want,
+};
+pub use update::{Update, WorkerState};
 
 /// A worker's handle to its cluster.
-pub type Cluster = Arc<dyn Reach>;
+pub type Cluster = Arc<dyn ClusterClient>;
 
 /// A worker's two-way connection to its cluster.
 pub struct Link {
     /// The handle for proposals and queries.
     pub cluster: Cluster,
     /// The updates for this worker, in log order.
-    pub news: mpsc::Receiver<News>,
+    pub updates: mpsc::Receiver<Update>,
 }
 
 /// A renewal is delayed by at most its lease divided by this.
-const RENEWAL_WAIT_PART: u32 = 20;
+const RENEWAL_WAIT_DIVISOR: u32 = 20;
 
 /// The maximum delay of a renewal.
 const RENEWAL_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Returns how long a replica delays a remote worker's renewal to batch it with others.
 pub fn renewal_wait(lease: Duration) -> Duration {
-    (lease / RENEWAL_WAIT_PART).min(RENEWAL_WAIT_MAX)
+    (lease / RENEWAL_WAIT_DIVISOR).min(RENEWAL_WAIT_MAX)
 }
 
 /// The call failed. A rejected command is a `Refusal`, not an error.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use stint_core::{Epoch, Exit, LeaseId, WorkerId};
 use stint_declare::Action;
-use stint_work::{Cluster, Error, News, Want};
+use stint_work::{Cluster, Error, Update, Want};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
@@ -58,7 +58,7 @@ pub(crate) struct Agent {
     untold: Untold,
     findings: Findings,
     context: Context,
-    heard: mpsc::Receiver<News>,
+    heard: mpsc::Receiver<Update>,
     shutdown: oneshot::Receiver<()>,
 
     life: Life,
@@ -131,7 +131,7 @@ struct Searched {
 
 /// What an agent hears.
 enum Wake {
-    Heard(Vec<News>),
+    Heard(Vec<Update>),
     Answered(Answer),
     RunEnded(Id, Result<Option<Exit>, JoinError>),
     Searched(Searched),
@@ -148,7 +148,7 @@ enum Wake {
 impl Agent {
     pub(crate) fn new(
         context: Context,
-        heard: mpsc::Receiver<News>,
+        heard: mpsc::Receiver<Update>,
         mut configs: watch::Receiver<Config>,
         shutdown: oneshot::Receiver<()>,
     ) -> Self {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_core::{Attempt, Exit, ExitCause, Job, Line, Notification, Stream};
 use stint_declare::{Action, Destination, Form, Sender};
-use stint_work::{Background, Cluster};
+use stint_work::{Cluster, NotificationContext};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -169,18 +169,18 @@ async fn gather(
     job: &Job,
     mut what: Notification,
     page_url: Option<&str>,
-) -> (Option<Background>, Message) {
+) -> (Option<NotificationContext>, Message) {
     let mut known = None;
     let reading = async {
         loop {
-            match cluster.background(job.id).await {
+            match cluster.notification_context(job.id).await {
                 Ok(background) => known = Some(background),
                 Err(error) => {
                     tracing::debug!(job = %job.id, %error, "its last lines are not read yet");
                 }
             }
             if let Some(output) =
-                known.as_mut().and_then(|known: &mut Background| known.output.take())
+                known.as_mut().and_then(|known: &mut NotificationContext| known.output.take())
             {
                 return output;
             }

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use stint_consensus::{Config, Keep, Member, Replica, Timing};
+use stint_consensus::{Config, LogRetention, Member, Replica, Timing};
 use stint_core::{
     ActionTraits, AllLeftOut, Attempt, Epoch, Job, JobId, JobSpec, LeaseId, More, Names,
     Parameters, Policy, Status, Timestamp, WorkerId,
@@ -28,13 +28,13 @@ pub(crate) async fn replica() -> (TempDir, Replica) {
     let config = Config {
         id,
         cluster: identity.cluster,
-        founders: BTreeMap::from([(id, founder)]),
+        initial_members: BTreeMap::from([(id, founder)]),
         peer_listener: peer_listener.into(),
         wall_clock: stint_consensus::WallClock::default(),
         memory: stint_consensus::Memory::default(),
         peer_tls: None,
         timing: Timing::default(),
-        keep: Keep::default(),
+        retention: LogRetention::default(),
     };
     let replica = Replica::start(config, store).await.expect("a replica");
     (dir, replica)

@@ -19,7 +19,7 @@ use stint_core::{
     SENDER_EXIT_REFUSED, Span, Stream,
 };
 use stint_declare::OutputLimits;
-use stint_tls::{Outgoing, Outward};
+use stint_tls::{ClientStream, Outgoing};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -200,7 +200,7 @@ pub(crate) async fn exchange(
         let secured = connector.connect(stream, &delivery.host).await;
         secured.map_err(|error| format!("no encrypted connection: {error}"))?
     } else {
-        Outward::Left(stream)
+        ClientStream::Left(stream)
     };
     let (mut sender, connection) = http1::Builder::new()
         .max_buf_size(WEBHOOK_ANSWER_BYTES_MAX)

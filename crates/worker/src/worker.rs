@@ -94,7 +94,7 @@ impl Worker {
         let (shutdown, asked) = oneshot::channel();
         let (sender, configs) = watch::channel(config);
         let (failed, failure) = watch::channel(None);
-        let mut agent = Agent::new(context, link.news, configs, asked);
+        let mut agent = Agent::new(context, link.updates, configs, asked);
         let (prepared, handovers) = (prepare(&mut agent)?, agent.handover_requests());
         let agent = tokio::spawn(async move {
             if let Err(error) = agent.work().await {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use stint_storage::{Disk, Pace, Room, Tap, Turn};
+use stint_storage::{Disk, FileHook, FreeSpace, Scheduler, WritePermit};
 
 use crate::dice::Dice;
 
@@ -94,7 +94,7 @@ impl Medium {
     pub(crate) fn disk(&self) -> Disk {
         let all = Arc::new(Root(self.clone()));
         let (tap, pace) = (Arc::clone(&all), Arc::clone(&all));
-        Disk { tap: Some(tap), pace: Some(pace), room: Some(all) }
+        Disk { hook: Some(tap), scheduler: Some(pace), free_space: Some(all) }
     }
 
     /// Where the replica keeps its data.
@@ -205,7 +205,7 @@ impl Medium {
 #[derive(Debug)]
 struct Root(Medium);
 
-impl Tap for Root {
+impl FileHook for Root {
     fn write(&self, _offset: u64, _data: &[u8]) -> io::Result<()> {
         self.0.check()
     }
@@ -218,13 +218,13 @@ impl Tap for Root {
         self.0.check()
     }
 
-    fn of(&self, path: &Path) -> Option<Arc<dyn Tap>> {
+    fn of(&self, path: &Path) -> Option<Arc<dyn FileHook>> {
         let file = File::options().read(true).write(true).open(path).ok()?;
         let inode = file.metadata().ok()?.ino();
         let mut files = lock(&self.0.0.files);
         // Whoever opens a file again has no sync of what was written before.
         if let Some(same) = files.iter().find(|watched| watched.inode == inode) {
-            let same: Arc<dyn Tap> = Arc::<Watched>::clone(same);
+            let same: Arc<dyn FileHook> = Arc::<Watched>::clone(same);
             return Some(same);
         }
         let watched = Watched { file, inode, changes: Mutex::default(), medium: self.0.clone() };
@@ -234,8 +234,8 @@ impl Tap for Root {
     }
 }
 
-impl Pace for Root {
-    fn queued(&self, turn: Turn) {
+impl Scheduler for Root {
+    fn queued(&self, turn: WritePermit) {
         let slowest = self.0.0.slowest_ms.load(Ordering::Relaxed);
         let delay = Duration::from_micros(lock(&self.0.0.dice).below(slowest * 1_000 + 1));
         let medium = self.0.clone();
@@ -249,13 +249,13 @@ impl Pace for Root {
     }
 }
 
-impl Room for Root {
+impl FreeSpace for Root {
     fn free_bytes(&self) -> u64 {
         self.0.0.free_bytes.load(Ordering::Relaxed)
     }
 }
 
-impl Tap for Watched {
+impl FileHook for Watched {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.medium.check()?;
         if let Some(room) = self.medium.room_for(u64::try_from(data.len()).unwrap_or(u64::MAX)) {

@@ -9,7 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use prost::Message as _;
-use stint_consensus::{Config, Joining, Keep, Member, Replica, Timing, WallClock, join_over};
+use stint_consensus::{
+    Config, JoinConfig, LogRetention, Member, Replica, Timing, WallClock, join_via,
+};
 use stint_core::{Attempt, Job, WorkerId};
 use stint_dispatch::Dispatcher;
 use stint_gateway::Gateway;
@@ -58,7 +60,7 @@ pub(crate) struct Host {
     pub(crate) founders: BTreeMap<WorkerId, Member>,
     pub(crate) trace: Trace,
     /// How much of the log it keeps.
-    pub(crate) keep: Keep,
+    pub(crate) keep: LogRetention,
     /// The last entry that it has ever applied.
     pub(crate) last: Arc<Mutex<Last>>,
     /// The same when its disk was copied.
@@ -131,16 +133,16 @@ impl Host {
         let config = Config {
             id: self.id,
             cluster: CLUSTER,
-            founders: self.founders.clone(),
+            initial_members: self.founders.clone(),
             peer_listener,
             wall_clock: WallClock::simulated(move || skewed(skew.load(Ordering::Relaxed))),
             memory: stint_consensus::Memory::default(),
             peer_tls: None,
             timing: Timing::default(),
-            keep: self.keep,
+            retention: self.keep,
         };
         let eyes = Arc::new(Eyes::new(&self.name, &self.trace, &self.last));
-        let replica = Replica::start_seen(config, store, Some(eyes)).await?;
+        let replica = Replica::start_with_observer(config, store, Some(eyes)).await?;
         let dispatcher = Dispatcher::start(replica.clone());
         let gateway = stint_gateway::Config {
             is_open: true,
@@ -188,7 +190,7 @@ impl Host {
             return Ok(());
         }
         let invited = stint_gateway::Invitation::parse(&text)?;
-        let joining = || Joining {
+        let joining = || JoinConfig {
             id: self.id,
             cluster: CLUSTER,
             member: member(&self.name),
@@ -196,7 +198,7 @@ impl Host {
             peers: invited.peers.clone(),
             peer_tls: None,
         };
-        while let Err(error) = join_over(listener.network(), joining(), store).await {
+        while let Err(error) = join_via(listener.network(), joining(), store).await {
             self.trace.say(now(), &self.name, &format!("does not join: {error}"));
             tokio::time::sleep(PAUSE).await;
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use nix::sys::time::TimeSpec;
 use nix::time::{ClockId, clock_settime};
-use stint_consensus::Keep;
+use stint_consensus::LogRetention;
 use stint_core::{Timestamp, WorkerId};
 use tempfile::TempDir;
 use turmoil::Sim;
@@ -37,8 +37,8 @@ const SAFETY: Duration = Duration::from_secs(30);
 const LIVENESS: Duration = Duration::from_secs(90);
 
 /// A log that is cut soon.
-const SHORT: Keep =
-    Keep { checkpoint_entries: 60, checkpoint_bytes: 1 << 20, entries: 20, bytes: 1 << 20 };
+const SHORT: LogRetention =
+    LogRetention { checkpoint_entries: 60, checkpoint_bytes: 1 << 20, entries: 20, bytes: 1 << 20 };
 
 /// What is simulated.
 #[derive(Debug, Clone, Copy)]
@@ -73,7 +73,7 @@ pub(crate) fn run(plan: Plan) -> Result<Trace, Box<dyn std::error::Error>> {
     let mut dice = Dice::new(plan.seed, 2);
     let changes = if plan.has_faults { Changes::draw(&mut dice) } else { Changes::default() };
     // In half of the seeds the log is cut so soon that whoever was away needs a snapshot.
-    let keep = if dice.one_in(2) { SHORT } else { Keep::default() };
+    let keep = if dice.one_in(2) { SHORT } else { LogRetention::default() };
     let invitation = Invitation::default();
     let mut hosts = hosts(plan, &dir, &trace, keep);
     for host in hosts.iter_mut().skip(FOUNDERS) {
@@ -188,7 +188,7 @@ fn step_through(
     }
 }
 
-fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, keep: Keep) -> Vec<Host> {
+fn hosts(plan: Plan, dir: &TempDir, trace: &Trace, keep: LogRetention) -> Vec<Host> {
     let ids = (1..).filter_map(WorkerId::new);
     let founders: BTreeMap<_, _> =
         ids.clone().zip(HOSTS).take(FOUNDERS).map(|(id, name)| (id, member(name))).collect();

@@ -72,9 +72,9 @@ impl Eyes {
     }
 }
 
-impl consensus::Witness for Eyes {
-    fn applied(&self, entry: consensus::Seen<'_>) {
-        let consensus::Seen { index, term, command, events, state } = entry;
+impl consensus::ApplyObserver for Eyes {
+    fn applied(&self, entry: consensus::AppliedEntry<'_>) {
+        let consensus::AppliedEntry { index, term, command, events, state } = entry;
         let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
         self.check_order(&mut life, (index, term));
         let (digest, sizes, jobs) = digest(&mut life.jobs, state);

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use stint_core::{Event, Timestamp};
 use tokio::sync::watch;
 
-use crate::apply::recent::{Happening, Mark, Recent};
+use crate::apply::recent::{EntryEvents, Position, Recent};
 use crate::error::Error;
 
 /// The buffer of recent events, shared by the applier and all subscribers.
@@ -23,20 +23,20 @@ pub(crate) struct Feed {
 
 impl Feed {
     /// Creates an empty feed that starts after the given entry.
-    pub(crate) fn after(mark: Option<Mark>) -> Self {
-        let recent = Recent::after(mark);
-        let news = || watch::Sender::new(recent.next());
-        Self { changes: news(), all: news(), recent: Mutex::new(recent) }
+    pub(crate) fn after(position: Option<Position>) -> Self {
+        let recent = Recent::after(position);
+        let updates = || watch::Sender::new(recent.next());
+        Self { changes: updates(), all: updates(), recent: Mutex::new(recent) }
     }
 
     /// Appends the events of applied entries, in log order.
-    pub(crate) fn add(&self, entries: impl Iterator<Item = (Mark, Vec<Event>)>) {
-        self.change(|recent| entries.for_each(|(mark, events)| recent.add(mark, events)));
+    pub(crate) fn add(&self, entries: impl Iterator<Item = (Position, Vec<Event>)>) {
+        self.change(|recent| entries.for_each(|(position, events)| recent.add(position, events)));
     }
 
     /// Clears the feed after a snapshot install, which skips the events up to the given entry.
-    pub(crate) fn jump(&self, mark: Option<Mark>) {
-        self.change(|recent| *recent = Recent::after(mark));
+    pub(crate) fn reset(&self, position: Option<Position>) {
+        self.change(|recent| *recent = Recent::after(position));
     }
 
     fn change(&self, change: impl FnOnce(&mut Recent)) {
@@ -45,8 +45,8 @@ impl Feed {
             change(&mut recent);
             recent.ends()
         };
-        for (news, end) in [(&self.changes, changes), (&self.all, changes.max(output))] {
-            news.send_if_modified(|last| std::mem::replace(last, end) != end);
+        for (updates, end) in [(&self.changes, changes), (&self.all, changes.max(output))] {
+            updates.send_if_modified(|last| std::mem::replace(last, end) != end);
         }
     }
 }
@@ -55,7 +55,7 @@ impl Feed {
 #[derive(Debug)]
 pub struct Events {
     feed: Arc<Feed>,
-    news: watch::Receiver<u64>,
+    updates: watch::Receiver<u64>,
     stopping: watch::Receiver<bool>,
     next: u64,
     has_output: bool,
@@ -64,15 +64,15 @@ pub struct Events {
 impl Events {
     /// Creates a cursor at index `from`, which may be in the future. `None` starts at the next entry.
     pub(crate) fn new(feed: Arc<Feed>, from: Option<u64>, stopping: watch::Receiver<bool>) -> Self {
-        let news = feed.changes.subscribe();
+        let updates = feed.changes.subscribe();
         let next = from.unwrap_or_else(|| feed.recent.lock().next());
-        Self { feed, news, stopping, next, has_output: false }
+        Self { feed, updates, stopping, next, has_output: false }
     }
 
     /// Includes [`Event::LinesAppended`] events, which can be very frequent.
     #[must_use]
     pub fn with_output(self) -> Self {
-        Self { news: self.feed.all.subscribe(), has_output: true, ..self }
+        Self { updates: self.feed.all.subscribe(), has_output: true, ..self }
     }
 
     /// Returns the index of the next entry to read. All earlier events have been returned.
@@ -90,7 +90,7 @@ impl Events {
     ///
     /// # Errors
     /// [`Error::Compacted`] if the next events were evicted. The cursor moves to the oldest retained entry.
-    pub fn take(&mut self) -> Result<Vec<Happening>, Error> {
+    pub fn take(&mut self) -> Result<Vec<EntryEvents>, Error> {
         let found = self.feed.recent.lock().from(self.next, self.has_output);
         let wanted = self.next;
         let (batch, next) = found.map_err(|old| {
@@ -105,15 +105,15 @@ impl Events {
     ///
     /// # Errors
     /// The errors of [`Self::take`], and [`Error::ShuttingDown`] once the replica has stopped.
-    pub async fn next(&mut self) -> Result<Vec<Happening>, Error> {
+    pub async fn next(&mut self) -> Result<Vec<EntryEvents>, Error> {
         loop {
-            self.news.mark_unchanged();
+            self.updates.mark_unchanged();
             let batch = self.take()?;
             if !batch.is_empty() {
                 return Ok(batch);
             }
             tokio::select! {
-                Ok(()) = self.news.changed() => {}
+                Ok(()) = self.updates.changed() => {}
                 _ = self.stopping.wait_for(|stopping| *stopping) => return Err(Error::ShuttingDown),
             }
         }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use stint_core::{Event, Timestamp};
 
 use crate::apply::event_size;
-use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_LATEST};
+use crate::limits::{EVENTS_BATCH_BYTES_MAX, EVENTS_BYTES, EVENTS_BYTES_MAX, EVENTS_RETAINED_MIN};
 
 /// The events of one log entry. Events are a function of the log, so every replica has the same events at the
 /// same index.
 #[derive(Debug, Clone)]
-pub struct Happening {
+pub struct EntryEvents {
     /// The index of the entry.
     pub index: u64,
     /// The timestamp of the entry.
@@ -22,7 +22,7 @@ pub struct Happening {
 
 /// The index and timestamp of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct Position {
     pub(crate) index: u64,
     pub(crate) at: Timestamp,
 }
@@ -48,8 +48,9 @@ pub(crate) struct Recent {
 
 impl Recent {
     /// Creates an empty buffer that starts after the given entry, or at the start of the log.
-    pub(crate) fn after(mark: Option<Mark>) -> Self {
-        let (next, at) = mark.map_or((0, Timestamp::default()), |mark| (mark.index + 1, mark.at));
+    pub(crate) fn after(position: Option<Position>) -> Self {
+        let (next, at) = position
+            .map_or((0, Timestamp::default()), |position| (position.index + 1, position.at));
         Self { changes: Ring::from(next), output: Ring::from(next), next, at }
     }
 
@@ -69,7 +70,7 @@ impl Recent {
     }
 
     /// Appends the events of the next applied entry.
-    pub(crate) fn add(&mut self, Mark { index, at }: Mark, mut events: Vec<Event>) {
+    pub(crate) fn add(&mut self, Position { index, at }: Position, mut events: Vec<Event>) {
         assert!(index >= self.next, "got entry {index}, expected {} or later", self.next);
         (self.next, self.at) = (index + 1, at);
         let mut is_output = true;
@@ -82,7 +83,7 @@ impl Recent {
         }
         if !events.is_empty() {
             let ring = if is_output { &mut self.output } else { &mut self.changes };
-            ring.push(Happening { index, at, events: events.into() });
+            ring.push(EntryEvents { index, at, events: events.into() });
         }
     }
 
@@ -92,7 +93,7 @@ impl Recent {
         &self,
         from: u64,
         has_output: bool,
-    ) -> Result<(Vec<Happening>, u64), TooOld> {
+    ) -> Result<(Vec<EntryEvents>, u64), TooOld> {
         let mut changes = self.changes.since(from)?.peekable();
         let output = if has_output { self.output.since(from)? } else { vec_deque::Iter::default() };
         let mut output = output.peekable();
@@ -103,9 +104,9 @@ impl Recent {
                 (change, _) => change.is_none(),
             };
             let next = if is_output_next { output.next() } else { changes.next() };
-            let Some((happening, size)) = next else { return Ok((batch, from.max(self.next))) };
+            let Some((entry, size)) = next else { return Ok((batch, from.max(self.next))) };
             bytes += size;
-            batch.push(happening.clone());
+            batch.push(entry.clone());
         }
         let next = batch.last().map_or(from, |last| last.index + 1);
         Ok((batch, next))
@@ -115,7 +116,7 @@ impl Recent {
 /// A size-limited queue of entries and their sizes, oldest first.
 #[derive(Debug)]
 struct Ring {
-    kept: VecDeque<(Happening, usize)>,
+    entries: VecDeque<(EntryEvents, usize)>,
     bytes: usize,
     /// The first index from which all events are retained.
     oldest: u64,
@@ -123,33 +124,33 @@ struct Ring {
 
 impl Ring {
     fn from(oldest: u64) -> Self {
-        Self { kept: VecDeque::new(), bytes: 0, oldest }
+        Self { entries: VecDeque::new(), bytes: 0, oldest }
     }
 
     fn end(&self) -> u64 {
-        self.kept.back().map_or(self.oldest, |(last, _)| last.index + 1)
+        self.entries.back().map_or(self.oldest, |(last, _)| last.index + 1)
     }
 
-    fn push(&mut self, happening: Happening) {
-        let own = size_of::<(Happening, usize)>();
-        let bytes = own + event_size::of_all(&happening.events);
+    fn push(&mut self, entry: EntryEvents) {
+        let own = size_of::<(EntryEvents, usize)>();
+        let bytes = own + event_size::of_all(&entry.events);
         self.bytes += bytes;
-        self.kept.push_back((happening, bytes));
+        self.entries.push_back((entry, bytes));
         // Always keep the newest entry, or subscribers could never receive a very large batch.
-        while (self.bytes > EVENTS_BYTES_MAX && self.kept.len() > 1)
-            || (self.bytes > EVENTS_BYTES && self.kept.len() > EVENTS_LATEST)
+        while (self.bytes > EVENTS_BYTES_MAX && self.entries.len() > 1)
+            || (self.bytes > EVENTS_BYTES && self.entries.len() > EVENTS_RETAINED_MIN)
         {
-            let Some((first, bytes)) = self.kept.pop_front() else { return };
+            let Some((first, bytes)) = self.entries.pop_front() else { return };
             self.bytes -= bytes;
             self.oldest = first.index + 1;
         }
     }
 
-    fn since(&self, from: u64) -> Result<vec_deque::Iter<'_, (Happening, usize)>, TooOld> {
+    fn since(&self, from: u64) -> Result<vec_deque::Iter<'_, (EntryEvents, usize)>, TooOld> {
         if from < self.oldest {
             return Err(TooOld { oldest: self.oldest });
         }
-        Ok(self.kept.range(self.kept.partition_point(|(kept, _)| kept.index < from)..))
+        Ok(self.entries.range(self.entries.partition_point(|(kept, _)| kept.index < from)..))
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use stint_storage::Store;
 
+use crate::apply::observer::ApplyObserver;
 use crate::apply::state_machine::Applied;
-use crate::apply::witness::Witness;
 use crate::blocking::blocking;
 use crate::error::Error;
 use crate::failure::Failure;
@@ -14,11 +14,11 @@ use crate::failure::Failure;
 pub(crate) async fn restored(
     store: Arc<Store>,
     failure: Failure,
-    witness: Option<Arc<dyn Witness>>,
+    observer: Option<Arc<dyn ApplyObserver>>,
 ) -> Result<Applied, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Failed(error.to_string());
-    let restoring = blocking(move || Applied::restore(store, failure, witness));
-    restoring.await.map_err(|error| failed(&error))?.map_err(|error| {
+    let result = blocking(move || Applied::restore(store, failure, observer));
+    result.await.map_err(|error| failed(&error))?.map_err(|error| {
         let source = error.get_ref().and_then(|source| source.downcast_ref());
         source.map_or_else(
             || failed(&error),

@@ -17,21 +17,21 @@ use stint_failpoint::failpoint;
 use stint_storage::{Audited, Store};
 use tokio::sync::{Notify, watch};
 
-use crate::apply::consequences::{Unwritten, changes_history};
 use crate::apply::events::Feed;
-use crate::apply::recent::Mark;
-use crate::apply::witness::{Seen, Witness};
+use crate::apply::observer::{AppliedEntry, ApplyObserver};
+use crate::apply::persist::{HistoryBuffer, changes_history};
+use crate::apply::recent::Position;
 use crate::blocking::{blocking, in_place};
 use crate::codec::audited::AuditRecord;
 use crate::codec::raft::{
     Answer, Entry, LogId, StoredMembership, Types, log_id_of, stored_membership_of,
 };
 use crate::codec::{
-    Garbled, decode_audited, decode_header, kind_of_job, level_of_header, wire_level,
+    DecodeError, decode_audited, decode_header, kind_of_job, level_of_header, wire_level,
 };
 use crate::error::Error;
 use crate::failure::Failure;
-use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, DISK_FULL_PAUSE};
+use crate::limits::{APPLY_BATCH_BYTES, APPLY_BATCH_MAX, DISK_FULL_RETRY_DELAY};
 use crate::snapshot::SnapshotData;
 
 mod checkpoint;
@@ -49,11 +49,11 @@ pub(crate) struct Applied {
     progress: watch::Sender<Option<u64>>,
     /// The history write buffer. The applier holds this lock from changing the state until history and output
     /// are updated, so a checkpoint that takes it and flushes finds all three at the same entry.
-    whole: Mutex<Unwritten>,
+    history_buffer: Mutex<HistoryBuffer>,
     /// Held while the checkpoint is replaced by a new one or by a received snapshot.
     checkpointing: Mutex<()>,
     /// Notified when a received snapshot replaces the state, after which output may be missing.
-    pub(crate) jumped: Notify,
+    pub(crate) snapshot_installed: Notify,
     /// Notified when jobs are removed from history, so that their output and space can be reclaimed.
     pub(crate) compacted: Notify,
     /// Bytes of entries applied since the start.
@@ -61,7 +61,7 @@ pub(crate) struct Applied {
     /// The part of `bytes` that the last checkpoint covers.
     bytes_checkpointed: AtomicU64,
     pub(crate) failure: Failure,
-    witness: Option<Arc<dyn Witness>>,
+    observer: Option<Arc<dyn ApplyObserver>>,
 }
 
 /// The applied state at one log index.
@@ -77,8 +77,8 @@ pub(crate) struct View {
 
 impl View {
     /// Returns the position of the last applied entry.
-    fn mark(&self) -> Option<Mark> {
-        self.applied.as_ref().map(|id| Mark { index: id.index, at: self.state.now() })
+    fn position(&self) -> Option<Position> {
+        self.applied.as_ref().map(|id| Position { index: id.index, at: self.state.now() })
     }
 }
 
@@ -87,37 +87,37 @@ impl Applied {
     pub(crate) fn restore(
         store: Arc<Store>,
         failure: Failure,
-        witness: Option<Arc<dyn Witness>>,
+        observer: Option<Arc<dyn ApplyObserver>>,
     ) -> Result<Self, io::Error> {
         let counting = store.state.count_by(kind_of_job);
         counting.map_err(|error| failure.report("history", &error))?;
         let view = restore_view(&store, &failure)?;
         let progress = watch::Sender::new(view.applied.as_ref().map(|id| id.index));
-        let feed = Arc::new(Feed::after(view.mark()));
+        let feed = Arc::new(Feed::after(view.position()));
         Ok(Self {
             view: RwLock::new(view),
             store,
             feed,
             progress,
-            whole: Mutex::default(),
+            history_buffer: Mutex::default(),
             checkpointing: Mutex::new(()),
-            jumped: Notify::new(),
+            snapshot_installed: Notify::new(),
             compacted: Notify::new(),
             bytes: AtomicU64::new(0),
             bytes_checkpointed: AtomicU64::new(0),
             failure,
-            witness,
+            observer,
         })
     }
 
-    fn show(&self, entry: &Entry, events: &[Event], state: &State) {
-        let Some(witness) = &self.witness else { return };
+    fn notify_observer(&self, entry: &Entry, events: &[Event], state: &State) {
+        let Some(observer) = &self.observer else { return };
         let command = match &entry.payload {
             EntryPayload::Normal(payload) => Some(payload.0.as_ref()),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
         };
         let (index, term) = (entry.log_id.index, entry.log_id.leader_id.term);
-        witness.applied(Seen { index, term, command, events, state });
+        observer.applied(AppliedEntry { index, term, command, events, state });
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, View> {
@@ -144,13 +144,13 @@ impl Applied {
         self.bytes().saturating_sub(checkpointed)
     }
 
-    pub(crate) fn whole(&self) -> MutexGuard<'_, Unwritten> {
-        self.whole.lock()
+    pub(crate) fn history_buffer(&self) -> MutexGuard<'_, HistoryBuffer> {
+        self.history_buffer.lock()
     }
 
     /// Locks the write buffer. Its holder may be waiting for the disk, so contention uses `block_in_place`.
-    fn whole_in_place(&self) -> MutexGuard<'_, Unwritten> {
-        self.whole.try_lock().unwrap_or_else(|| in_place(|| self.whole()))
+    fn lock_buffer_blocking(&self) -> MutexGuard<'_, HistoryBuffer> {
+        self.history_buffer.try_lock().unwrap_or_else(|| in_place(|| self.history_buffer()))
     }
 
     pub(crate) fn store(&self) -> &Store {
@@ -162,7 +162,7 @@ impl Applied {
     }
 
     /// Runs a required storage operation. Retries while the disk is full; any other error is fatal.
-    pub(crate) fn insist<T>(
+    pub(crate) fn retry_while_full<T>(
         &self,
         what: &str,
         mut work: impl FnMut() -> Result<T, stint_storage::Error>,
@@ -170,7 +170,7 @@ impl Applied {
         loop {
             match work() {
                 Err(stint_storage::Error::DiskFull { .. }) if !self.failure.is_stopping() => {
-                    self.failure.pause(DISK_FULL_PAUSE);
+                    self.failure.pause(DISK_FULL_RETRY_DELAY);
                 }
                 done => return done.map_err(|error| self.fail(what, &error)),
             }
@@ -192,9 +192,7 @@ fn restore_view(store: &Store, failure: &Failure) -> Result<View, io::Error> {
     let (mut restored, applied, membership) = decode_header(&header.header)?;
     store
         .state
-        .read_checkpoint(|chunk| {
-            restored.add(&chunk).map_err(|garbled| RestoreError(garbled.into()))
-        })
+        .read_checkpoint(|chunk| restored.add(&chunk).map_err(|cause| RestoreError(cause.into())))
         .map_err(|RestoreError(error)| error)?;
     Ok(View {
         state: restored.finish()?,
@@ -217,8 +215,8 @@ impl From<stint_storage::Error> for RestoreError {
 pub(crate) struct StateMachine(pub(crate) Arc<Applied>);
 
 /// An applied entry whose answer and events have not been published yet.
-struct Unannounced {
-    mark: Mark,
+struct PendingResult {
+    position: Position,
     answer: Answer,
     responder: Option<ApplyResponder<Types>>,
     events: Vec<Event>,
@@ -238,7 +236,7 @@ impl StateMachine {
                 EntryPayload::Normal(payload) => {
                     bytes += payload.0.len();
                     let decoded = decode_audited(&payload.0);
-                    Some(decoded.map_err(|garbled| self.garbled(&entry, &garbled))?)
+                    Some(decoded.map_err(|error| self.decode_failed(&entry, &error))?)
                 }
                 EntryPayload::Blank | EntryPayload::Membership(_) => None,
             };
@@ -246,7 +244,7 @@ impl StateMachine {
         }
         let mut done = Vec::with_capacity(decoded.len());
         let mut audited = Vec::new();
-        let mut whole = self.0.whole_in_place();
+        let mut history_buffer = self.0.lock_buffer_blocking();
         {
             let mut view = self.0.write();
             for (entry, responder, command) in decoded {
@@ -261,7 +259,7 @@ impl StateMachine {
                     // corrupt. The replica then stops.
                     let outcome = catch_unwind(AssertUnwindSafe(|| state.apply(at, command)));
                     let outcome =
-                        outcome.map_err(|panic| self.impossible(&entry, panic.as_ref()))?;
+                        outcome.map_err(|panic| self.apply_panicked(&entry, panic.as_ref()))?;
                     if let Some(mut audit) = audit {
                         audit.refusal = outcome.reply.as_ref().err().cloned();
                         audited.push(audit.store());
@@ -279,64 +277,66 @@ impl StateMachine {
                     }
                 }
                 view.applied = Some(entry.log_id);
-                self.0.show(&entry, &events, &view.state);
-                let mark = Mark { index: entry.log_id.index, at: view.state.now() };
-                done.push(Unannounced { mark, answer, responder, events });
+                self.0.notify_observer(&entry, &events, &view.state);
+                let position = Position { index: entry.log_id.index, at: view.state.now() };
+                done.push(PendingResult { position, answer, responder, events });
             }
-            whole.note_audited(&audited);
+            history_buffer.count_audited(&audited);
             view.audited.append(&mut audited);
         }
         failpoint!("consensus::apply::applied")?;
-        self.keep(&done, &mut whole)?;
-        drop(whole);
+        self.persist(&done, &mut history_buffer)?;
+        drop(history_buffer);
         failpoint!("consensus::apply::kept")?;
         self.0.bytes.fetch_add(u64::try_from(bytes).unwrap_or(0), Ordering::Relaxed);
-        self.announce(done);
+        self.publish(done);
         Ok(())
     }
 
     /// Buffers the effects of a batch, and flushes if they must be visible now or the buffer is full. The
     /// thread blocks only for a flush or for output.
-    fn keep(&self, done: &[Unannounced], unwritten: &mut Unwritten) -> Result<(), io::Error> {
-        let any = |is: fn(&Event) -> bool| done.iter().flat_map(|entry| &entry.events).any(is);
-        let cannot_wait = any(changes_history);
+    fn persist(&self, done: &[PendingResult], buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+        let any =
+            |matches: fn(&Event) -> bool| done.iter().flat_map(|entry| &entry.events).any(matches);
+        let must_flush = any(changes_history);
         let has_lines = any(|event| matches!(event, Event::LinesAppended { .. }));
-        let note = |unwritten: &mut Unwritten| {
-            done.iter().try_for_each(|entry| self.0.keep(&entry.events, unwritten))
+        let persist_all = |buffer: &mut HistoryBuffer| {
+            done.iter().try_for_each(|entry| self.0.persist(&entry.events, buffer))
         };
-        if cannot_wait || has_lines {
-            in_place(|| note(unwritten))?;
+        if must_flush || has_lines {
+            in_place(|| persist_all(buffer))?;
         } else {
-            note(unwritten)?;
+            persist_all(buffer)?;
         }
-        if cannot_wait || unwritten.is_enough() {
-            in_place(|| self.0.write_down(unwritten))?;
+        if must_flush || buffer.is_full() {
+            in_place(|| self.0.flush_history(buffer))?;
         }
         Ok(())
     }
 
     /// Stops the replica on an undecodable committed entry. Skipping it would diverge from the other
     /// replicas.
-    fn garbled(&self, entry: &Entry, garbled: &Garbled) -> io::Error {
-        self.0.failure.unreadable(&format!("entry {}", entry.log_id.index), garbled)
+    fn decode_failed(&self, entry: &Entry, error: &DecodeError) -> io::Error {
+        self.0.failure.unreadable(&format!("entry {}", entry.log_id.index), error)
     }
 
-    fn impossible(&self, entry: &Entry, panic: &(dyn std::any::Any + Send)) -> io::Error {
+    fn apply_panicked(&self, entry: &Entry, panic: &(dyn std::any::Any + Send)) -> io::Error {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic");
-        let why = format!("entry {}: the state is corrupt: {text}", entry.log_id.index);
-        self.0.failure.note(Error::Failed(why.clone()));
-        io::Error::other(why)
+        let reason = format!("entry {}: the state is corrupt: {text}", entry.log_id.index);
+        self.0.failure.record(Error::Failed(reason.clone()));
+        io::Error::other(reason)
     }
 
-    fn announce(&self, mut done: Vec<Unannounced>) {
+    fn publish(&self, mut done: Vec<PendingResult>) {
         // Publish events before progress, so that a caller that waited for an entry finds its events.
-        let events = |entry: &mut Unannounced| (entry.mark, std::mem::take(&mut entry.events));
+        let events =
+            |entry: &mut PendingResult| (entry.position, std::mem::take(&mut entry.events));
         self.0.feed.add(done.iter_mut().map(events));
         if let Some(last) = done.last() {
-            self.0.progress.send_replace(Some(last.mark.index));
+            self.0.progress.send_replace(Some(last.position.index));
         }
-        for Unannounced { answer, responder, .. } in done {
+        for PendingResult { answer, responder, .. } in done {
             if let Some(responder) = responder {
                 responder.send(answer);
             }
@@ -388,15 +388,14 @@ impl RaftStateMachine<Types> for StateMachine {
                 return Err(io::Error::other("cannot install a local snapshot"));
             };
             failpoint!("consensus::snapshot::install")?;
-            let _alone = applied.checkpointing.lock();
+            let _exclusive = applied.checkpointing.lock();
             let level = level_of_header(&received.checkpoint().header);
-            let level =
-                level.map_err(|garbled| applied.failure.unreadable("a snapshot", &garbled))?;
+            let level = level.map_err(|cause| applied.failure.unreadable("a snapshot", &cause))?;
             let raised = applied.store.level().raise(wire_level(level));
             raised.map_err(|error| applied.fail("the data directory", &error))?;
-            let marked = crate::apply::missing::mark(&applied.store.log);
+            let marked = crate::apply::missing_output::set_flag(&applied.store.log);
             marked.map_err(|error| applied.fail("the log", &error))?;
-            let mut whole = applied.whole();
+            let mut history_buffer = applied.history_buffer();
             let installed = applied.store.state.install(*received);
             installed.map_err(|error| applied.fail("the snapshot", &error))?;
             // Runtime threads read the view, so it is locked only after the last write to the disk.
@@ -404,19 +403,19 @@ impl RaftStateMachine<Types> for StateMachine {
             // Drop the old state first to avoid doubling memory use. If the restore fails, the replica stops.
             view.state = State::default();
             *view = restore_view(&applied.store, &applied.failure)?;
-            whole.forget();
+            history_buffer.clear();
             let index = view.applied.as_ref().map(|id| id.index);
-            applied.feed.jump(view.mark());
-            if let Some((witness, index)) = applied.witness.as_ref().zip(index) {
-                witness.installed(index, &view.state);
+            applied.feed.reset(view.position());
+            if let Some((observer, index)) = applied.observer.as_ref().zip(index) {
+                observer.installed(index, &view.state);
             }
             drop(view);
-            drop(whole);
+            drop(history_buffer);
             applied
                 .bytes_checkpointed
                 .store(applied.bytes.load(Ordering::Relaxed), Ordering::Relaxed);
             applied.progress.send_replace(index);
-            applied.jumped.notify_one();
+            applied.snapshot_installed.notify_one();
             Ok(())
         });
         install.await.map_err(io::Error::other)?

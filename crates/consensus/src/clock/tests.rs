@@ -16,11 +16,11 @@ fn distance(clock: &Clock, by: i64) -> i64 {
     now - wall - by
 }
 
-fn learned(members: &[u64], heard: &[(u64, i64)], floor: i64) -> Clock {
+fn learned(members: &[u64], offsets: &[(u64, i64)], floor: i64) -> Clock {
     let clock = Clock::new(WallClock::default());
-    let heard: Vec<_> = heard.iter().map(|(peer, by)| (*peer, off(*by))).collect();
+    let offsets: Vec<_> = offsets.iter().map(|(peer, by)| (*peer, off(*by))).collect();
     let floor = u64::try_from(off(floor)).unwrap();
-    clock.learn(members, &heard, Timestamp::from_ms(floor));
+    clock.update(members, &offsets, Timestamp::from_ms(floor));
     clock
 }
 
@@ -63,7 +63,7 @@ fn log_time_breaks_a_tie_between_two_clocks() {
 fn an_unreachable_peers_clock_still_counts() {
     let clock = learned(&[2, 3], &[(2, 0), (3, 0)], 0);
     let floor = Timestamp::from_ms(u64::try_from(off(0)).unwrap());
-    clock.learn(&[2, 3], &[(3, off(DAY))], floor);
+    clock.update(&[2, 3], &[(3, off(DAY))], floor);
     assert!(distance(&clock, 0).abs() < 100);
 }
 
@@ -75,6 +75,6 @@ async fn wait_returns_once_the_time_is_known() {
         let clock = Arc::clone(&clock);
         async move { clock.wait(Duration::from_mins(1)).await }
     });
-    clock.learn(&[], &[], Timestamp::ZERO);
+    clock.update(&[], &[], Timestamp::ZERO);
     assert!(waiting.await.unwrap().is_some());
 }

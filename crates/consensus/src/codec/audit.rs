@@ -11,10 +11,10 @@ use crate::codec::audited::{AuditRecord, Origin};
 
 /// Appends the origin to an encoded command. Concatenated protobuf messages decode as one message.
 pub(crate) fn with_origin(command: &Bytes, of: &Origin) -> Bytes {
-    let behind = pb::Proposal { origin: Some(origin(of)), ..pb::Proposal::default() };
-    let mut bytes = Vec::with_capacity(command.len() + behind.encoded_len());
+    let suffix = pb::Proposal { origin: Some(origin(of)), ..pb::Proposal::default() };
+    let mut bytes = Vec::with_capacity(command.len() + suffix.encoded_len());
     bytes.extend_from_slice(command);
-    bytes.extend(behind.encode_to_vec());
+    bytes.extend(suffix.encode_to_vec());
     bytes.into()
 }
 
@@ -78,8 +78,8 @@ mod tests {
         let command = Command::Cancel { job: JobId::from_bytes([1; 16]) };
         let bare = encode_command(&command);
         for origin in [None, Some(Origin::default()), Some(someone())] {
-            let asked = origin.as_ref().map_or(bare.clone(), |origin| with_origin(&bare, origin));
-            let entry = stamp(at(5), &asked);
+            let bytes = origin.as_ref().map_or(bare.clone(), |origin| with_origin(&bare, origin));
+            let entry = stamp(at(5), &bytes);
             assert_eq!(decode_audited(&entry), Ok((at(5), command.clone(), origin)));
         }
     }

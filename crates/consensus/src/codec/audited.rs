@@ -11,7 +11,7 @@ use stint_core::{
 };
 use stint_storage::Audited;
 
-use super::{Garbled, decode_audit, encode_audit};
+use super::{DecodeError, decode_audit, encode_audit};
 
 /// The client that requested a change.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -54,7 +54,7 @@ impl AuditRecord {
         Audited { index: self.index, body: encode_audit(self) }
     }
 
-    pub(crate) fn restore(stored: &Audited) -> Result<Self, Garbled> {
+    pub(crate) fn restore(stored: &Audited) -> Result<Self, DecodeError> {
         decode_audit(stored.index, &stored.body)
     }
 }
@@ -156,10 +156,10 @@ fn summary(new: &Declare) -> String {
         };
         *counts.entry(kind).or_insert(0_usize) += 1;
     }
-    let said = |((_, sign, kind), count): (&(u8, &str, &str), &usize)| {
+    let describe = |((_, sign, kind), count): (&(u8, &str, &str), &usize)| {
         format!("{sign}{count} {kind}{}", if *count == 1 { "" } else { "s" })
     };
-    let counts: Vec<_> = counts.iter().map(said).collect();
+    let counts: Vec<_> = counts.iter().map(describe).collect();
     format!("{}: {}", named(&new.set), counts.join(", "))
 }
 

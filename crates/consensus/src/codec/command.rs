@@ -20,8 +20,8 @@ use super::job::{former, former_of, policy, policy_of, spec, spec_of};
 use super::placement::placement_of;
 use super::token::{hash_of, new_token, new_token_of, token_id, token_ref};
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode, decode_whole, disconnect, health,
-    job_bytes, job_id, job_id_if_any, lease, machines, members, missing, wire_level, work,
+    DecodeError, Decoded, at, capacity, capacity_of, decode, decode_strict, disconnect, health,
+    job_bytes, job_id, lease, machines, members, missing, optional_job_id, wire_level, work,
     worker_id, worker_ref,
 };
 use crate::codec::audited::Origin;
@@ -29,7 +29,7 @@ use crate::limits::{DECLARATIONS_BYTES_MAX, PROPOSAL_BYTES_MAX};
 
 /// Encodes a command without a timestamp, which only the leader assigns.
 pub(crate) fn encode_command(command: &Command) -> Bytes {
-    let level = wire_level(needed_to_keep(command));
+    let level = wire_level(level_to_store(command));
     pb::Proposal { command: Some(to_wire(command)), level, ..pb::Proposal::default() }
         .encode_to_vec()
         .into()
@@ -45,7 +45,7 @@ pub(crate) const fn bytes_max(command: &Command) -> usize {
 }
 
 /// Returns the feature level that a replica must support to store this command in its log.
-fn needed_to_keep(command: &Command) -> Level {
+fn level_to_store(command: &Command) -> Level {
     if let Command::RaiseLevel { to } = command { *to } else { command.needs_level() }
 }
 
@@ -69,36 +69,36 @@ pub(crate) fn stamp(at: Timestamp, command: &Bytes) -> Bytes {
 pub(crate) fn check_unstamped(bytes: &[u8]) -> Decoded<Command> {
     let size = bytes.len();
     let is_within = |most: usize| {
-        let too_large = || Garbled::new("proposal", format!("{size} bytes, more than {most}"));
+        let too_large = || DecodeError::new("proposal", format!("{size} bytes, more than {most}"));
         if size > most { Err(too_large()) } else { Ok(()) }
     };
     is_within(DECLARATIONS_BYTES_MAX)?;
     let (_, command, _) = decode_audited(bytes)?;
     is_within(bytes_max(&command))?;
     // An explicitly encoded zero would override the timestamp that the leader prepends.
-    if decode::<TimeAlone>("proposal", bytes)?.at_ms.is_none() {
+    if decode::<TimeOnly>("proposal", bytes)?.at_ms.is_none() {
         return Ok(command);
     }
-    Err(Garbled::new("proposal", "it already has a timestamp"))
+    Err(DecodeError::new("proposal", "it already has a timestamp"))
 }
 
 /// A [`pb::Proposal`] reduced to its timestamp, to detect whether the field is present.
 #[derive(Clone, PartialEq, prost::Message)]
-struct TimeAlone {
+struct TimeOnly {
     #[prost(uint64, optional, tag = "1")]
     at_ms: Option<u64>,
 }
 
 /// Decodes a proposal into its timestamp, command and origin.
 pub(crate) fn decode_audited(bytes: &[u8]) -> Decoded<(Timestamp, Command, Option<Origin>)> {
-    let proposal = decode_whole("proposal", bytes, |proposal: &pb::Proposal| proposal.level)?;
+    let proposal = decode_strict("proposal", bytes, |proposal: &pb::Proposal| proposal.level)?;
     let command = proposal.command.ok_or_else(|| missing("command"))?;
     let origin = proposal.origin.map(origin_of).transpose()?;
     let command = from_wire(command)?;
     // Do not trust the feature level that the proposal declares.
-    let level = needed_to_keep(&command);
+    let level = level_to_store(&command);
     if level > Level::NEWEST {
-        return Err(Garbled::TooNew { what: "proposal", level });
+        return Err(DecodeError::TooNew { what: "proposal", level });
     }
     Ok((at(proposal.at_ms), command, origin))
 }
@@ -116,6 +116,7 @@ pub(crate) fn decode_known(bytes: &[u8]) -> Decoded<Command> {
     from_wire(proposal.command.ok_or_else(|| missing("command"))?)
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each command")]
 fn to_wire(command: &Command) -> Wire {
     match command {
         Command::Tick => Wire::Tick(pb::Tick {}),
@@ -146,10 +147,10 @@ fn to_wire(command: &Command) -> Wire {
             Wire::Claim(pb::Claim { worker: worker.get(), epoch: epoch.0, max: *max })
         }
         Command::AppendLines { worker, epoch, job, lease, first, lines } => {
-            work::append_lines((*worker, *epoch), (*job, *lease), *first, lines)
+            work::append_lines(*worker, *epoch, *job, *lease, *first, lines)
         }
         Command::GiveToken { worker, epoch, job, lease, hash } => {
-            work::give_token((*worker, *epoch), (*job, *lease), *hash)
+            work::give_token(*worker, *epoch, *job, *lease, *hash)
         }
         Command::Finish { worker, epoch, runs } => work::finish(*worker, *epoch, runs),
         Command::Leave { worker, epoch } => Wire::Leave(worker_ref(*worker, *epoch)),
@@ -296,7 +297,7 @@ fn submit_of(new: pb::Submit) -> Decoded<NewJob> {
         scheduled_at: new.scheduled_at_ms.map(at),
         retries: (!new.no_retries_said).then_some(new.retries),
         policy: policy_of(new.policy)?,
-        retry_from: job_id_if_any(&new.retry_from)?,
+        retry_from: optional_job_id(&new.retry_from)?,
         former: new.former.as_ref().map(former_of).transpose()?,
         parent: new.parent.as_ref().map(parent_of).transpose()?,
     })
@@ -342,7 +343,7 @@ fn bulk_of(bulk: pb::Bulk) -> Decoded<Bulk> {
         (true, true, false) => {
             bulk.retry.into_iter().map(submit_of).collect::<Decoded<_>>().map(Bulk::Retry)
         }
-        _ => Err(Garbled::new("bulk", "it mixes several operations")),
+        _ => Err(DecodeError::new("bulk", "it mixes several operations")),
     }
 }
 

@@ -44,11 +44,11 @@ pub(super) fn settings_of(settings: &pb::Settings) -> Decoded<Settings> {
 pub(super) fn change(change: &SettingsChange) -> pb::PutSettings {
     let age = |age: &Option<Timeout>| pb::MaxAge { age: text(age.as_ref()) };
     pb::PutSettings {
-        job_history_compaction_enabled: named(&change.job_history_compaction_enabled).copied(),
-        job_history_to_keep: named(&change.job_history_to_keep)
+        job_history_compaction_enabled: new_value(&change.job_history_compaction_enabled).copied(),
+        job_history_to_keep: new_value(&change.job_history_to_keep)
             .map(|count| pb::ToKeep { count: *count }),
-        job_history_max_age: named(&change.job_history_max_age).map(age),
-        forget_workers_after: named(&change.forget_workers_after).map(age),
+        job_history_max_age: new_value(&change.job_history_max_age).map(age),
+        forget_workers_after: new_value(&change.forget_workers_after).map(age),
         compaction_cron: change.compaction_cron.as_deref().map(new_cron),
     }
 }
@@ -66,7 +66,7 @@ pub(super) fn change_of(change: pb::PutSettings) -> Decoded<SettingsChange> {
 }
 
 /// Returns the new value of a setting, or `None` if it is unchanged.
-const fn named<T>(change: &Change<T>) -> Option<&T> {
+const fn new_value<T>(change: &Change<T>) -> Option<&T> {
     match change {
         Change::Keep => None,
         Change::To(value) => Some(value),

@@ -8,7 +8,7 @@ use stint_core::{
 use stint_proto::log::v1 as pb;
 
 use super::job::{spec, spec_of, timeout_of};
-use super::{Decoded, Garbled, at, job_bytes, job_id, missing, uuid, worker_id};
+use super::{DecodeError, Decoded, at, job_bytes, job_id, missing, uuid, worker_id};
 
 pub(super) fn new_cron(new: &NewCron) -> pb::PutCron {
     pb::PutCron {
@@ -91,12 +91,12 @@ pub(super) fn cron(cron: &Cron) -> pb::Cron {
         }),
         ticks: records.iter().map(record).collect(),
         fired: counts.fired,
-        skipped: counts.skipped.iter().map(|(why, n)| (reason(*why), *n)).collect(),
+        skipped: counts.skipped.iter().map(|(skip_reason, n)| (reason(*skip_reason), *n)).collect(),
     }
 }
 
 pub(super) fn cron_of(cron: pb::Cron) -> Decoded<Cron> {
-    let skipped = cron.skipped.into_iter().map(|(why, n)| Ok((reason_of(why)?, n)));
+    let skipped = cron.skipped.into_iter().map(|(reason, n)| Ok((reason_of(reason)?, n)));
     let counts = TickCounts { fired: cron.fired, skipped: skipped.collect::<Decoded<_>>()? };
     let records = cron.ticks.iter().map(record_of).collect::<Decoded<_>>()?;
     Ok(Cron {
@@ -185,14 +185,14 @@ fn policy_of(policy: &pb::CronPolicy) -> Decoded<CronPolicy> {
             0 => Missed::One,
             1 => Missed::Skip,
             2 => Missed::All,
-            other => return Err(Garbled::new("missed tick policy", other)),
+            other => return Err(DecodeError::new("missed tick policy", other)),
         },
         window: timeout_of(&policy.window)?,
         overlap: match policy.overlap {
             0 => Overlap::Allow,
             1 => Overlap::Skip,
             2 => Overlap::Replace,
-            other => return Err(Garbled::new("overlap policy", other)),
+            other => return Err(DecodeError::new("overlap policy", other)),
         },
         jitter: timeout_of(&policy.jitter)?,
         except: policy.except.iter().cloned().collect(),
@@ -202,7 +202,7 @@ fn policy_of(policy: &pb::CronPolicy) -> Decoded<CronPolicy> {
 }
 
 fn record(record: &TickRecord) -> pb::TickRecord {
-    let (why, job) = match record.fate {
+    let (skip_reason, job) = match record.fate {
         Fate::Fired(job) => (0, Some(job)),
         Fate::Skipped(skip) => (reason(skip.reason), skip.job),
     };
@@ -211,7 +211,7 @@ fn record(record: &TickRecord) -> pb::TickRecord {
         last_ms: record.last.as_ms(),
         count: record.count,
         at_ms: record.at.as_ms(),
-        reason: why,
+        reason: skip_reason,
         job: job.map(job_bytes),
         worker: record.worker.map(WorkerId::get),
     }
@@ -221,7 +221,7 @@ fn record_of(record: &pb::TickRecord) -> Decoded<TickRecord> {
     let job: Option<JobId> = record.job.as_deref().map(job_id).transpose()?;
     let fate = match record.reason {
         0 => Fate::Fired(job.ok_or_else(|| missing("tick job"))?),
-        why => Fate::Skipped(Skip { reason: reason_of(why)?, job }),
+        reason => Fate::Skipped(Skip { reason: reason_of(reason)?, job }),
     };
     Ok(TickRecord {
         first: at(record.first_ms),
@@ -256,7 +256,7 @@ const fn reason(reason: SkipReason) -> u32 {
 
 fn reason_of(number: u32) -> Decoded<SkipReason> {
     let found = SkipReason::ALL.into_iter().find(|one| reason(*one) == number);
-    found.ok_or_else(|| Garbled::new("skip reason", number))
+    found.ok_or_else(|| DecodeError::new("skip reason", number))
 }
 
 /// Decodes a cron's retry count. Zero means unset unless the flag is set, because older versions had no flag.

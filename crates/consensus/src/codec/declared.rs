@@ -9,7 +9,7 @@ use stint_proto::log::v1::declared_change::Change as Wire;
 
 use super::configuration::{action_config, action_config_of};
 use super::cron::{delete_cron, delete_cron_of, new_cron, new_cron_of};
-use super::{Decoded, Garbled, missing, offer, rule};
+use super::{DecodeError, Decoded, missing, offer, rule};
 
 pub(super) fn declare(new: &Declare) -> pb::Declare {
     let changes = new.changes.iter().map(|one| pb::DeclaredChange { change: Some(change(one)) });
@@ -25,7 +25,7 @@ pub(super) fn declare_of(new: pb::Declare) -> Decoded<Declare> {
 fn change(change: &DeclaredChange) -> Wire {
     match change {
         DeclaredChange::PutAction { name, definition, offer } => {
-            let (traits, offer) = offer::whole(offer);
+            let (traits, offer) = offer::full(offer);
             let (name, definition) = (name.clone(), definition.clone());
             let rest = pb::DeclaredAction::default();
             Wire::PutAction(pb::DeclaredAction { name, definition, traits, offer, ..rest })
@@ -51,7 +51,7 @@ fn change_of(change: Wire) -> Decoded<DeclaredChange> {
         Wire::PutAction(action) => DeclaredChange::PutAction {
             name: action.name,
             definition: action.definition,
-            offer: Box::new(offer::whole_of(action.traits, action.offer)?),
+            offer: Box::new(offer::full_of(action.traits, action.offer)?),
         },
         Wire::RemoveAction(name) => DeclaredChange::RemoveAction { name },
         Wire::PutCron(new) => DeclaredChange::PutCron(Box::new(new_cron_of(new)?)),
@@ -89,7 +89,7 @@ fn days_of(steps: &[i32]) -> Decoded<BTreeSet<Day>> {
     if days.is_sorted_by(|one, next| one < next) {
         return Ok(days.into_iter().collect());
     }
-    Err(Garbled::new("calendar", "the days are not sorted"))
+    Err(DecodeError::new("calendar", "the days are not sorted"))
 }
 
 /// Encodes a calendar for a checkpoint.
@@ -106,7 +106,7 @@ pub(super) fn calendar_of(calendar: pb::Calendar) -> Decoded<Calendar> {
 /// Encodes a declared action for a checkpoint.
 pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredAction {
     let DeclaredAction { name, set, number, definition, offer } = action;
-    let (traits, offer) = offer::whole(offer);
+    let (traits, offer) = offer::full(offer);
     pb::DeclaredAction {
         name: name.clone(),
         definition: definition.clone(),
@@ -120,24 +120,24 @@ pub(super) fn action(action: &DeclaredAction, is_leaving: bool) -> pb::DeclaredA
 
 /// Decodes a declared action, and whether it is being removed.
 pub(super) fn action_of(action: pb::DeclaredAction) -> Decoded<(Arc<DeclaredAction>, bool)> {
-    let offer = offer::whole_of(action.traits, action.offer)?;
+    let offer = offer::full_of(action.traits, action.offer)?;
     let pb::DeclaredAction { name, definition, set, number, is_leaving, .. } = action;
     Ok((Arc::new(DeclaredAction { name, set, number, definition, offer }), is_leaving))
 }
 
-pub(super) fn looked(declared: &DeclaredOffer) -> pb::DeclaredOffer {
+pub(super) fn declared_offer(declared: &DeclaredOffer) -> pb::DeclaredOffer {
     let refused = BTreeMap::clone(&declared.refused);
     pb::DeclaredOffer { number: declared.number, refused, worker: 0 }
 }
 
-pub(super) fn looked_of(declared: pb::DeclaredOffer) -> DeclaredOffer {
+pub(super) fn declared_offer_of(declared: pb::DeclaredOffer) -> DeclaredOffer {
     DeclaredOffer { number: declared.number, refused: Arc::new(declared.refused) }
 }
 
 /// Encodes a worker's report for a checkpoint. It can be large, so it is stored apart from the worker.
-pub(super) fn looked_by(worker: &Worker) -> Option<pb::DeclaredOffer> {
+pub(super) fn declared_offer_by(worker: &Worker) -> Option<pb::DeclaredOffer> {
     let declared = worker.declared.as_ref()?;
-    Some(pb::DeclaredOffer { worker: worker.id.get(), ..looked(declared) })
+    Some(pb::DeclaredOffer { worker: worker.id.get(), ..declared_offer(declared) })
 }
 
 #[cfg(test)]

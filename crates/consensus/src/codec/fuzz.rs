@@ -14,12 +14,12 @@ use super::{
 use crate::codec::raft::{decode_entry, encode_entry};
 
 /// Splits off the first byte, which selects the format.
-fn chosen(bytes: &[u8]) -> Option<(u8, &[u8])> {
+fn split_selector(bytes: &[u8]) -> Option<(u8, &[u8])> {
     bytes.split_first().map(|(choice, rest)| (*choice, rest))
 }
 
 /// Asserts that a decodable input survives encoding and decoding again.
-fn comes_back<T: PartialEq + std::fmt::Debug>(
+fn assert_round_trip<T: PartialEq + std::fmt::Debug>(
     bytes: &[u8],
     read: impl Fn(&[u8]) -> Decoded<T>,
     write: impl Fn(&T) -> Vec<u8>,
@@ -32,19 +32,23 @@ fn comes_back<T: PartialEq + std::fmt::Debug>(
 #[test]
 fn records_are_rejected_or_round_trip() {
     bolero::check!().for_each(|bytes| {
-        let Some((choice, rest)) = chosen(bytes) else { return };
+        let Some((choice, rest)) = split_selector(bytes) else { return };
         match choice % 6 {
-            0 => comes_back(
+            0 => assert_round_trip(
                 rest,
                 |bytes| decode_audited(bytes).map(|(at, command, _)| (at, command)),
                 |(at, command)| stamp(*at, &encode_command(command)).to_vec(),
             ),
-            1 => comes_back(rest, decode_job, encode_job),
-            2 => comes_back(rest, decode_lines, |lines| encode_lines(lines)),
-            3 => comes_back(rest, decode_answer, encode_answer),
-            4 => comes_back(rest, |bytes| decode_audit(7, bytes), encode_audit),
+            1 => assert_round_trip(rest, decode_job, encode_job),
+            2 => assert_round_trip(rest, decode_lines, |lines| encode_lines(lines)),
+            3 => assert_round_trip(rest, decode_answer, encode_answer),
+            4 => assert_round_trip(rest, |bytes| decode_audit(7, bytes), encode_audit),
             _ => {
-                comes_back(rest, |bytes| decode_entry(Bytes::copy_from_slice(bytes)), encode_entry);
+                assert_round_trip(
+                    rest,
+                    |bytes| decode_entry(Bytes::copy_from_slice(bytes)),
+                    encode_entry,
+                );
             }
         }
     });
@@ -94,17 +98,17 @@ fn restore(bytes: &[u8]) -> Option<State> {
     Some(state)
 }
 
-static LIVED: LazyLock<State> = LazyLock::new(|| lived().0);
+static SAMPLE_STATE: LazyLock<State> = LazyLock::new(|| sample_state().0);
 
 /// Returns the sample commands of the first feature level and of newer ones.
 fn all_samples() -> Vec<Command> {
-    let newest = [samples::offer_of_one_that_looked(), samples::declarations()];
+    let newest = [samples::offer_with_declared(), samples::declarations()];
     let fifth = samples::machines::commands().into_iter().map(|(_, command)| command);
     samples::commands().into_iter().chain(newest).chain(fifth).collect()
 }
 
 /// Applies all sample commands to an empty state. Returns the state and the number accepted.
-fn lived() -> (State, usize) {
+fn sample_state() -> (State, usize) {
     let mut state = State::default();
     let mut changed = 0;
     for (second, command) in (0_u64..).zip(all_samples()) {
@@ -117,10 +121,10 @@ fn lived() -> (State, usize) {
 #[test]
 fn decodable_commands_keep_the_invariants() {
     bolero::check!().for_each(|bytes| {
-        let mut state = LIVED.clone();
+        let mut state = SAMPLE_STATE.clone();
         let mut now = state.now();
         for piece in pieces(bytes).into_iter().take(16) {
-            let Some((step, command)) = chosen(piece) else { continue };
+            let Some((step, command)) = split_selector(piece) else { continue };
             let Ok(command) = check_unstamped(command) else { continue };
             now = Timestamp::from_ms(now.as_ms().saturating_add(u64::from(step) * 1_000));
             let _outcome = state.apply(now, command);
@@ -138,7 +142,7 @@ const CORPUS: &str = "STINT_CORPUS";
 
 #[test]
 fn the_samples_make_a_valid_seed_corpus() {
-    let (state, changed) = lived();
+    let (state, changed) = sample_state();
     assert!(changed >= 15, "only {changed} samples are accepted by an empty state");
     let snapshot = {
         let parts = state.parts();

@@ -8,7 +8,7 @@ use stint_proto::log::v1 as pb;
 
 use super::samples;
 use super::{
-    Garbled, decode_answer, decode_header, decode_job, decode_lines, decode_proposal,
+    DecodeError, decode_answer, decode_header, decode_job, decode_lines, decode_proposal,
     encode_answer, encode_chunks, encode_command, encode_header, encode_job, level_of, stamp,
 };
 
@@ -76,16 +76,16 @@ fn delete_cron_without_ticks_keeps_its_old_encoding() {
 
 #[test]
 fn level_two_features_use_new_fields() {
-    let former = Some(Former { first: samples::JOB, attempts: 7 });
+    let previous = Some(Former { first: samples::JOB, attempts: 7 });
     let mut job = samples::job();
-    job.former = former;
+    job.former = previous;
     let encoded = encode_job(&job);
     let added = encoded.strip_prefix(encode_job(&samples::job()).as_slice());
     assert_eq!(added.map(hex).as_deref(), Some("aa10140a10303132333435363738396162636465661007"));
     assert_eq!(decode_job(&encoded), Ok(job));
     for command in samples::commands() {
         let newer = if let Command::Submit(new) = command {
-            Command::Submit(NewJob { former, ..new })
+            Command::Submit(NewJob { former: previous, ..new })
         } else if let Command::PutCron(new) = command {
             Command::PutCron(Box::new(NewCron { retries: Some(0), ..*new }))
         } else {
@@ -188,9 +188,9 @@ fn too_new() -> (Level, Vec<u8>) {
 #[test]
 fn a_proposal_that_understates_its_level_is_rejected() {
     // Found by libFuzzer: a `RaiseLevel` to an unsupported level that does not declare that level.
-    let hides = [0xd2, 0x0a, 0x03, 0xd0, 0x0a, 0x63];
-    let refused = decode_proposal(&hides).unwrap_err();
-    assert!(matches!(refused, Garbled::TooNew { .. }), "{refused}");
+    let understated = [0xd2, 0x0a, 0x03, 0xd0, 0x0a, 0x63];
+    let refused = decode_proposal(&understated).unwrap_err();
+    assert!(matches!(refused, DecodeError::TooNew { .. }), "{refused}");
 }
 
 #[test]
@@ -198,7 +198,7 @@ fn an_entry_of_a_newer_level_is_reported_as_too_new() {
     let (level, bytes) = too_new();
     assert_eq!(level_of(&bytes), Ok(level));
     let refused = decode_proposal(&bytes).unwrap_err();
-    assert_eq!(refused, Garbled::TooNew { what: "proposal", level });
+    assert_eq!(refused, DecodeError::TooNew { what: "proposal", level });
     assert!(refused.to_string().contains("feature level"), "{refused}");
     // `RaiseLevel` declares its target as its required level.
     let raise = encode_command(&Command::RaiseLevel { to: level });
@@ -217,8 +217,8 @@ const UNKNOWN_FIELD: [u8; 3] = [0xc0, 0x3e, 1];
 fn unknown_fields_in_the_log_are_rejected() {
     for command in samples::commands() {
         let name = samples::command_name(&command);
-        let whole = stamp(Timestamp::from_ms(5), &encode_command(&command)).to_vec();
-        let bytes = [whole.as_slice(), &UNKNOWN_FIELD].concat();
+        let valid = stamp(Timestamp::from_ms(5), &encode_command(&command)).to_vec();
+        let bytes = [valid.as_slice(), &UNKNOWN_FIELD].concat();
         let refused = decode_proposal(&bytes).unwrap_err().to_string();
         assert!(refused.contains("recognizes only"), "{name}: {refused}");
     }
@@ -250,7 +250,7 @@ fn a_checkpoint_of_a_newer_level_is_reported_as_too_new() {
     let parts = stint_core::Parts { level, ..samples::parts() };
     let bytes = encode_header(&parts, None, pb::StoredMembership::default());
     let refused = decode_header(&bytes).unwrap_err();
-    assert_eq!(refused, Garbled::TooNew { what: "checkpoint", level });
+    assert_eq!(refused, DecodeError::TooNew { what: "checkpoint", level });
 }
 
 #[test]
@@ -313,17 +313,17 @@ impl Random {
 
 #[test]
 fn corrupt_bytes_never_panic_a_decoder() {
-    let mut whole: Vec<Vec<u8>> =
+    let mut valid: Vec<Vec<u8>> =
         samples::commands().iter().map(|one| encode_command(one).to_vec()).collect();
-    whole.extend(samples::replies().into_iter().map(|reply| encode_answer(&Ok(reply))));
-    whole.extend([encode_job(&samples::job()), header(), vec![0; 64]]);
+    valid.extend(samples::replies().into_iter().map(|reply| encode_answer(&Ok(reply))));
+    valid.extend([encode_job(&samples::job()), header(), vec![0; 64]]);
     let mut random = Random(0x5712_u64);
     for round in 0..20_000 {
-        let mut bytes = whole[round % whole.len()].clone();
+        let mut bytes = valid[round % valid.len()].clone();
         for _ in 0..=random.below(4) {
             if !bytes.is_empty() {
-                let place = random.below(bytes.len());
-                bytes[place] = random.byte();
+                let offset = random.below(bytes.len());
+                bytes[offset] = random.byte();
             }
         }
         bytes.truncate(random.below(2 * bytes.len() + 1));

@@ -12,7 +12,7 @@ use stint_proto::log::v1::proposal::Command as Wire;
 use super::job::{alarm, alarm_of, status, status_of};
 use super::token::hash_of;
 use super::{
-    Decoded, Garbled, at, job_bytes, job_id, job_id_if_any, missing, rule, strings, worker_id,
+    DecodeError, Decoded, at, job_bytes, job_id, missing, optional_job_id, rule, strings, worker_id,
 };
 
 pub(super) fn health(health: &Health) -> pb::Health {
@@ -66,7 +66,7 @@ pub(super) fn health_of(health: pb::Health) -> Decoded<Health> {
 
 fn failing_of(failing: pb::Failing) -> Decoded<Failing> {
     let last = run_of(&failing.last.ok_or_else(|| missing("last failure"))?)?;
-    let line = job_id_if_any(&failing.line)?;
+    let line = optional_job_id(&failing.line)?;
     Ok(Failing { since: at(failing.since_ms), count: failing.count, last, line })
 }
 
@@ -76,7 +76,7 @@ fn run(run: LastRun) -> pb::LastRun {
 }
 
 fn run_of(run: &pb::LastRun) -> Decoded<LastRun> {
-    let (job, status) = (job_id_if_any(&run.job)?, status_of(run.status)?);
+    let (job, status) = (optional_job_id(&run.job)?, status_of(run.status)?);
     Ok(LastRun { job, at: at(run.at_ms), status, exit_code: run.exit_code })
 }
 
@@ -115,7 +115,7 @@ pub(super) fn report_of(wire: pb::Report) -> Decoded<Command> {
         0 => Report::Start,
         1 => Report::Success,
         2 => Report::Failure { exit_code: wire.exit_code, output: wire.output },
-        other => return Err(Garbled::new("report kind", other)),
+        other => return Err(DecodeError::new("report kind", other)),
     };
     Ok(Command::Report { check: wire.check, report, run: wire.run })
 }

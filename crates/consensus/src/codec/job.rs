@@ -14,8 +14,8 @@ use super::offer::{traits, traits_of};
 use super::placement::{placement, placement_of};
 use super::token::hash_of;
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode, job_bytes, job_id, job_id_if_any, lease,
-    missing, strings, uuid, worker_id,
+    DecodeError, Decoded, at, capacity, capacity_of, decode, job_bytes, job_id, lease, missing,
+    optional_job_id, strings, uuid, worker_id,
 };
 
 pub(crate) fn encode_job(job: &Job) -> Vec<u8> {
@@ -29,7 +29,7 @@ pub(crate) fn decode_job(bytes: &[u8]) -> Decoded<Job> {
 /// Returns the status number of an encoded job, which history uses to count records. Decodes only that field.
 /// Returns `u8::MAX`, which is no valid status, for an undecodable record.
 pub(crate) fn kind_of_job(bytes: &[u8]) -> u8 {
-    let job = StatusAlone::decode(bytes).ok();
+    let job = StatusOnly::decode(bytes).ok();
     job.and_then(|job| u8::try_from(job.status).ok()).unwrap_or(u8::MAX)
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn status_of_kind(kind: u8) -> Option<Status> {
 
 /// A [`pb::Job`] reduced to its status.
 #[derive(Clone, PartialEq, prost::Message)]
-struct StatusAlone {
+struct StatusOnly {
     #[prost(uint32, tag = "4")]
     status: u32,
 }
@@ -87,15 +87,15 @@ pub(super) fn from_wire(job: pb::Job) -> Decoded<Job> {
         delete_requested: job.delete_requested,
         cancel_requested: job.cancel_requested,
         is_expired: job.is_expired,
-        retried_by: job_id_if_any(&job.retried_by)?,
+        retried_by: optional_job_id(&job.retried_by)?,
         reclaims: job.reclaims,
         attempt_count: job.attempt_count,
         attempts: job.attempts.into_iter().map(attempt_of).collect::<Decoded<_>>()?,
         line_count: job.line_count,
-        parent: some(&job.parent).map(job_id).transpose()?,
+        parent: non_empty(&job.parent).map(job_id).transpose()?,
         children: job.children.map(children_of).unwrap_or_default(),
         ending: job.ending.map(ending_of).transpose()?,
-        token: some(&job.token).map(hash_of).transpose()?,
+        token: non_empty(&job.token).map(hash_of).transpose()?,
         cron: job.cron.as_ref().map(cron_link_of).transpose()?,
         former: job.former.as_ref().map(former_of).transpose()?,
         alarm: alarm_of(job.alarm),
@@ -134,7 +134,7 @@ pub(super) fn result_of(result: pb::JobResult) -> Decoded<Arc<JobResult>> {
     Ok(Arc::new(match sha256.map(<[u8; 32]>::try_from) {
         None => JobResult::Inline(text.into()),
         Some(Ok(sha256)) => JobResult::Reference { location: text, bytes, sha256 },
-        Some(Err(_)) => return Err(Garbled::new("result checksum", "not 32 bytes")),
+        Some(Err(_)) => return Err(DecodeError::new("result checksum", "not 32 bytes")),
     }))
 }
 
@@ -151,16 +151,16 @@ pub(super) fn alarm_of(alarm: Option<pb::Alarm>) -> Alarm {
     }
 }
 
-pub(super) fn former(former: Former) -> pb::Former {
-    pb::Former { first: job_bytes(former.first), attempts: former.attempts }
+pub(super) fn former(previous: Former) -> pb::Former {
+    pb::Former { first: job_bytes(previous.first), attempts: previous.attempts }
 }
 
-pub(super) fn former_of(former: &pb::Former) -> Decoded<Former> {
-    Ok(Former { first: job_id(&former.first)?, attempts: former.attempts })
+pub(super) fn former_of(previous: &pb::Former) -> Decoded<Former> {
+    Ok(Former { first: job_id(&previous.first)?, attempts: previous.attempts })
 }
 
 /// Maps empty bytes to `None`.
-fn some(bytes: &[u8]) -> Option<&[u8]> {
+fn non_empty(bytes: &[u8]) -> Option<&[u8]> {
     (!bytes.is_empty()).then_some(bytes)
 }
 
@@ -178,7 +178,7 @@ fn ending(ending: Ending) -> pb::Ending {
     let (kind, number) = match ending {
         Ending::Success => (0, 0),
         Ending::Failure => (1, 0),
-        Ending::Over(as_what) => (2, status(as_what)),
+        Ending::Over(final_status) => (2, status(final_status)),
     };
     pb::Ending { kind, status: number }
 }
@@ -188,7 +188,7 @@ fn ending_of(ending: pb::Ending) -> Decoded<Ending> {
         0 => Ending::Success,
         1 => Ending::Failure,
         2 => Ending::Over(status_of(ending.status)?),
-        other => return Err(Garbled::new("job ending", other)),
+        other => return Err(DecodeError::new("job ending", other)),
     })
 }
 
@@ -218,7 +218,7 @@ pub(super) fn policy(policy: &Policy) -> Option<pb::Policy> {
 pub(super) fn policy_of(policy: Option<pb::Policy>) -> Decoded<Policy> {
     let policy = policy.unwrap_or_default();
     let priority =
-        |level: u32| Priority::new(level.into()).ok_or_else(|| Garbled::new("priority", level));
+        |level: u32| Priority::new(level.into()).ok_or_else(|| DecodeError::new("priority", level));
     Ok(Policy {
         priority: policy.priority.map(priority).transpose()?.unwrap_or_default(),
         unique_key: policy.unique_key,
@@ -249,15 +249,15 @@ pub(super) fn spec_of(spec: pb::JobSpec) -> Decoded<JobSpec> {
 }
 
 pub(super) fn timeout_of(text: &str) -> Decoded<Option<Timeout>> {
-    Timeout::parse(text).map_err(|error| Garbled::new("duration", error))
+    Timeout::parse(text).map_err(|error| DecodeError::new("duration", error))
 }
 
 /// Decodes parameter names, which must be sorted and unique.
 fn names_of(names: Vec<String>) -> Decoded<Names> {
-    if names.is_sorted_by(|former, latter| former < latter) {
+    if names.is_sorted_by(|previous, next| previous < next) {
         Ok(names.into_iter().collect())
     } else {
-        Err(Garbled::new("parameter names", "they are not sorted"))
+        Err(DecodeError::new("parameter names", "they are not sorted"))
     }
 }
 
@@ -277,7 +277,7 @@ fn all_left_out(numbers: &[u32]) -> Decoded<AllLeftOut> {
     if all.iter().map(left_out).eq(numbers.iter().copied()) {
         Ok(all)
     } else {
-        Err(Garbled::new("list of omitted fields", format!("{numbers:?}")))
+        Err(DecodeError::new("list of omitted fields", format!("{numbers:?}")))
     }
 }
 
@@ -300,7 +300,7 @@ pub(super) fn status_of(number: u32) -> Decoded<Status> {
     Status::ALL
         .into_iter()
         .find(|known| status(*known) == number)
-        .ok_or_else(|| Garbled::new("status", number))
+        .ok_or_else(|| DecodeError::new("status", number))
 }
 
 fn attempt(attempt: &Attempt) -> pb::Attempt {
@@ -336,7 +336,7 @@ fn attempt_of(attempt: pb::Attempt) -> Decoded<Attempt> {
             4 => AttemptEnd::CouldNotStart(end.reason),
             5 => AttemptEnd::WorkerDead,
             6 => AttemptEnd::WorkerShutdown,
-            other => return Err(Garbled::new("attempt end", other)),
+            other => return Err(DecodeError::new("attempt end", other)),
         };
         Ok((at(end.at_ms), kind))
     });
@@ -375,7 +375,7 @@ pub(super) fn line_of(line: pb::Line) -> Decoded<Line> {
         0 => Stream::Out,
         1 => Stream::Err,
         2 => Stream::Note,
-        other => return Err(Garbled::new("output stream", other)),
+        other => return Err(DecodeError::new("output stream", other)),
     };
     Ok(Line { stream, text: line.text })
 }

@@ -8,7 +8,7 @@ use stint_proto::log::v1::machines_change::Change as Wire;
 use stint_proto::peer::v1 as peer;
 
 use super::token::hash_of;
-use super::{Decoded, Garbled, at, missing, worker_id};
+use super::{DecodeError, Decoded, at, missing, worker_id};
 
 pub(super) fn change(change: &MachinesChange) -> pb::MachinesChange {
     let change = match change.clone() {
@@ -73,8 +73,8 @@ pub(super) fn profile_of(profile: pb::Profile) -> Arc<Profile> {
     Arc::new(Profile { labels, runs_max, version, warnings, place, keeps_runs })
 }
 
-pub(super) fn refusal(no: &MachinesRefusal) -> peer::Refusal {
-    let (kind, worker, a) = match no {
+pub(super) fn refusal(refused: &MachinesRefusal) -> peer::Refusal {
+    let (kind, worker, a) = match refused {
         MachinesRefusal::NoSuchInvitation => (510, 0, 0),
         MachinesRefusal::InvitationExpired(at) => (511, 0, at.as_ms()),
         MachinesRefusal::InvitationUsedUp { uses } => (512, 0, u64::from(*uses)),
@@ -89,18 +89,20 @@ pub(super) fn refusal(no: &MachinesRefusal) -> peer::Refusal {
     peer::Refusal { kind, worker, a, ..peer::Refusal::default() }
 }
 
-pub(super) fn refusal_of(no: &peer::Refusal) -> Decoded<MachinesRefusal> {
-    Ok(match no.kind {
+pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MachinesRefusal> {
+    Ok(match refused.kind {
         510 => MachinesRefusal::NoSuchInvitation,
-        511 => MachinesRefusal::InvitationExpired(at(no.a)),
-        512 => MachinesRefusal::InvitationUsedUp { uses: u32::try_from(no.a).unwrap_or(u32::MAX) },
+        511 => MachinesRefusal::InvitationExpired(at(refused.a)),
+        512 => {
+            MachinesRefusal::InvitationUsedUp { uses: u32::try_from(refused.a).unwrap_or(u32::MAX) }
+        }
         513 => MachinesRefusal::BadInvitation,
         514 => MachinesRefusal::OtherInvitation,
         515 => MachinesRefusal::TooManyInvitations,
-        516 => MachinesRefusal::IdInUse(worker_id(no.worker)?),
-        517 => MachinesRefusal::Revoked(worker_id(no.worker)?),
-        518 => MachinesRefusal::Forgotten(worker_id(no.worker)?),
-        519 => MachinesRefusal::NotAMachine(worker_id(no.worker)?),
-        other => return Err(Garbled::new("refusal", other)),
+        516 => MachinesRefusal::IdInUse(worker_id(refused.worker)?),
+        517 => MachinesRefusal::Revoked(worker_id(refused.worker)?),
+        518 => MachinesRefusal::Forgotten(worker_id(refused.worker)?),
+        519 => MachinesRefusal::NotAMachine(worker_id(refused.worker)?),
+        other => return Err(DecodeError::new("refusal", other)),
     })
 }

@@ -6,7 +6,7 @@ use stint_proto::log::v1::members_change::Change as Wire;
 use stint_proto::peer::v1 as peer;
 
 use super::token::hash_of;
-use super::{Decoded, Garbled, at, missing, wire_level, worker_id};
+use super::{DecodeError, Decoded, at, missing, wire_level, worker_id};
 
 pub(super) fn change(change: &MembersChange) -> pb::MembersChange {
     let change = match change {
@@ -44,7 +44,7 @@ pub(super) fn change_of(change: pb::MembersChange) -> Decoded<MembersChange> {
 
 /// Decodes a disk ID.
 pub(crate) fn disk_of(bytes: &[u8]) -> Decoded<[u8; 16]> {
-    let wrong = |_| Garbled::new("disk id", format!("{} bytes, not 16", bytes.len()));
+    let wrong = |_| DecodeError::new("disk id", format!("{} bytes, not 16", bytes.len()));
     <[u8; 16]>::try_from(bytes).map_err(wrong)
 }
 
@@ -74,9 +74,9 @@ pub(super) fn invitation_of(invitation: &pb::Invitation) -> Decoded<Invitation> 
     Ok(Invitation { hash, expires_at: at(invitation.expires_at_ms), taken_by })
 }
 
-pub(super) fn refusal(no: &MembersRefusal) -> peer::Refusal {
+pub(super) fn refusal(refused: &MembersRefusal) -> peer::Refusal {
     let empty = peer::Refusal::default();
-    match no {
+    match refused {
         MembersRefusal::NoSuchInvitation => peer::Refusal { kind: 140, ..empty },
         MembersRefusal::InvitationExpired(at) => {
             peer::Refusal { kind: 141, a: at.as_ms(), ..empty }
@@ -104,25 +104,27 @@ pub(super) fn refusal(no: &MembersRefusal) -> peer::Refusal {
     }
 }
 
-pub(super) fn refusal_of(no: &peer::Refusal) -> Decoded<MembersRefusal> {
-    Ok(match no.kind {
+pub(super) fn refusal_of(refused: &peer::Refusal) -> Decoded<MembersRefusal> {
+    Ok(match refused.kind {
         140 => MembersRefusal::NoSuchInvitation,
-        141 => MembersRefusal::InvitationExpired(at(no.a)),
-        142 => MembersRefusal::InvitationTaken(worker_id(no.worker)?),
+        141 => MembersRefusal::InvitationExpired(at(refused.a)),
+        142 => MembersRefusal::InvitationTaken(worker_id(refused.worker)?),
         143 => MembersRefusal::InvitationTime,
         144 => MembersRefusal::OtherInvitation,
         145 => MembersRefusal::TooManyInvitations {
-            limit: usize::try_from(no.a).unwrap_or(usize::MAX),
+            limit: usize::try_from(refused.a).unwrap_or(usize::MAX),
         },
-        146 => MembersRefusal::ReplicaRemoved(worker_id(no.worker)?),
+        146 => MembersRefusal::ReplicaRemoved(worker_id(refused.worker)?),
         225 => {
-            let (replica, knows, level) = (worker_id(no.worker)?, level(no.a), level(no.b));
+            let (replica, knows, level) =
+                (worker_id(refused.worker)?, level(refused.a), level(refused.b));
             MembersRefusal::TooOld { replica, knows, level }
         }
-        226 => {
-            MembersRefusal::JoinsMeanwhile { replica: worker_id(no.worker)?, knows: level(no.a) }
-        }
-        other => return Err(Garbled::new("refusal", other)),
+        226 => MembersRefusal::JoinsMeanwhile {
+            replica: worker_id(refused.worker)?,
+            knows: level(refused.a),
+        },
+        other => return Err(DecodeError::new("refusal", other)),
     })
 }
 

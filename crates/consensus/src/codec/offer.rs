@@ -10,7 +10,7 @@ use stint_proto::log::v1 as pb;
 
 use super::job::timeout_of;
 use super::placement::{placement, placement_of};
-use super::{Decoded, Garbled, capacity, capacity_of};
+use super::{DecodeError, Decoded, capacity, capacity_of};
 
 /// Actions by name, as two maps: the traits of every action, and further details for those that have any.
 pub(super) type Wire = (BTreeMap<String, pb::ActionTraits>, BTreeMap<String, pb::ActionOffer>);
@@ -30,18 +30,20 @@ pub(super) fn offers_of((traits, mut more): Wire) -> Decoded<BTreeMap<String, Ac
         offers.insert(name, offer);
     }
     match more.into_keys().next() {
-        Some(name) => Err(Garbled::new("offers", format!("\"{name}\" has details but no traits"))),
+        Some(name) => {
+            Err(DecodeError::new("offers", format!("\"{name}\" has details but no traits")))
+        }
         None => Ok(offers),
     }
 }
 
 /// Encodes one action as its traits and optional further details.
-pub(super) fn whole(offer: &ActionOffer) -> (Option<pb::ActionTraits>, Option<pb::ActionOffer>) {
+pub(super) fn full(offer: &ActionOffer) -> (Option<pb::ActionTraits>, Option<pb::ActionOffer>) {
     let has_more = *offer != ActionOffer::from(offer.traits);
     (Some(traits(offer.traits)), has_more.then(|| to_wire(offer)))
 }
 
-pub(super) fn whole_of(
+pub(super) fn full_of(
     traits: Option<pb::ActionTraits>,
     more: Option<pb::ActionOffer>,
 ) -> Decoded<ActionOffer> {
@@ -142,7 +144,7 @@ pub(super) fn traits_of(traits: pb::ActionTraits) -> Decoded<ActionTraits> {
         on_worker_loss: match traits.on_worker_loss {
             0 => OnWorkerLoss::Reclaim,
             1 => OnWorkerLoss::Abandon,
-            other => return Err(Garbled::new("on_worker_loss", other)),
+            other => return Err(DecodeError::new("on_worker_loss", other)),
         },
         backoff: Backoff {
             first: Span::from_ms(traits.backoff_ms),

@@ -10,7 +10,7 @@ use prost::Message as _;
 use stint_core::{Refusal, Reply};
 use stint_proto::log::v1 as pb;
 
-use crate::codec::Garbled;
+use crate::codec::DecodeError;
 use crate::config::Member;
 
 /// An encoded proposal. The leader produces the bytes once, and they are replicated unchanged.
@@ -96,7 +96,7 @@ pub(crate) fn membership_to_wire(membership: &Membership) -> pb::Membership {
     }
 }
 
-pub(crate) fn membership_of(membership: pb::Membership) -> Result<Membership, Garbled> {
+pub(crate) fn membership_of(membership: pb::Membership) -> Result<Membership, DecodeError> {
     let configs: Vec<BTreeSet<u64>> =
         membership.configs.into_iter().map(|set| set.replicas.into_iter().collect()).collect();
     let nodes: BTreeMap<u64, Member> =
@@ -104,7 +104,7 @@ pub(crate) fn membership_of(membership: pb::Membership) -> Result<Membership, Ga
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
-    Membership::new(configs, nodes).map_err(|error| Garbled::new("membership", error))
+    Membership::new(configs, nodes).map_err(|error| DecodeError::new("membership", error))
 }
 
 pub(crate) fn stored_membership_to_wire(stored: &StoredMembership) -> pb::StoredMembership {
@@ -116,7 +116,7 @@ pub(crate) fn stored_membership_to_wire(stored: &StoredMembership) -> pb::Stored
 
 pub(crate) fn stored_membership_of(
     stored: pb::StoredMembership,
-) -> Result<StoredMembership, Garbled> {
+) -> Result<StoredMembership, DecodeError> {
     let membership = membership_of(stored.membership.unwrap_or_default())?;
     Ok(StoredMembership::new(stored.log_id.as_ref().map(log_id_of), membership))
 }
@@ -132,14 +132,15 @@ pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
         .encode_to_vec()
 }
 
-pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, Garbled> {
+pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, DecodeError> {
     use pb::entry::Payload as Wire;
-    let entry = pb::Entry::decode(bytes).map_err(|error| Garbled::new("entry", error))?;
-    let log_id = entry.log_id.ok_or_else(|| Garbled::new("entry", "it has no log id"))?;
-    let payload = match entry.payload.ok_or_else(|| Garbled::new("entry", "it has no payload"))? {
-        Wire::Blank(_) => EntryPayload::Blank,
-        Wire::Proposal(bytes) => EntryPayload::Normal(Payload(bytes)),
-        Wire::Membership(membership) => EntryPayload::Membership(membership_of(membership)?),
-    };
+    let entry = pb::Entry::decode(bytes).map_err(|error| DecodeError::new("entry", error))?;
+    let log_id = entry.log_id.ok_or_else(|| DecodeError::new("entry", "it has no log id"))?;
+    let payload =
+        match entry.payload.ok_or_else(|| DecodeError::new("entry", "it has no payload"))? {
+            Wire::Blank(_) => EntryPayload::Blank,
+            Wire::Proposal(bytes) => EntryPayload::Normal(Payload(bytes)),
+            Wire::Membership(membership) => EntryPayload::Membership(membership_of(membership)?),
+        };
     Ok(Entry { log_id: log_id_of(&log_id), payload })
 }

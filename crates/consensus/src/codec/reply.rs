@@ -10,7 +10,7 @@ use stint_proto::peer::v1::answer::Answer as Wire;
 use super::job::{from_wire, to_wire};
 use super::token::token_id;
 use super::{
-    Decoded, Garbled, at, decode, job_bytes, job_id, lease, machines, members, missing, rule,
+    DecodeError, Decoded, at, decode, job_bytes, job_id, lease, machines, members, missing, rule,
     worker_id,
 };
 
@@ -32,7 +32,7 @@ pub(crate) fn encode_answer(answer: &Result<Reply, Refusal>) -> Vec<u8> {
         Ok(Reply::Bulk(jobs)) => {
             Wire::Bulk(pb::BulkAnswers { jobs: jobs.iter().map(bulk_answer).collect() })
         }
-        Err(no) => Wire::Refusal(refusal(no)),
+        Err(refused) => Wire::Refusal(refusal(refused)),
     };
     pb::Answer { answer: Some(answer) }.encode_to_vec()
 }
@@ -53,7 +53,7 @@ pub(crate) fn decode_answer(bytes: &[u8]) -> Decoded<Result<Reply, Refusal>> {
         Wire::Bulk(answers) => {
             Reply::Bulk(answers.jobs.into_iter().map(bulk_answer_of).collect::<Decoded<_>>()?)
         }
-        Wire::Refusal(no) => return refusal_of(no).map(Err),
+        Wire::Refusal(refused) => return refusal_of(refused).map(Err),
     }))
 }
 
@@ -65,7 +65,7 @@ fn each(answers: &[Result<(), Refusal>]) -> pb::FinishAnswers {
 fn each_of(answers: pb::FinishAnswers) -> Decoded<Vec<Result<(), Refusal>>> {
     let one = |answer: pb::FinishAnswer| match answer.refusal {
         None => Ok(Ok(())),
-        Some(no) => refusal_of(no).map(Err),
+        Some(refused) => refusal_of(refused).map(Err),
     };
     answers.runs.into_iter().map(one).collect()
 }
@@ -73,7 +73,7 @@ fn each_of(answers: pb::FinishAnswers) -> Decoded<Vec<Result<(), Refusal>>> {
 fn batch_of(answers: pb::BatchAnswers) -> Decoded<Vec<Accepted>> {
     let ids = answers.ids.chunks(size_of::<JobId>());
     if ids.len() != answers.is_new.len() {
-        return Err(Garbled::new("batch answer", "the id count does not match the job count"));
+        return Err(DecodeError::new("batch answer", "the id count does not match the job count"));
     }
     ids.zip(answers.is_new).map(|(id, is_new)| Ok(Accepted { id: job_id(id)?, is_new })).collect()
 }
@@ -81,20 +81,20 @@ fn batch_of(answers: pb::BatchAnswers) -> Decoded<Vec<Accepted>> {
 fn bulk_answer(answer: &Result<JobId, Refusal>) -> pb::BulkAnswer {
     match answer {
         Ok(job) => pb::BulkAnswer { job: job_bytes(*job), refusal: None },
-        Err(no) => pb::BulkAnswer { job: Vec::new(), refusal: Some(refusal(no)) },
+        Err(refused) => pb::BulkAnswer { job: Vec::new(), refusal: Some(refusal(refused)) },
     }
 }
 
 fn bulk_answer_of(answer: pb::BulkAnswer) -> Decoded<Result<JobId, Refusal>> {
     match answer.refusal {
         None => job_id(&answer.job).map(Ok),
-        Some(no) => refusal_of(no).map(Err),
+        Some(refused) => refusal_of(refused).map(Err),
     }
 }
 
 /// Encodes a refusal for the audit log.
-pub(super) fn encode_refusal(no: &Refusal) -> Vec<u8> {
-    refusal(no).encode_to_vec()
+pub(super) fn encode_refusal(refused: &Refusal) -> Vec<u8> {
+    refusal(refused).encode_to_vec()
 }
 
 pub(super) fn decode_refusal(bytes: &[u8]) -> Decoded<Refusal> {
@@ -121,13 +121,14 @@ fn numbers(kind: u32, a: u64, b: u64) -> pb::Refusal {
 }
 
 /// Builds the refusal of one change in a declaration, with the nested reason.
-fn one_of_many(of: &str, why: &Refusal) -> pb::Refusal {
-    pb::Refusal { why: Some(Box::new(refusal(why))), ..about(321, of) }
+fn change_refusal(of: &str, reason: &Refusal) -> pb::Refusal {
+    pb::Refusal { why: Some(Box::new(refusal(reason))), ..about(321, of) }
 }
 
-fn refusal(no: &Refusal) -> pb::Refusal {
+#[expect(clippy::too_many_lines, reason = "one arm for each refusal")]
+fn refusal(refused: &Refusal) -> pb::Refusal {
     let empty = pb::Refusal::default();
-    match no {
+    match refused {
         Refusal::NoSuchJob(id) => about_job(1, *id),
         Refusal::NoSuchWorker(id) => pb::Refusal { kind: 2, worker: id.get(), ..empty },
         Refusal::NoSuchAction(name) => pb::Refusal { kind: 3, text: name.clone(), ..empty },
@@ -178,7 +179,7 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::OtherTicks(cron) => about_cron(250, cron),
         Refusal::BadCronName(name) => about(270, name),
         Refusal::OtherDeclarations { revision } => pb::Refusal { kind: 320, a: *revision, ..empty },
-        Refusal::Change { of, refusal: why } => one_of_many(of, why),
+        Refusal::Change { of, refusal: reason } => change_refusal(of, reason),
         Refusal::BuiltInAction(action) => about(322, action),
         Refusal::NoSuchCalendar { calendar, cron } => about_calendar(330, calendar, cron),
         Refusal::CalendarInUse { calendar, cron } => about_calendar(331, calendar, cron),
@@ -188,13 +189,13 @@ fn refusal(no: &Refusal) -> pb::Refusal {
         Refusal::Undeclared(key) => pb::Refusal { kind: 400, rule: Some(rule::key(key)), ..empty },
         Refusal::NotOver(id) => about_job(81, *id),
         Refusal::TooManyPausedQueues { limit } => limited(82, *limit),
-        Refusal::Members(no) => members::refusal(no),
-        Refusal::Machines(no) => machines::refusal(no),
+        Refusal::Members(refused) => members::refusal(refused),
+        Refusal::Machines(refused) => machines::refusal(refused),
         Refusal::WorkerInUse(id) => about_worker(500, *id, 0),
         Refusal::WorkerAlive(id) => about_worker(620, *id, 0),
-        Refusal::BadLabels(why) => about(501, why),
+        Refusal::BadLabels(reason) => about(501, reason),
         Refusal::NoWorkerFor(action) => about(502, action),
-        Refusal::InBatch { index, refusal: why } => in_batch(*index, why),
+        Refusal::InBatch { index, refusal: reason } => in_batch(*index, reason),
     }
 }
 
@@ -206,24 +207,24 @@ fn about_cron(kind: u32, cron: &CronKey) -> pb::Refusal {
 
 /// Builds a refusal that carries a calendar name, followed by the cron's name.
 fn about_calendar(kind: u32, calendar: &str, cron: &CronKey) -> pb::Refusal {
-    let mut no = about_cron(kind, cron);
-    no.texts.insert(0, calendar.to_owned());
-    no
+    let mut refused = about_cron(kind, cron);
+    refused.texts.insert(0, calendar.to_owned());
+    refused
 }
 
-fn calendar_of(mut no: pb::Refusal) -> Decoded<(String, CronKey)> {
-    if no.texts.is_empty() {
+fn calendar_of(mut refused: pb::Refusal) -> Decoded<(String, CronKey)> {
+    if refused.texts.is_empty() {
         return Err(missing("refusal calendar"));
     }
-    Ok((no.texts.remove(0), cron_of(no)))
+    Ok((refused.texts.remove(0), cron_of(refused)))
 }
 
-fn cron_of(no: pb::Refusal) -> CronKey {
-    CronKey { action: no.text, name: no.texts.into_iter().next() }
+fn cron_of(refused: pb::Refusal) -> CronKey {
+    CronKey { action: refused.text, name: refused.texts.into_iter().next() }
 }
 
-fn in_batch(index: usize, why: &Refusal) -> pb::Refusal {
-    pb::Refusal { why: Some(Box::new(refusal(why))), ..numbers(503, number(index), 0) }
+fn in_batch(index: usize, reason: &Refusal) -> pb::Refusal {
+    pb::Refusal { why: Some(Box::new(refusal(reason))), ..numbers(503, number(index), 0) }
 }
 
 fn about_worker(kind: u32, worker: WorkerId, a: u64) -> pb::Refusal {
@@ -238,75 +239,80 @@ fn token_bytes(id: TokenId) -> Vec<u8> {
     id.to_bytes().to_vec()
 }
 
-fn refusal_of(no: pb::Refusal) -> Decoded<Refusal> {
-    let job = || job_id(&no.job);
-    let worker = || worker_id(no.worker);
-    let token = || token_id(&no.token);
+#[expect(clippy::too_many_lines, reason = "one arm for each refusal")]
+fn refusal_of(refused: pb::Refusal) -> Decoded<Refusal> {
+    let job = || job_id(&refused.job);
+    let worker = || worker_id(refused.worker);
+    let token = || token_id(&refused.token);
     let size = |n: u64| usize::try_from(n).unwrap_or(usize::MAX);
-    Ok(match no.kind {
+    Ok(match refused.kind {
         1 => Refusal::NoSuchJob(job()?),
         2 => Refusal::NoSuchWorker(worker()?),
-        3 => Refusal::NoSuchAction(no.text),
+        3 => Refusal::NoSuchAction(refused.text),
         4 => Refusal::IdTaken(job()?),
         5 => Refusal::SubmitTooLate(job()?),
-        6 => Refusal::QueueFull { limit: size(no.a) },
-        7 => Refusal::TooManyShapes { action: no.text, limit: size(no.a) },
-        8 => Refusal::OverLimit { what: no.text.into(), got: no.a, limit: no.b },
-        9 => Refusal::LeaseTooShort { got: no.a, limit: no.b },
-        10 => Refusal::StaleLease { job: job()?, lease: lease(no.a) },
-        11 => Refusal::StaleEpoch { worker: worker()?, epoch: Epoch(no.a) },
-        12 => Refusal::Renewed { worker: worker()?, renewal: no.a },
+        6 => Refusal::QueueFull { limit: size(refused.a) },
+        7 => Refusal::TooManyShapes { action: refused.text, limit: size(refused.a) },
+        8 => Refusal::OverLimit { what: refused.text.into(), got: refused.a, limit: refused.b },
+        9 => Refusal::LeaseTooShort { got: refused.a, limit: refused.b },
+        10 => Refusal::StaleLease { job: job()?, lease: lease(refused.a) },
+        11 => Refusal::StaleEpoch { worker: worker()?, epoch: Epoch(refused.a) },
+        12 => Refusal::Renewed { worker: worker()?, renewal: refused.a },
         13 => Refusal::NotConfirmed(worker()?),
-        14 => Refusal::TooManyWorkers { limit: size(no.a) },
-        15 => Refusal::LineGap { job: job()?, expected: no.a, got: no.b },
+        14 => Refusal::TooManyWorkers { limit: size(refused.a) },
+        15 => Refusal::LineGap { job: job()?, expected: refused.a, got: refused.b },
         16 => Refusal::TooManyLines { job: job()? },
-        17 => Refusal::NoSuchCron(cron_of(no)),
-        18 => Refusal::NoSuchActionConfig(no.text),
-        19 => Refusal::TooManyCrons { limit: size(no.a) },
-        20 => Refusal::TooManyActionConfigs { limit: size(no.a) },
-        21 => Refusal::NextRunTooEarly { next_run: at(no.a), anchor: at(no.b) },
+        17 => Refusal::NoSuchCron(cron_of(refused)),
+        18 => Refusal::NoSuchActionConfig(refused.text),
+        19 => Refusal::TooManyCrons { limit: size(refused.a) },
+        20 => Refusal::TooManyActionConfigs { limit: size(refused.a) },
+        21 => Refusal::NextRunTooEarly { next_run: at(refused.a), anchor: at(refused.b) },
         30 => Refusal::NoSuchToken(token()?),
         31 => Refusal::TokenTaken(token()?),
-        32 => Refusal::TooManyTokens { limit: size(no.a) },
+        32 => Refusal::TooManyTokens { limit: size(refused.a) },
         33 => Refusal::LastAdmin(token()?),
-        34 => Refusal::TokenExpiresTooEarly { expires_at: at(no.a), now: at(no.b) },
-        35 => Refusal::BadUser(no.text),
+        34 => Refusal::TokenExpiresTooEarly { expires_at: at(refused.a), now: at(refused.b) },
+        35 => Refusal::BadUser(refused.text),
         36 => Refusal::ClusterIsOpen,
         50 => Refusal::NoMoreChildren(job()?),
-        51 => Refusal::TooManyChildren { root: job()?, limit: size(no.a) },
-        37 => Refusal::QueueTooLarge { limit: no.a },
+        51 => Refusal::TooManyChildren { root: job()?, limit: size(refused.a) },
+        37 => Refusal::QueueTooLarge { limit: refused.a },
         60 => {
-            let [parameter, problem] = <[String; 2]>::try_from(no.texts)
-                .map_err(|texts| Garbled::new("refusal", format!("{} texts", texts.len())))?;
-            Refusal::BadParameter { action: no.text, parameter, problem }
+            let [parameter, problem] = <[String; 2]>::try_from(refused.texts)
+                .map_err(|texts| DecodeError::new("refusal", format!("{} texts", texts.len())))?;
+            Refusal::BadParameter { action: refused.text, parameter, problem }
         }
         90 => Refusal::OtherRetention,
-        80 => Refusal::ExpiresTooEarly { job: job()?, expires_at: at(no.a), due_at: at(no.b) },
+        80 => Refusal::ExpiresTooEarly {
+            job: job()?,
+            expires_at: at(refused.a),
+            due_at: at(refused.b),
+        },
         81 => Refusal::NotOver(job()?),
-        82 => Refusal::TooManyPausedQueues { limit: size(no.a) },
-        250 => Refusal::OtherTicks(cron_of(no)),
-        270 => Refusal::BadCronName(no.text),
-        320 => Refusal::OtherDeclarations { revision: no.a },
+        82 => Refusal::TooManyPausedQueues { limit: size(refused.a) },
+        250 => Refusal::OtherTicks(cron_of(refused)),
+        270 => Refusal::BadCronName(refused.text),
+        320 => Refusal::OtherDeclarations { revision: refused.a },
         321 => {
-            let why = no.why.ok_or_else(|| missing("nested refusal"))?;
-            Refusal::Change { of: no.text, refusal: Box::new(refusal_of(*why)?) }
+            let reason = refused.why.ok_or_else(|| missing("nested refusal"))?;
+            Refusal::Change { of: refused.text, refusal: Box::new(refusal_of(*reason)?) }
         }
-        322 => Refusal::BuiltInAction(no.text),
-        330 => {
-            calendar_of(no).map(|(calendar, cron)| Refusal::NoSuchCalendar { calendar, cron })?
-        }
-        331 => calendar_of(no).map(|(calendar, cron)| Refusal::CalendarInUse { calendar, cron })?,
-        400 => Refusal::Undeclared(rule::key_of(no.rule)?),
+        322 => Refusal::BuiltInAction(refused.text),
+        330 => calendar_of(refused)
+            .map(|(calendar, cron)| Refusal::NoSuchCalendar { calendar, cron })?,
+        331 => calendar_of(refused)
+            .map(|(calendar, cron)| Refusal::CalendarInUse { calendar, cron })?,
+        400 => Refusal::Undeclared(rule::key_of(refused.rule)?),
         500 => Refusal::WorkerInUse(worker()?),
-        501 => Refusal::BadLabels(no.text),
-        502 => Refusal::NoWorkerFor(no.text),
+        501 => Refusal::BadLabels(refused.text),
+        502 => Refusal::NoWorkerFor(refused.text),
         503 => {
-            let why = no.why.ok_or_else(|| missing("nested refusal"))?;
-            Refusal::InBatch { index: size(no.a), refusal: Box::new(refusal_of(*why)?) }
+            let reason = refused.why.ok_or_else(|| missing("nested refusal"))?;
+            Refusal::InBatch { index: size(refused.a), refusal: Box::new(refusal_of(*reason)?) }
         }
-        510..=519 => machines::refusal_of(&no)?.into(),
+        510..=519 => machines::refusal_of(&refused)?.into(),
         620 => Refusal::WorkerAlive(worker()?),
-        140..=149 | 225..=229 => members::refusal_of(&no)?.into(),
-        other => return Err(Garbled::new("refusal", other)),
+        140..=149 | 225..=229 => members::refusal_of(&refused)?.into(),
+        other => return Err(DecodeError::new("refusal", other)),
     })
 }

@@ -8,7 +8,7 @@ use stint_core::{
 };
 use stint_proto::log::v1 as pb;
 
-use super::{Decoded, Garbled, at, cron, missing, strings, uuid};
+use super::{DecodeError, Decoded, at, cron, missing, strings, uuid};
 
 pub(super) fn key(key: &RuleKey) -> pb::RuleKey {
     let (kind, name, schedule) = match key {
@@ -39,7 +39,7 @@ pub(super) fn key_of(key: Option<pb::RuleKey>) -> Decoded<RuleKey> {
         7 => RuleKey::Exclusive(name),
         8 => RuleKey::Cluster,
         9 => RuleKey::Alerts(Subject::Condition(name)),
-        other => return Err(Garbled::new("rule kind", other)),
+        other => return Err(DecodeError::new("rule kind", other)),
     })
 }
 
@@ -181,7 +181,7 @@ fn notify(notify: &Notify) -> Vec<pb::Notify> {
 fn notify_of(all: Vec<pb::Notify>) -> Decoded<Notify> {
     let all = all.into_iter().map(|pb::Notify { occasion, notifiers }| {
         let known =
-            Occasion::named(&occasion).ok_or_else(|| Garbled::new("occasion", &occasion))?;
+            Occasion::named(&occasion).ok_or_else(|| DecodeError::new("occasion", &occasion))?;
         Ok((known, notifiers.into_iter().collect()))
     });
     all.collect()

@@ -24,7 +24,7 @@ use stint_core::{
 pub(crate) use configuration::cron_policy;
 use configuration::settings;
 pub(crate) use declared::{
-    calendar, declarations, declared_action, looked, offer_of_one_that_looked,
+    calendar, declarations, declared_action, declared_offer, offer_with_declared,
 };
 pub(crate) use refusals::{REFUSALS, refusal_number, refusals};
 pub(crate) use replies::{REPLIES, replies, reply_number};
@@ -68,7 +68,7 @@ fn traits() -> ActionTraits {
 }
 
 /// Returns an action offer with every first-level field set.
-fn whole_offer() -> ActionOffer {
+fn full_offer() -> ActionOffer {
     let declared = Declaration {
         description: "a file".to_owned(),
         is_required: true,
@@ -103,7 +103,7 @@ fn whole_offer() -> ActionOffer {
 }
 
 fn actions() -> std::collections::BTreeMap<String, ActionOffer> {
-    [("encode".to_owned(), traits().into()), ("mix".to_owned(), whole_offer())].into()
+    [("encode".to_owned(), traits().into()), ("mix".to_owned(), full_offer())].into()
 }
 
 /// Returns the name of a command. When you add a command here, add a sample below.
@@ -173,11 +173,12 @@ pub(crate) fn command_name(command: &Command) -> &'static str {
 pub(crate) const COMMANDS: usize = 42;
 
 pub(crate) fn commands() -> Vec<Command> {
-    [of_jobs(), of_queues(), of_the_cluster(), of_life(), members::changes()].concat()
+    [job_commands(), queue_commands(), cluster_commands(), worker_commands(), members::changes()]
+        .concat()
 }
 
 /// Returns the commands for draining workers and for child job tokens.
-fn of_life() -> Vec<Command> {
+fn worker_commands() -> Vec<Command> {
     let worker = worker_id();
     vec![
         Command::Drain { worker, limit: Some(Span::from_ms(60_000)) },
@@ -192,7 +193,7 @@ fn of_life() -> Vec<Command> {
     ]
 }
 
-fn of_the_cluster() -> Vec<Command> {
+fn cluster_commands() -> Vec<Command> {
     vec![
         Command::PutSettings(SettingsChange {
             job_history_compaction_enabled: Change::To(true),
@@ -225,7 +226,7 @@ fn of_the_cluster() -> Vec<Command> {
 }
 
 /// Returns the bulk and queue commands.
-fn of_queues() -> Vec<Command> {
+fn queue_commands() -> Vec<Command> {
     let retry = NewJob {
         id: JobId::from_bytes([8; 16]),
         drawn: 301,
@@ -259,7 +260,7 @@ fn policy() -> Policy {
     }
 }
 
-fn of_jobs() -> Vec<Command> {
+fn job_commands() -> Vec<Command> {
     let (worker, epoch, job) = (worker_id(), Epoch(3), JOB);
     let line = |stream, text: &str| Line { stream, text: text.to_owned() };
     vec![

@@ -6,7 +6,7 @@ use stint_core::{Bottleneck, Command, Epoch, Saturated, Saturation, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::proposal::Command as Wire;
 
-use super::{Decoded, Garbled, at, missing, worker_id};
+use super::{DecodeError, Decoded, at, missing, worker_id};
 
 pub(super) fn command(worker: WorkerId, epoch: Epoch, report: Option<&Saturation>) -> Wire {
     let (worker, epoch, report) = (worker.get(), epoch.0, report.map(saturation));
@@ -50,7 +50,7 @@ fn saturation_of(report: pb::Saturation) -> Decoded<Saturation> {
         1 => Bottleneck::Memory,
         2 => Bottleneck::Io,
         3 => Bottleneck::Renewals,
-        other => return Err(Garbled::new("worker bottleneck", other)),
+        other => return Err(DecodeError::new("worker bottleneck", other)),
     };
     Ok(Saturation { bottleneck, oversized: report.oversized.into_iter().collect() })
 }

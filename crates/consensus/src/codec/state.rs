@@ -9,7 +9,9 @@ use stint_proto::log::v1 as pb;
 
 use super::configuration::{action_config, action_config_of, settings, settings_of};
 use super::cron::{cron, cron_of};
-use super::declared::{action, action_of, calendar, calendar_of, looked_by, looked_of};
+use super::declared::{
+    action, action_of, calendar, calendar_of, declared_offer_by, declared_offer_of,
+};
 use super::health::{health, health_of, storm, storm_of};
 use super::job::{from_wire, to_wire};
 use super::members::{invitation, invitation_of};
@@ -17,8 +19,8 @@ use super::offer::{offers, offers_of};
 use super::rule::{bucket, bucket_of, retained, retained_of, rule, rule_of};
 use super::token::{token, token_of};
 use super::{
-    Decoded, Garbled, at, capacity, capacity_of, decode_whole, job_bytes, job_id, lease, machines,
-    missing, wire_level, worker_id,
+    DecodeError, Decoded, at, capacity, capacity_of, decode_strict, job_bytes, job_id, lease,
+    machines, missing, wire_level, worker_id,
 };
 use crate::limits::CHUNK_BYTES;
 
@@ -28,7 +30,7 @@ pub(crate) fn encode_header(
     applied: Option<pb::LogId>,
     membership: pb::StoredMembership,
 ) -> Vec<u8> {
-    let of_replicas = parts.workers.iter().filter(|worker| worker.machine.is_none());
+    let local_workers = parts.workers.iter().filter(|worker| worker.machine.is_none());
     pb::Checkpoint {
         now_ms: parts.now.as_ms(),
         sequence: parts.sequence,
@@ -36,7 +38,7 @@ pub(crate) fn encode_header(
         last_job: parts.last_job,
         due_mark_ms: parts.due_mark.scheduled_at.as_ms(),
         due_mark_job: job_bytes(parts.due_mark.id),
-        workers: of_replicas.map(|worker| worker_to_wire(worker)).collect(),
+        workers: local_workers.map(|worker| worker_to_wire(worker)).collect(),
         recently_ended_floor: parts.recently_ended_floor,
         applied,
         membership: Some(membership),
@@ -58,7 +60,7 @@ pub(crate) fn encode_header(
 pub(crate) fn decode_header(
     bytes: &[u8],
 ) -> Decoded<(Restored, Option<pb::LogId>, pb::StoredMembership)> {
-    let header: pb::Checkpoint = decode_header_whole(bytes)?;
+    let header: pb::Checkpoint = decode_header_strict(bytes)?;
     let workers = header
         .workers
         .into_iter()
@@ -94,22 +96,22 @@ pub(crate) fn decode_header(
     ))
 }
 
-fn decode_header_whole(bytes: &[u8]) -> Decoded<pb::Checkpoint> {
-    decode_whole("checkpoint", bytes, |header: &pb::Checkpoint| header.level)
+fn decode_header_strict(bytes: &[u8]) -> Decoded<pb::Checkpoint> {
+    decode_strict("checkpoint", bytes, |header: &pb::Checkpoint| header.level)
 }
 
 /// Returns the feature level of a checkpoint.
 pub(crate) fn level_of_header(bytes: &[u8]) -> Decoded<Level> {
-    decode_header_whole(bytes).map(|header| Level::new(header.level))
+    decode_header_strict(bytes).map(|header| Level::new(header.level))
 }
 
 /// Rewrites a header with a different log position and membership.
-pub(crate) fn move_header(
+pub(crate) fn rebase_header(
     bytes: &[u8],
     applied: pb::LogId,
     membership: pb::StoredMembership,
 ) -> Decoded<Vec<u8>> {
-    let header = decode_header_whole(bytes)?;
+    let header = decode_header_strict(bytes)?;
     let (applied, membership) = (Some(applied), Some(membership));
     Ok(pb::Checkpoint { applied, membership, ..header }.encode_to_vec())
 }
@@ -129,7 +131,7 @@ impl Restored {
 
     /// Decodes and adds the next chunk.
     pub(crate) fn add(&mut self, chunk: &[u8]) -> Decoded<()> {
-        let chunk: pb::CheckpointChunk = decode_whole("checkpoint chunk", chunk, |_| 0)?;
+        let chunk: pb::CheckpointChunk = decode_strict("checkpoint chunk", chunk, |_| 0)?;
         for job in chunk.jobs {
             let mut job = from_wire(job)?;
             self.shared.share(&mut job);
@@ -193,7 +195,7 @@ impl Restored {
             let id = worker_id(declared.worker)?;
             let worker = self.parts.workers.iter_mut().find(|worker| worker.id == id);
             let worker = worker.ok_or_else(|| missing("worker of an offer"))?;
-            std::sync::Arc::make_mut(worker).declared = Some(looked_of(declared));
+            std::sync::Arc::make_mut(worker).declared = Some(declared_offer_of(declared));
         }
         Ok(())
     }
@@ -205,7 +207,7 @@ impl Restored {
 
     /// Builds the state, and fails if it violates an invariant.
     pub(crate) fn finish(self) -> Decoded<State> {
-        State::from_parts(self.parts).map_err(|violation| Garbled::new("checkpoint", violation))
+        State::from_parts(self.parts).map_err(|violation| DecodeError::new("checkpoint", violation))
     }
 }
 
@@ -229,18 +231,20 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let declared = parts.declared.into_iter().map(|record| action(&record, false));
     let mut declared = declared.chain(leaving);
     let mut calendars = parts.calendars.into_iter().map(|record| calendar(&record));
-    let of_machines = parts.workers.clone().into_iter().filter(|worker| worker.machine.is_some());
-    let mut of_machines = of_machines.map(|worker| worker_to_wire(&worker));
+    let remote_workers =
+        parts.workers.clone().into_iter().filter(|worker| worker.machine.is_some());
+    let mut remote_workers = remote_workers.map(|worker| worker_to_wire(&worker));
     let mut invitations = parts.machine_invitations.into_iter().map(machines::invitation);
-    let former = parts.former_machines.into_iter();
-    let mut former =
-        former.map(|one| pb::FormerMachine { id: one.id.get(), is_revoked: one.is_revoked });
+    let previous = parts.former_machines.into_iter();
+    let mut previous =
+        previous.map(|one| pb::FormerMachine { id: one.id.get(), is_revoked: one.is_revoked });
     let patient = parts.patient.into_iter();
     let mut patient =
         patient.map(|(action, until)| pb::PatientAction { action, until_ms: until.as_ms() });
     let last = parts.last_workers.into_iter();
     let mut last = last.map(|(action, worker)| pb::LastWorker { action, worker: worker.get() });
-    let mut looked = parts.workers.into_iter().filter_map(|worker| looked_by(&worker));
+    let mut declared_offers =
+        parts.workers.into_iter().filter_map(|worker| declared_offer_by(&worker));
     let mut rules = parts.rules.into_iter().map(|record| rule(&record.set, &record.rule));
     let mut retained = parts.retained.into_iter().map(|record| retained(&record));
     let mut buckets = parts.buckets.into_iter().map(|record| bucket(&record));
@@ -248,38 +252,38 @@ pub(crate) fn encode_chunks(parts: Parts) -> impl Iterator<Item = Vec<u8>> + Sen
     let mut storms = parts.storms.into_iter().map(|record| storm(&record));
     std::iter::from_fn(move || {
         let mut chunk = pb::CheckpointChunk::default();
-        let mut room = Room::default();
-        room.fill(&mut chunk.jobs, &mut jobs);
-        room.fill(&mut chunk.recently_ended, &mut ended);
-        room.fill(&mut chunk.crons, &mut crons);
-        room.fill(&mut chunk.action_configs, &mut configs);
-        room.fill(&mut chunk.tokens, &mut tokens);
-        room.fill(&mut chunk.paused, &mut paused);
-        room.fill(&mut chunk.declared, &mut declared);
+        let mut budget = ChunkBudget::default();
+        budget.fill(&mut chunk.jobs, &mut jobs);
+        budget.fill(&mut chunk.recently_ended, &mut ended);
+        budget.fill(&mut chunk.crons, &mut crons);
+        budget.fill(&mut chunk.action_configs, &mut configs);
+        budget.fill(&mut chunk.tokens, &mut tokens);
+        budget.fill(&mut chunk.paused, &mut paused);
+        budget.fill(&mut chunk.declared, &mut declared);
         // Workers must precede the offers that refer to them.
-        room.fill(&mut chunk.machines, &mut of_machines);
-        room.fill(&mut chunk.declared_offers, &mut looked);
-        room.fill(&mut chunk.calendars, &mut calendars);
-        room.fill(&mut chunk.rules, &mut rules);
-        room.fill(&mut chunk.retained_rules, &mut retained);
-        room.fill(&mut chunk.buckets, &mut buckets);
-        room.fill(&mut chunk.healths, &mut healths);
-        room.fill(&mut chunk.storms, &mut storms);
-        room.fill(&mut chunk.machine_invitations, &mut invitations);
-        room.fill(&mut chunk.former_machines, &mut former);
-        room.fill(&mut chunk.patient, &mut patient);
-        room.fill(&mut chunk.last_workers, &mut last);
-        (room.bytes > 0).then(|| chunk.encode_to_vec())
+        budget.fill(&mut chunk.machines, &mut remote_workers);
+        budget.fill(&mut chunk.declared_offers, &mut declared_offers);
+        budget.fill(&mut chunk.calendars, &mut calendars);
+        budget.fill(&mut chunk.rules, &mut rules);
+        budget.fill(&mut chunk.retained_rules, &mut retained);
+        budget.fill(&mut chunk.buckets, &mut buckets);
+        budget.fill(&mut chunk.healths, &mut healths);
+        budget.fill(&mut chunk.storms, &mut storms);
+        budget.fill(&mut chunk.machine_invitations, &mut invitations);
+        budget.fill(&mut chunk.former_machines, &mut previous);
+        budget.fill(&mut chunk.patient, &mut patient);
+        budget.fill(&mut chunk.last_workers, &mut last);
+        (budget.bytes > 0).then(|| chunk.encode_to_vec())
     })
 }
 
 /// The size of the chunk that is being filled.
 #[derive(Default)]
-struct Room {
+struct ChunkBudget {
     bytes: usize,
 }
 
-impl Room {
+impl ChunkBudget {
     /// Moves records into the chunk until it is full or the iterator ends.
     fn fill<T: prost::Message>(
         &mut self,
@@ -343,7 +347,7 @@ fn worker_of(worker: pb::Worker) -> Decoded<Worker> {
             0 => WorkerStatus::Running,
             1 => WorkerStatus::Dead,
             2 => WorkerStatus::Shutdown,
-            other => return Err(Garbled::new("worker status", other)),
+            other => return Err(DecodeError::new("worker status", other)),
         },
         is_confirmed: worker.is_confirmed,
         actions: offers_of((worker.actions, worker.offers))?.into(),

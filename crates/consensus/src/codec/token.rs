@@ -3,7 +3,7 @@
 use stint_core::{NewToken, Role, Timestamp, Token, TokenHash, TokenId};
 use stint_proto::log::v1 as pb;
 
-use super::{Decoded, Garbled, at, uuid};
+use super::{DecodeError, Decoded, at, uuid};
 
 pub(super) fn new_token(new: &NewToken) -> pb::CreateToken {
     pb::CreateToken {
@@ -50,7 +50,7 @@ pub(super) fn token_of(token: pb::Token) -> Decoded<Token> {
 }
 
 pub(super) fn hash_of(bytes: &[u8]) -> Decoded<TokenHash> {
-    let wrong = |_| Garbled::new("token hash", format!("{} bytes, not 32", bytes.len()));
+    let wrong = |_| DecodeError::new("token hash", format!("{} bytes, not 32", bytes.len()));
     <[u8; 32]>::try_from(bytes).map(TokenHash).map_err(wrong)
 }
 
@@ -76,7 +76,7 @@ fn role_of(number: u32) -> Decoded<Role> {
         1 => Ok(Role::Viewer),
         2 => Ok(Role::Operator),
         3 => Ok(Role::Admin),
-        other => Err(Garbled::new("token role", other)),
+        other => Err(DecodeError::new("token role", other)),
     }
 }
 

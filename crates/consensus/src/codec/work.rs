@@ -7,13 +7,13 @@ use stint_core::{
 use stint_proto::log::v1 as pb;
 use stint_proto::log::v1::proposal::Command as Wire;
 
-use super::declared::{looked, looked_of};
+use super::declared::{declared_offer, declared_offer_of};
 use super::job::{line, line_of, result, result_of};
 use super::machines::{profile, profile_of};
 use super::offer::{offers, offers_of};
 use super::token::hash_of;
 use super::{
-    Decoded, Garbled, capacity, capacity_of, job_bytes, job_id, lease, missing, worker_id,
+    DecodeError, Decoded, capacity, capacity_of, job_bytes, job_id, lease, missing, worker_id,
     worker_ref,
 };
 
@@ -28,8 +28,10 @@ pub(super) fn claim_of(claim: pb::Claim) -> Decoded<Command> {
 }
 
 pub(super) fn append_lines(
-    (worker, epoch): (WorkerId, Epoch),
-    (job, lease): (JobId, LeaseId),
+    worker: WorkerId,
+    epoch: Epoch,
+    job: JobId,
+    lease: LeaseId,
     first: u64,
     lines: &[Line],
 ) -> Wire {
@@ -55,8 +57,10 @@ pub(super) fn append_lines_of(append: pb::AppendLines) -> Decoded<Command> {
 }
 
 pub(super) fn give_token(
-    (worker, epoch): (WorkerId, Epoch),
-    (job, lease): (JobId, LeaseId),
+    worker: WorkerId,
+    epoch: Epoch,
+    job: JobId,
+    lease: LeaseId,
     hash: TokenHash,
 ) -> Wire {
     Wire::GiveToken(pb::GiveToken {
@@ -119,7 +123,7 @@ pub(super) fn offer(new: &Offer) -> pb::Offer {
         capacity: Some(capacity(&new.capacity)),
         actions,
         offers,
-        declared: new.declared.as_ref().map(looked),
+        declared: new.declared.as_ref().map(declared_offer),
         profile: new.profile.as_deref().map(profile),
     }
 }
@@ -131,7 +135,7 @@ pub(super) fn offer_of(new: pb::Offer) -> Decoded<Offer> {
         number: new.number,
         capacity: capacity_of(new.capacity.unwrap_or_default()),
         actions: offers_of((new.actions, new.offers))?,
-        declared: new.declared.map(looked_of),
+        declared: new.declared.map(declared_offer_of),
         profile: new.profile.map(profile_of),
     })
 }
@@ -212,7 +216,7 @@ fn finished_of(run: pb::Finished) -> Decoded<Finished> {
         3 => ExitCause::Shutdown,
         4 => ExitCause::CouldNotStart(exit.reason),
         5 => ExitCause::LeaseLost,
-        other => return Err(Garbled::new("exit cause", other)),
+        other => return Err(DecodeError::new("exit cause", other)),
     };
     Ok(Finished {
         job: job_id(&run.job)?,

@@ -8,9 +8,9 @@ use stint_storage::Usage;
 
 use crate::blocking::blocking;
 use crate::inner::Inner;
-use crate::limits::{CONDITION_LOOK, RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
+use crate::limits::{HEALTH_CHECK_INTERVAL, RULES_BYTES_MAX, WARNING_BYTES_MAX, WARNINGS_MAX};
 use crate::members::status::own_warnings;
-use crate::requests::memory::Filling;
+use crate::requests::memory::MemoryUsage;
 
 /// The self-reported health of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -20,7 +20,7 @@ pub struct Condition {
     /// The free and total bytes of its disk, if reported.
     pub disk: Option<(u64, u64)>,
     /// Its memory usage, if reported.
-    pub memory: Option<Filling>,
+    pub memory: Option<MemoryUsage>,
     /// Its current problems, as messages for the operator.
     pub warnings: Vec<String>,
     /// The version of its time zone database; empty if not reported.
@@ -31,7 +31,7 @@ impl Condition {
     pub(crate) fn new(
         last_log_index: u64,
         disk: Option<Usage>,
-        memory: Filling,
+        memory: MemoryUsage,
         warnings: Vec<String>,
     ) -> Self {
         let disk = disk.map(|disk| (disk.free_bytes, disk.total_bytes));
@@ -42,15 +42,15 @@ impl Condition {
     /// Decodes and sanitizes a peer's condition. Returns `None` for an older version that reports none.
     pub(crate) fn of_wire(answer: &pb::ClockResponse) -> Option<Self> {
         let warning = |text: &String| {
-            let shown = text.chars().filter(|c| !c.is_control());
-            shown.take(WARNING_BYTES_MAX / 4).collect::<String>()
+            let printable = text.chars().filter(|c| !c.is_control());
+            printable.take(WARNING_BYTES_MAX / 4).collect::<String>()
         };
         let disk = (answer.disk_free_bytes, answer.disk_total_bytes);
         let rules = answer.time_zone_rules.chars().filter(char::is_ascii_graphic);
         (answer.last_log_index > 0).then(|| Self {
             last_log_index: answer.last_log_index,
             disk: Some(disk).filter(|(_, total)| *total > 0),
-            memory: (answer.memory_limit_bytes > 0).then_some(Filling {
+            memory: (answer.memory_limit_bytes > 0).then_some(MemoryUsage {
                 used_bytes: answer.memory_used_bytes,
                 limit_bytes: answer.memory_limit_bytes,
             }),
@@ -63,21 +63,21 @@ impl Condition {
 /// Refreshes the cached local condition until shutdown, so that status responses never wait for a hung disk.
 pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
-        let here = Arc::clone(&inner);
-        let look = blocking(move || {
-            let disk = here.applied.store().usage().ok();
-            let mut warnings = own_warnings(&here, disk);
+        let shared = Arc::clone(&inner);
+        let check = blocking(move || {
+            let disk = shared.applied.store().usage().ok();
+            let mut warnings = own_warnings(&shared, disk);
             warnings.truncate(WARNINGS_MAX);
-            let own = Condition::new(0, disk, here.health.memory.look(), warnings);
-            *here.health.condition.lock() = own;
+            let own = Condition::new(0, disk, shared.health.memory.usage(), warnings);
+            *shared.health.condition.lock() = own;
         });
-        drop(look.await);
-        tokio::time::sleep(CONDITION_LOOK).await;
+        drop(check.await);
+        tokio::time::sleep(HEALTH_CHECK_INTERVAL).await;
     }
 }
 
 /// How long after its last status response a peer counts as unreachable, where no heartbeats show that.
-pub(crate) const SILENT_AFTER: Duration = Duration::from_secs(6);
+pub(crate) const REPORT_AGE_MAX: Duration = Duration::from_secs(6);
 
 #[cfg(test)]
 mod tests {
@@ -85,18 +85,18 @@ mod tests {
 
     #[test]
     fn peer_warnings_are_truncated_and_sanitized() {
-        let said = pb::ClockResponse {
+        let report = pb::ClockResponse {
             last_log_index: 7,
             disk_free_bytes: 1,
             disk_total_bytes: 2,
             warnings: vec!["\u{1b}[2Jfull\n".repeat(10_000); 100],
             ..Default::default()
         };
-        let heard = Condition::of_wire(&said).expect("a condition");
-        assert_eq!((heard.last_log_index, heard.disk), (7, Some((1, 2))));
-        assert_eq!(heard.warnings.len(), WARNINGS_MAX);
-        assert!(heard.warnings.iter().all(|text| text.len() <= WARNING_BYTES_MAX));
-        assert!(!heard.warnings.concat().contains(['\u{1b}', '\n']));
+        let condition = Condition::of_wire(&report).expect("a condition");
+        assert_eq!((condition.last_log_index, condition.disk), (7, Some((1, 2))));
+        assert_eq!(condition.warnings.len(), WARNINGS_MAX);
+        assert!(condition.warnings.iter().all(|text| text.len() <= WARNING_BYTES_MAX));
+        assert!(!condition.warnings.concat().contains(['\u{1b}', '\n']));
     }
 
     #[test]

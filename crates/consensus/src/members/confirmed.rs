@@ -49,31 +49,31 @@ pub(crate) struct Confirmed {
 struct Known {
     members: BTreeMap<u64, Position>,
     /// Whether `members` has been saved to the log's metadata.
-    is_kept: bool,
+    is_saved: bool,
 }
 
 impl Confirmed {
     pub(crate) fn read(log: &Log) -> Result<Self, Error> {
         let failed = |error: &dyn std::fmt::Display| Error::Failed(format!("the log: {error}"));
-        let kept = log.get(KEY).map_err(|error| failed(&error))?.unwrap_or_default();
-        let kept = pb::AllConfirmed::decode(kept.as_slice()).map_err(|error| failed(&error))?;
-        let members = kept.members.iter().map(|one| (one.replica, Position::of_wire(one)));
-        let known = Known { members: members.collect(), is_kept: true };
+        let stored = log.get(KEY).map_err(|error| failed(&error))?.unwrap_or_default();
+        let stored = pb::AllConfirmed::decode(stored.as_slice()).map_err(|error| failed(&error))?;
+        let members = stored.members.iter().map(|one| (one.replica, Position::of_wire(one)));
+        let known = Known { members: members.collect(), is_saved: true };
         Ok(Self { log: log.clone(), known: Mutex::new(known) })
     }
 
     /// Updates the positions from Raft's replication progress, if this replica is the leader.
-    fn learn(&self, metrics: &RaftMetrics<Types>) {
+    fn update(&self, metrics: &RaftMetrics<Types>) {
         let leader = metrics.vote.leader_id;
         let leads = metrics.vote.committed && leader.node_id == metrics.id;
         let Some(progress) = metrics.replication.as_ref().filter(|_| leads) else { return };
         let mut known = self.known.lock();
         for (id, matched) in progress.iter().filter(|(id, _)| **id != metrics.id) {
             let position = Position { leader, last: *matched };
-            let is_news = known.members.get(id).is_none_or(|former| *former < position);
-            if position.last.is_some() && is_news {
+            let is_newer = known.members.get(id).is_none_or(|previous| *previous < position);
+            if position.last.is_some() && is_newer {
                 known.members.insert(*id, position);
-                known.is_kept = false;
+                known.is_saved = false;
             }
         }
     }
@@ -81,7 +81,7 @@ impl Confirmed {
     /// Returns the highest position that `replica` is known to have reached, as a follower or as the elected
     /// leader.
     pub(crate) fn of(&self, replica: u64, metrics: &RaftMetrics<Types>) -> Option<Position> {
-        self.learn(metrics);
+        self.update(metrics);
         let known = self.known.lock().members.get(&replica).cloned();
         let vote = metrics.vote;
         let led = vote.committed && vote.leader_id.node_id == replica;
@@ -89,18 +89,18 @@ impl Confirmed {
     }
 
     /// Drops removed members, and saves the positions if they changed.
-    pub(crate) fn keep(&self, metrics: &RaftMetrics<Types>) {
-        self.learn(metrics);
+    pub(crate) fn save(&self, metrics: &RaftMetrics<Types>) {
+        self.update(metrics);
         let membership = metrics.membership_config.membership();
         let mut known = self.known.lock();
         let count = known.members.len();
         known.members.retain(|id, _| membership.get_node(id).is_some());
-        if known.is_kept && known.members.len() == count {
+        if known.is_saved && known.members.len() == count {
             return;
         }
         let members = known.members.iter().map(|(id, position)| position.to_wire(*id)).collect();
         let members = pb::AllConfirmed { members }.encode_to_vec();
         // A failing disk is reported elsewhere, and the next call retries.
-        known.is_kept = self.log.put(KEY, &members, Durable::Later).is_ok();
+        known.is_saved = self.log.put(KEY, &members, Durable::Later).is_ok();
     }
 }

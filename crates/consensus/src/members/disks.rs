@@ -15,16 +15,18 @@ use stint_proto::peer::v1 as pb;
 use stint_storage::{Durable, Log};
 
 use crate::blocking::blocking;
-use crate::config::Founders;
+use crate::config::InitialMembers;
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{ADMISSION_PAUSE, ADMISSION_TOLD, CLOCK_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
-use crate::members::ask;
+use crate::limits::{
+    ADMISSION_ATTEMPTS_PER_LOG, ADMISSION_RETRY_DELAY, PEER_POLL_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND,
+};
+use crate::members::poll;
 use crate::peers::{Lane, Peers};
-use crate::raft::found;
+use crate::raft::bootstrap;
 
 /// The random ID of a data directory.
-pub(crate) type Disk = [u8; 16];
+pub(crate) type DiskId = [u8; 16];
 
 /// The log metadata keys for the local disk ID, the peers' disk IDs, and the flag that this replica has
 /// joined with an invitation.
@@ -36,13 +38,13 @@ const JOINED: &str = "joined";
 const ENTRY_BYTES: usize = 8 + 16;
 
 /// Returns the local disk ID, and generates it on first use.
-pub(crate) fn own(log: &Log) -> Result<Disk, Error> {
+pub(crate) fn own(log: &Log) -> Result<DiskId, Error> {
     let failed = |error: &dyn std::fmt::Display| Error::Failed(format!("the log: {error}"));
-    let kept = log.get(OWN).map_err(|error| failed(&error))?;
-    if let Some(disk) = kept.and_then(|kept| Disk::try_from(kept).ok()) {
+    let stored = log.get(OWN).map_err(|error| failed(&error))?;
+    if let Some(disk) = stored.and_then(|stored| DiskId::try_from(stored).ok()) {
         return Ok(disk);
     }
-    let mut disk = Disk::default();
+    let mut disk = DiskId::default();
     getrandom::fill(&mut disk).map_err(|error| failed(&error))?;
     log.put(OWN, &disk, Durable::Now).map_err(|error| failed(&error))?;
     Ok(disk)
@@ -54,7 +56,7 @@ pub(crate) fn has_joined(log: &Log) -> Result<bool, Error> {
     Ok(joined.is_some())
 }
 
-pub(crate) fn note_joined(log: &Log) -> Result<(), stint_storage::Error> {
+pub(crate) fn mark_joined(log: &Log) -> Result<(), stint_storage::Error> {
     log.put(JOINED, b"yes", Durable::Now)
 }
 
@@ -62,33 +64,38 @@ pub(crate) fn note_joined(log: &Log) -> Result<(), stint_storage::Error> {
 pub(crate) struct Disks {
     log: Log,
     /// The local disk ID.
-    pub(crate) own: Disk,
+    pub(crate) own: DiskId,
     /// The peers' disk IDs. Runtime threads take this lock, so it is never held during I/O.
-    known: Mutex<BTreeMap<u64, Disk>>,
+    known: Mutex<BTreeMap<u64, DiskId>>,
     /// Serializes writes. Callers wait here as tasks, so a hung disk occupies one blocking thread at most.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Disks {
     pub(crate) fn read(log: &Log) -> Result<Self, Error> {
-        let kept = log.get(OTHERS).map_err(|error| Error::Failed(format!("the log: {error}")))?;
-        let known = kept.unwrap_or_default();
+        let stored = log.get(OTHERS).map_err(|error| Error::Failed(format!("the log: {error}")))?;
+        let known = stored.unwrap_or_default();
         let known = known.chunks_exact(ENTRY_BYTES).filter_map(|entry| {
             let (id, disk) = entry.split_first_chunk::<8>()?;
-            Some((u64::from_le_bytes(*id), Disk::try_from(disk).ok()?))
+            Some((u64::from_le_bytes(*id), DiskId::try_from(disk).ok()?))
         });
         let (known, writing) = (Mutex::new(known.collect()), Arc::default());
         Ok(Self { log: log.clone(), own: own(log)?, known, writing })
     }
 
     /// Returns the recorded disk ID of a peer.
-    pub(crate) fn of(&self, replica: u64) -> Option<Disk> {
+    pub(crate) fn of(&self, replica: u64) -> Option<DiskId> {
         self.known.lock().get(&replica).copied()
     }
 
     /// Durably records a member's disk ID unless one is known, and drops the IDs of non-members. Blocks on
     /// the disk. The caller holds `writing`.
-    fn note(&self, replica: u64, disk: Disk, members: &[u64]) -> Result<(), stint_storage::Error> {
+    fn record(
+        &self,
+        replica: u64,
+        disk: DiskId,
+        members: &[u64],
+    ) -> Result<(), stint_storage::Error> {
         let mut next = self.known.lock().clone();
         if next.contains_key(&replica) || !members.contains(&replica) {
             return Ok(());
@@ -104,22 +111,22 @@ impl Disks {
 
 impl Inner {
     /// Records a peer's disk ID durably, unless one is already known.
-    pub(crate) async fn note_disk(self: &Arc<Self>, peer: u64, disk: Disk) {
-        if self.others.disks.of(peer).is_some() {
+    pub(crate) async fn record_disk(self: &Arc<Self>, peer: u64, disk: DiskId) {
+        if self.peer_table.disks.of(peer).is_some() {
             return;
         }
-        let writing = Arc::clone(&self.others.disks.writing).lock_owned().await;
+        let writing = Arc::clone(&self.peer_table.disks.writing).lock_owned().await;
         let (mut members, _) = self.members();
         if members.is_empty() {
-            members.clone_from(&self.others.founders);
+            members.clone_from(&self.peer_table.initial_members);
         }
         let inner = Arc::clone(self);
-        let note = move || {
+        let record = move || {
             // The write continues if the caller is cancelled, so the guard stays with the write.
             let _writing = writing;
-            inner.others.disks.note(peer, disk, &members)
+            inner.peer_table.disks.record(peer, disk, &members)
         };
-        match blocking(note).await {
+        match blocking(record).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(%error, "cannot record a peer's disk id"),
             Err(error) => tracing::warn!(%error, "the task that records a peer's disk id failed"),
@@ -129,64 +136,70 @@ impl Inner {
 
 /// Admits a replica with an empty log. Checks its disk ID with a majority of the initial members, then
 /// bootstraps the cluster with them.
-pub(crate) async fn admit(inner: &Arc<Inner>, founders: Founders) {
-    let others: Vec<_> = founders.iter().filter(|(id, _)| **id != inner.id).collect();
+pub(crate) async fn admit(inner: &Arc<Inner>, initial_members: InitialMembers) {
+    let others: Vec<_> = initial_members.iter().filter(|(id, _)| **id != inner.id).collect();
     let mut tries: u32 = 0;
     loop {
-        let asks =
-            others.iter().map(|(id, member)| ask::ask(inner, id.get(), &member.peer_address));
-        let heard: Vec<_> = join_all(asks).await.into_iter().flatten().collect();
-        let other_disk = heard
+        let polls = others
             .iter()
-            .find(|answer| answer.your_disk.is_some_and(|disk| disk != inner.others.disks.own));
+            .map(|(id, member)| poll::poll_peer(inner, id.get(), &member.peer_address));
+        let answers: Vec<_> = join_all(polls).await.into_iter().flatten().collect();
+        let other_disk = answers
+            .iter()
+            .find(|answer| answer.your_disk.is_some_and(|disk| disk != inner.peer_table.disks.own));
         if let Some(answer) = other_disk {
-            return inner.failure.note(Error::Failed(wiped(inner.id, answer.peer)));
+            return inner.failure.record(Error::Failed(wiped_disk_error(inner.id, answer.peer)));
         }
         // This replica counts towards the majority.
-        if 2 * (heard.len() + 1) > founders.len() {
+        if 2 * (answers.len() + 1) > initial_members.len() {
             break;
         }
-        if tries.is_multiple_of(ADMISSION_TOLD) {
-            let (heard, founders) = (heard.len() + 1, founders.len());
-            tracing::info!(heard, founders, "waiting for a majority of the initial members");
+        if tries.is_multiple_of(ADMISSION_ATTEMPTS_PER_LOG) {
+            let (answers, initial_members) = (answers.len() + 1, initial_members.len());
+            tracing::info!(
+                answers,
+                initial_members,
+                "waiting for a majority of the initial members"
+            );
         }
         tries += 1;
-        tokio::time::sleep(ADMISSION_PAUSE).await;
+        tokio::time::sleep(ADMISSION_RETRY_DELAY).await;
     }
-    inner.past.admitted.send_replace(true);
+    inner.rollback.admitted.send_replace(true);
     // A new replica cannot have lost entries, so it may campaign immediately.
     inner.raft.runtime_config().elect(true);
-    if let Err(error) = found(&inner.raft, &founders).await {
-        inner.failure.note(error);
+    if let Err(error) = bootstrap(&inner.raft, &initial_members).await {
+        inner.failure.record(error);
     }
 }
 
 /// Checks that a data directory may be created for `id`. Fails if a running initial member has a disk ID for
 /// it or knows that it was removed. Unreachable members raise no objection.
-pub async fn may_begin(
+pub async fn check_can_bootstrap(
     id: WorkerId,
     cluster: [u8; 16],
-    founders: &Founders,
+    initial_members: &InitialMembers,
     peer_tls: Option<stint_tls::Peers>,
 ) -> Result<(), Error> {
     let peers = Peers::new(peer_tls, None, SNAPSHOT_BYTES_PER_SECOND);
-    let others = founders.iter().filter(|(other, _)| **other != id);
-    let asks = others.map(async |(other, member)| {
+    let others = initial_members.iter().filter(|(other, _)| **other != id);
+    let polls = others.map(async |(other, member)| {
         let mut client = peers.client(other.get(), &member.peer_address, Lane::Control).ok()?;
         let (cluster, target, sender) = (cluster.to_vec(), other.get(), id.get());
         let none = pb::ClockRequest::default();
         let mut request = tonic::Request::new(pb::ClockRequest { cluster, target, sender, ..none });
-        request.set_timeout(CLOCK_TIMEOUT);
+        request.set_timeout(PEER_POLL_TIMEOUT);
         let answer = client.clock(request).await.ok()?.into_inner();
         if answer.is_removed {
             return Some(Error::Removed(id));
         }
-        (!answer.your_disk.is_empty()).then(|| Error::MembersStay(wiped(id, target)))
+        (!answer.your_disk.is_empty())
+            .then(|| Error::MembershipRefused(wiped_disk_error(id, target)))
     });
-    join_all(asks).await.into_iter().flatten().next().map_or(Ok(()), Err)
+    join_all(polls).await.into_iter().flatten().next().map_or(Ok(()), Err)
 }
 
-fn wiped(us: WorkerId, by: u64) -> String {
+fn wiped_disk_error(us: WorkerId, by: u64) -> String {
     format!(
         "replica {by:012x} knows replica {us} with another disk. This data directory is new and lacks \
          the votes and entries of replica {us}, so it must not use that id. Restore the old disk, or, \

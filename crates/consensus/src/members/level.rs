@@ -20,8 +20,10 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{ABSENT_FOUNDER_WAIT, FOUNDING_LOOK, FOUNDING_TIMEOUT, LEVEL_LOOK};
-use crate::members::ask;
+use crate::limits::{
+    ABSENT_MEMBER_TIMEOUT, BOOTSTRAP_POLL_INTERVAL, BOOTSTRAP_TIMEOUT, LEVEL_CHECK_INTERVAL,
+};
+use crate::members::poll;
 use crate::version::Build;
 
 /// Rejects a data directory that needs an unsupported feature level, before any of its databases is opened.
@@ -37,26 +39,26 @@ pub fn check_level(dir: &Path) -> Result<(), Error> {
 }
 
 /// A member's version, if known, and whether it is unreachable.
-pub(crate) struct Known {
+pub(crate) struct MemberVersion {
     pub(crate) id: WorkerId,
     pub(crate) build: Option<Build>,
-    pub(crate) is_away: bool,
+    pub(crate) is_unreachable: bool,
 }
 
 /// Returns warnings about members that support different feature levels.
-pub(crate) fn warnings(level: Level, members: &[Known]) -> Vec<String> {
+pub(crate) fn warnings(level: Level, members: &[MemberVersion]) -> Vec<String> {
     let mut warnings = Vec::new();
     let newest = members.iter().filter_map(|member| member.build.as_ref());
     let newest = newest.map(|build| build.newest_level).max().unwrap_or(level);
-    let in_the_way: Vec<_> =
-        members.iter().filter_map(|member| in_the_way(member, level, newest)).collect();
-    if newest > level && !in_the_way.is_empty() {
+    let blockers: Vec<_> =
+        members.iter().filter_map(|member| blocker(member, level, newest)).collect();
+    if newest > level && !blockers.is_empty() {
         warnings.push(format!(
             "the feature level stays at {level} although {newest} is available: {}",
-            in_the_way.join(", ")
+            blockers.join(", ")
         ));
     }
-    for Known { id, build, .. } in members {
+    for MemberVersion { id, build, .. } in members {
         if let Some(build) = build.as_ref().filter(|build| build.newest_level < level) {
             warnings.push(format!(
                 "replica {id} runs version {}, which supports feature levels up to {}, but the cluster \
@@ -69,14 +71,14 @@ pub(crate) fn warnings(level: Level, members: &[Known]) -> Vec<String> {
 }
 
 /// Returns the reason why a member keeps the cluster at `level`, if it does.
-fn in_the_way(member: &Known, level: Level, newest: Level) -> Option<String> {
-    let Known { id, build, is_away } = member;
+fn blocker(member: &MemberVersion, level: Level, newest: Level) -> Option<String> {
+    let MemberVersion { id, build, is_unreachable } = member;
     match build {
         Some(build) if build.newest_level <= level && level < newest => Some(format!(
             "replica {id} runs version {}, which supports levels up to {}",
             build.version, build.newest_level
         )),
-        _ if *is_away => Some(format!("replica {id} is unreachable")),
+        _ if *is_unreachable => Some(format!("replica {id} is unreachable")),
         None => Some(format!("replica {id} has not reported its version yet")),
         Some(_) => None,
     }
@@ -85,19 +87,19 @@ fn in_the_way(member: &Known, level: Level, newest: Level) -> Option<String> {
 impl Inner {
     /// Rejects a command that needs a higher feature level than the cluster has. This replica may not have
     /// applied a recent raise, so it runs a read barrier before rejecting.
-    pub(crate) async fn is_level_for(&self, command: &Command) -> Result<(), Error> {
+    pub(crate) async fn require_level(&self, command: &Command) -> Result<(), Error> {
         // The barrier also waits for the first level of a new cluster.
-        let must_wait = self.is_founding() && !matches!(command, Command::RaiseLevel { .. });
-        if !must_wait && self.level_for(command).is_ok() {
+        let must_wait = self.is_bootstrapping() && !matches!(command, Command::RaiseLevel { .. });
+        if !must_wait && self.check_level_for(command).is_ok() {
             return Ok(());
         }
         self.barrier().await?;
-        self.level_for(command)
+        self.check_level_for(command)
     }
 
     /// Checks a command against the locally applied feature level. A stale rejection is safe to retry, and an
     /// acceptance stays valid because the level never falls.
-    pub(crate) fn level_for(&self, command: &Command) -> Result<(), Error> {
+    pub(crate) fn check_level_for(&self, command: &Command) -> Result<(), Error> {
         let needs = command.needs_level();
         if needs == Level::FIRST {
             return Ok(());
@@ -107,12 +109,12 @@ impl Inner {
     }
 
     /// Returns whether this replica is bootstrapping the cluster, and requests must wait for its first level.
-    pub(crate) fn is_founding(&self) -> bool {
+    pub(crate) fn is_bootstrapping(&self) -> bool {
         self.awaits_level.load(Ordering::Relaxed) && self.level() == Level::FIRST
     }
 
-    /// Explains what a request waits for while [`Self::is_founding`] holds.
-    pub(crate) fn why_founding(&self) -> String {
+    /// Explains what a request waits for while [`Self::is_bootstrapping`] holds.
+    pub(crate) fn bootstrap_status(&self) -> String {
         match self.leader() {
             Some(_) => {
                 "the initial members of this new cluster have not agreed on a feature level yet"
@@ -129,9 +131,9 @@ impl Inner {
     /// Polls every member and returns the highest level that all support, or `None` if one does not answer.
     async fn shared_level(self: &Arc<Self>) -> Option<Level> {
         let others = self.other_nodes();
-        let asks = others.iter().map(|(id, address)| ask::ask(self, *id, address));
+        let polls = others.iter().map(|(id, address)| poll::poll_peer(self, *id, address));
         let mut all = Level::NEWEST;
-        for answer in join_all(asks).await {
+        for answer in join_all(polls).await {
             all = all.min(answer?.build.newest_level);
         }
         Some(all)
@@ -153,7 +155,7 @@ impl Inner {
                 tracing::info!(level = to.get(), "raised the cluster's feature level");
             }
             Err(error) => {
-                tracing::warn!(%error, level = to.get(), "cannot raise the feature level")
+                tracing::warn!(%error, level = to.get(), "cannot raise the feature level");
             }
         }
     }
@@ -164,7 +166,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     agree_on_first_level(&inner).await;
     inner.awaits_level.store(false, Ordering::Relaxed);
     loop {
-        tokio::time::sleep(LEVEL_LOOK).await;
+        tokio::time::sleep(LEVEL_CHECK_INTERVAL).await;
         if inner.raft.is_leader()
             && inner.level() < Level::NEWEST
             && let Some(to) = inner.shared_level().await
@@ -177,24 +179,24 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 /// Waits until a new cluster has the level common to its initial members, or gives up after a timeout.
 async fn agree_on_first_level(inner: &Arc<Inner>) {
     let mut elected = None;
-    while inner.is_founding() {
+    while inner.is_bootstrapping() {
         if inner.leader().is_some() {
             let elected = *elected.get_or_insert_with(Instant::now);
             let timeout = match inner.shared_level().await {
                 Some(Level::FIRST) => return,
                 Some(to) => {
                     inner.raise_level(to).await;
-                    FOUNDING_TIMEOUT
+                    BOOTSTRAP_TIMEOUT
                 }
-                None => ABSENT_FOUNDER_WAIT,
+                None => ABSENT_MEMBER_TIMEOUT,
             };
-            if elected.elapsed() >= timeout && inner.is_founding() {
+            if elected.elapsed() >= timeout && inner.is_bootstrapping() {
                 return tracing::warn!(
                     "some initial members are unreachable; staying at feature level 1 until they respond"
                 );
             }
         }
-        tokio::time::sleep(FOUNDING_LOOK).await;
+        tokio::time::sleep(BOOTSTRAP_POLL_INTERVAL).await;
     }
 }
 
@@ -202,9 +204,9 @@ async fn agree_on_first_level(inner: &Arc<Inner>) {
 mod tests {
     use super::*;
 
-    fn known(id: u64, newest_level: u32, version: &str, is_away: bool) -> Known {
+    fn known(id: u64, newest_level: u32, version: &str, is_unreachable: bool) -> MemberVersion {
         let build = (newest_level > 0).then(|| Build::of_wire(newest_level, version));
-        Known { id: WorkerId::new(id).expect("an id"), build, is_away }
+        MemberVersion { id: WorkerId::new(id).expect("an id"), build, is_unreachable }
     }
 
     #[test]
@@ -237,8 +239,8 @@ mod tests {
     #[test]
     fn a_member_below_the_cluster_level_is_named() {
         let members = [known(1, 2, "0.2.0", false), known(2, 1, "0.1.0", false)];
-        let said = warnings(Level::new(2), &members);
-        assert_eq!(said.len(), 1, "{said:?}");
-        assert!(said[0].contains("000000000002 runs version 0.1.0"), "{said:?}");
+        let report = warnings(Level::new(2), &members);
+        assert_eq!(report.len(), 1, "{report:?}");
+        assert!(report[0].contains("000000000002 runs version 0.1.0"), "{report:?}");
     }
 }

@@ -8,10 +8,10 @@ use stint_storage::Usage;
 
 use crate::config::Member;
 use crate::inner::Inner;
-use crate::limits::STANDSTILL_TOLD;
-use crate::members::condition::{Condition, SILENT_AFTER};
-use crate::members::level::Known;
-use crate::raft::silence::{self, Silence};
+use crate::limits::STANDSTILL_REPORT_MIN;
+use crate::members::condition::{Condition, REPORT_AGE_MAX};
+use crate::members::level::MemberVersion;
+use crate::raft::leader_contact::{self, LeaderOutage};
 use crate::version::Build;
 
 /// One replica's view of its cluster.
@@ -22,7 +22,7 @@ pub struct ClusterStatus {
     /// The leader, if one is known and still in contact.
     pub leader: Option<WorkerId>,
     /// Set if there has been no leader contact for longer than an election takes.
-    pub silence: Option<Silence>,
+    pub outage: Option<LeaderOutage>,
     /// The Raft term.
     pub term: u64,
     /// The cluster's feature level, as applied on this replica.
@@ -84,9 +84,9 @@ impl MemberStatus {
         Some(rules.as_str()).filter(|rules| !rules.is_empty())
     }
 
-    fn known(&self) -> Known {
-        let is_away = self.is_reachable == Some(false);
-        Known { id: self.id, build: self.build.clone(), is_away }
+    fn known(&self) -> MemberVersion {
+        let is_unreachable = self.is_reachable == Some(false);
+        MemberVersion { id: self.id, build: self.build.clone(), is_unreachable }
     }
 }
 
@@ -94,11 +94,11 @@ impl MemberStatus {
 fn standstill(inner: &Inner, reached: Timestamp) -> Option<Duration> {
     let clocks = inner.clock.now().unwrap_or(reached);
     let ahead = Duration::from_millis(reached.as_ms().saturating_sub(clocks.as_ms()));
-    (ahead >= STANDSTILL_TOLD).then_some(ahead)
+    (ahead >= STANDSTILL_REPORT_MIN).then_some(ahead)
 }
 
 /// Returns the applied feature level and log time.
-fn agreed(inner: &Inner) -> (Level, Timestamp) {
+fn level_and_time(inner: &Inner) -> (Level, Timestamp) {
     let view = inner.applied.read();
     (view.state.level(), view.state.now())
 }
@@ -108,7 +108,7 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
     // These calls borrow the Raft metrics too, so they come first. A nested borrow deadlocks if Raft
     // publishes new metrics in between.
     let disk = inner.applied.store().usage().ok();
-    let (warnings, no_vote) = (own_warnings(inner, disk), inner.why_no_vote());
+    let (warnings, no_vote) = (own_warnings(inner, disk), inner.no_vote_reason());
     let metrics = inner.metrics();
     let index = |id: Option<u64>| id.unwrap_or(0);
     let last_log_index = index(metrics.last_log_index);
@@ -117,30 +117,30 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
     // substitute for another voter.
     let configs = membership.get_joint_config();
     let is_voter = |id: &u64| configs.iter().all(|voters| voters.contains(id));
-    let silence = silence::of(inner, &metrics);
-    let astray = inner.clock.astray(inner.id.get());
-    let learners = inner.others.learners.lock().clone();
+    let outage = leader_contact::of(inner, &metrics);
+    let skewed = inner.clock.skewed(inner.id.get());
+    let learners = inner.peer_table.learners.lock().clone();
     let leader = metrics.current_leader.filter(|_| metrics.replication.is_none());
-    let newest = leader.and_then(|id| Some(inner.others.report(id)?.condition?.last_log_index));
+    let newest = leader.and_then(|id| Some(inner.peer_table.report(id)?.condition?.last_log_index));
     let members = membership
         .nodes()
         .filter_map(|(id, node)| {
             let is_us = *id == inner.id.get();
             let matched = metrics.replication.as_ref().and_then(|known| known.get(id));
             let lag = matched.map(|at| last_log_index - at.as_ref().map_or(0, |at| at.index));
-            let heard = metrics.heartbeat.as_ref().and_then(|known| known.get(id));
-            let said = inner.others.report(*id).filter(|_| !is_us);
-            let said_ago = said.as_ref().map(|report| report.at.elapsed());
-            let is_reachable = match heard {
+            let last_ack = metrics.heartbeat.as_ref().and_then(|known| known.get(id));
+            let latest = inner.peer_table.report(*id).filter(|_| !is_us);
+            let report_age = latest.as_ref().map(|report| report.at.elapsed());
+            let is_reachable = match last_ack {
                 _ if is_us => Some(true),
                 Some(Some(at)) => Some(at.elapsed() < 2 * inner.timing.election_max),
                 Some(None) => Some(false),
-                None => said_ago.map(|ago| ago < SILENT_AFTER),
+                None => report_age.map(|ago| ago < REPORT_AGE_MAX),
             };
             let own = || {
-                Condition::new(last_log_index, disk, inner.health.memory.look(), warnings.clone())
+                Condition::new(last_log_index, disk, inner.health.memory.usage(), warnings.clone())
             };
-            let (build, condition) = match said {
+            let (build, condition) = match latest {
                 Some(report) => (Some(report.build), report.condition),
                 None => (is_us.then(Build::own), is_us.then(own)),
             };
@@ -153,21 +153,21 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
                 is_voter: is_voter(id),
                 lag,
                 is_reachable,
-                heard_ago: heard.map_or(said_ago, |at| at.as_ref().map(|at| at.elapsed())),
+                heard_ago: last_ack.map_or(report_age, |at| at.as_ref().map(|at| at.elapsed())),
                 learner_for: learners.get(id).map(tokio::time::Instant::elapsed),
-                clock_ahead_ms: astray.get(id).copied(),
+                clock_ahead_ms: skewed.get(id).copied(),
                 build,
                 condition,
             })
         })
         .collect::<Vec<_>>();
-    let (level, reached) = agreed(inner);
+    let (level, reached) = level_and_time(inner);
     let known: Vec<_> = members.iter().map(MemberStatus::known).collect();
     let level_warnings = crate::members::level::warnings(level, &known);
     ClusterStatus {
         id: inner.id,
-        leader: metrics.current_leader.and_then(WorkerId::new).filter(|_| silence.is_none()),
-        silence,
+        leader: metrics.current_leader.and_then(WorkerId::new).filter(|_| outage.is_none()),
+        outage,
         term: metrics.current_term,
         level,
         level_warnings,
@@ -184,13 +184,15 @@ pub(crate) fn of(inner: &Inner) -> ClusterStatus {
 
 /// Returns warnings about this replica's disk, memory or Raft, and those that other components have set.
 pub(crate) fn own_warnings(inner: &Inner, disk: Option<Usage>) -> Vec<String> {
-    let mut warnings: Vec<String> = inner.failure.seen().iter().map(ToString::to_string).collect();
-    warnings.extend(inner.why_no_vote());
-    warnings.extend(inner.room().err().map(|error| error.to_string()));
-    warnings.extend(crate::tasks::upkeep::slowness(inner));
-    let is_full = inner.room().is_err();
+    let mut warnings: Vec<String> =
+        inner.failure.current_error().iter().map(ToString::to_string).collect();
+    warnings.extend(inner.no_vote_reason());
+    warnings.extend(inner.check_disk_space().err().map(|error| error.to_string()));
+    warnings.extend(crate::tasks::maintenance::slow_disk_warning(inner));
+    let is_full = inner.check_disk_space().is_err();
     warnings.extend(
-        disk.filter(|_| !is_full).and_then(|disk| crate::tasks::upkeep::shortage(inner, disk)),
+        disk.filter(|_| !is_full)
+            .and_then(|disk| crate::tasks::maintenance::low_space_warning(inner, disk)),
     );
     warnings.extend(inner.memory_warning());
     for loss in inner.applied.store().output.losses() {

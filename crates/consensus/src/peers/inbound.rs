@@ -17,7 +17,7 @@ use tonic::Request;
 use tonic::transport::server::Connected;
 
 use crate::limits::{
-    ACCEPT_PAUSE, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REASONS_MAX, REFUSAL_LOG_INTERVAL,
+    ACCEPT_RETRY_DELAY, HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REASONS_MAX, REFUSAL_LOG_INTERVAL,
 };
 
 /// An accepted peer connection.
@@ -39,31 +39,33 @@ impl Sender {
 
 /// Rate limits the logging of rejected connections, which anyone who can reach the port can cause.
 #[derive(Default)]
-struct Refusals(BTreeMap<String, Told>);
+struct RefusalLog(BTreeMap<String, Logged>);
 
 /// When a rejection reason was last logged.
-struct Told {
+struct Logged {
     at: Instant,
     /// The number of occurrences since then.
-    untold: u64,
+    suppressed: u64,
 }
 
-impl Refusals {
+impl RefusalLog {
     /// Logs a rejection, at most once per interval for each reason.
-    fn note(&mut self, peer: SocketAddr, why: &Refused) {
-        if matches!(why, Refused::Closed) {
-            return tracing::debug!(%peer, %why, "a peer connection closed before the handshake");
+    fn log(&mut self, peer: SocketAddr, reason: &Refused) {
+        if matches!(reason, Refused::Closed) {
+            return tracing::debug!(%peer, %reason, "a peer connection closed before the handshake");
         }
-        let why = why.to_string();
-        let untold = match self.0.get_mut(&why) {
-            Some(told) if told.at.elapsed() < REFUSAL_LOG_INTERVAL => return told.untold += 1,
-            Some(told) => told.untold,
+        let reason = reason.to_string();
+        let suppressed = match self.0.get_mut(&reason) {
+            Some(logged) if logged.at.elapsed() < REFUSAL_LOG_INTERVAL => {
+                return logged.suppressed += 1;
+            }
+            Some(logged) => logged.suppressed,
             None => 0,
         };
-        self.0.retain(|_, told| told.at.elapsed() < REFUSAL_LOG_INTERVAL);
+        self.0.retain(|_, logged| logged.at.elapsed() < REFUSAL_LOG_INTERVAL);
         if self.0.len() < REASONS_MAX {
-            tracing::warn!(%peer, why, untold, "rejected a connection to the peer address");
-            self.0.insert(why, Told { at: Instant::now(), untold: 0 });
+            tracing::warn!(%peer, reason, suppressed, "rejected a connection to the peer address");
+            self.0.insert(reason, Logged { at: Instant::now(), suppressed: 0 });
         }
     }
 }
@@ -75,7 +77,7 @@ pub(crate) async fn accept(
     opened: mpsc::Sender<io::Result<Inbound>>,
 ) {
     let mut handshakes = JoinSet::new();
-    let mut refusals = Refusals::default();
+    let mut refusals = RefusalLog::default();
     loop {
         tokio::select! {
             () = opened.closed() => return,
@@ -85,12 +87,12 @@ pub(crate) async fn accept(
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer connection");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
             },
             Some(outcome) = handshakes.join_next() => {
-                if let Ok(Err((peer, why))) = outcome {
-                    refusals.note(peer, &why);
+                if let Ok(Err((peer, reason))) = outcome {
+                    refusals.log(peer, &reason);
                 }
             }
         }
@@ -109,7 +111,7 @@ async fn open(
             match tls {
                 Some(tls) => {
                     let accepted = tls.accept(stream, HANDSHAKE_TIMEOUT).await;
-                    let (stream, name) = accepted.map_err(|why| (peer, why))?;
+                    let (stream, name) = accepted.map_err(|reason| (peer, reason))?;
                     Inbound { stream: Socket::Left(stream), sender: Sender(Some(name.replica)) }
                 }
                 None => {

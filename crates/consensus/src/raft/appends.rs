@@ -15,7 +15,7 @@ use tonic::Status;
 
 /// The unacknowledged requests of one stream. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Unanswered(Arc<Mutex<Sent>>);
+pub(crate) struct AckTracker(Arc<Mutex<Sent>>);
 
 #[derive(Default)]
 struct Sent {
@@ -24,19 +24,19 @@ struct Sent {
     /// When the last response arrived.
     answered: Option<Instant>,
     /// Whether the request stream has ended, so that the peer is expected to end the response stream.
-    is_whole: bool,
+    is_complete: bool,
 }
 
-impl Unanswered {
+impl AckTracker {
     /// Wraps a request stream to record when each request is sent.
-    pub(crate) fn noting<S>(&self, requests: S) -> impl Stream<Item = S::Item> + Send + use<S>
+    pub(crate) fn track<S>(&self, requests: S) -> impl Stream<Item = S::Item> + Send + use<S>
     where
         S: Stream<Item: Send> + Send + 'static,
     {
         let (each, end) = (self.clone(), self.clone());
         let requests = requests.inspect(move |_| each.0.lock().waiting.push_back(Instant::now()));
         // A sentinel that records the end of the stream, and is filtered out.
-        let end = stream::once(async move { end.0.lock().is_whole = true });
+        let end = stream::once(async move { end.0.lock().is_complete = true });
         requests.map(Some).chain(end.map(|()| None)).filter_map(std::future::ready)
     }
 
@@ -52,10 +52,10 @@ impl Unanswered {
     pub(crate) async fn next<T>(
         &self,
         answers: &mut (impl Stream<Item = Result<T, Status>> + Unpin),
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<Result<T, Status>> {
         loop {
-            let left = patience.saturating_sub(self.stalled_for());
+            let left = timeout.saturating_sub(self.stalled_for());
             match tokio::time::timeout(left, answers.next()).await {
                 Ok(Some(answer)) => {
                     let mut sent = self.0.lock();
@@ -63,18 +63,18 @@ impl Unanswered {
                     sent.answered = Some(Instant::now());
                     return Some(answer);
                 }
-                Ok(None) if self.0.lock().is_whole => return None,
+                Ok(None) if self.0.lock().is_complete => return None,
                 Ok(None) => {
                     return Some(Err(Status::unavailable(
                         "the peer closed the replication stream",
                     )));
                 }
-                Err(_) if self.stalled_for() >= patience => {
-                    let why = format!(
+                Err(_) if self.stalled_for() >= timeout => {
+                    let reason = format!(
                         "the peer has acknowledged no entry for {} s: its disk may hang",
-                        patience.as_secs()
+                        timeout.as_secs()
                     );
-                    return Some(Err(Status::deadline_exceeded(why)));
+                    return Some(Err(Status::deadline_exceeded(reason)));
                 }
                 // The pending request was sent during the wait, so it is not overdue yet.
                 Err(_) => {}
@@ -133,52 +133,52 @@ mod tests {
     /// Returns a tracker with `count` sent requests, and both ends of its response channel.
     async fn stream_of(
         count: u32,
-        is_whole: bool,
-    ) -> (Unanswered, Answers, ReceiverStream<Result<u32, Status>>) {
-        let unanswered = Unanswered::default();
+        is_complete: bool,
+    ) -> (AckTracker, Answers, ReceiverStream<Result<u32, Status>>) {
+        let acks = AckTracker::default();
         let requests = stream::iter(0..count);
-        let mut noted = if is_whole {
-            unanswered.noting(requests).boxed()
+        let mut tracked = if is_complete {
+            acks.track(requests).boxed()
         } else {
-            unanswered.noting(requests.chain(stream::pending())).boxed()
+            acks.track(requests.chain(stream::pending())).boxed()
         };
         for _ in 0..count {
-            assert!(noted.next().await.is_some());
+            assert!(tracked.next().await.is_some());
         }
-        if is_whole {
-            assert_eq!(noted.next().await, None);
+        if is_complete {
+            assert_eq!(tracked.next().await, None);
         }
         let (answers, received) = mpsc::channel(8);
-        (unanswered, answers, ReceiverStream::new(received))
+        (acks, answers, ReceiverStream::new(received))
     }
 
     #[tokio::test]
     async fn only_an_early_end_of_the_stream_is_an_error() {
-        let patience = Duration::from_hours(1);
-        for is_whole in [false, true] {
-            let (unanswered, answers, mut received) = stream_of(1, is_whole).await;
+        let timeout = Duration::from_hours(1);
+        for is_complete in [false, true] {
+            let (acks, answers, mut received) = stream_of(1, is_complete).await;
             answers.send(Ok(7)).await.unwrap();
             drop(answers);
-            let next = unanswered.next(&mut received, patience).await;
+            let next = acks.next(&mut received, timeout).await;
             assert_eq!(next.and_then(Result::ok), Some(7));
-            let end = unanswered.next(&mut received, patience).await;
-            assert_eq!(end.is_some_and(|end| end.is_err()), !is_whole);
+            let end = acks.next(&mut received, timeout).await;
+            assert_eq!(end.is_some_and(|end| end.is_err()), !is_complete);
         }
     }
 
     #[tokio::test]
     async fn a_peer_times_out_only_with_a_pending_request() {
-        let patience = Duration::from_millis(5);
-        let (unanswered, answers, mut received) = stream_of(2, false).await;
+        let timeout = Duration::from_millis(5);
+        let (acks, answers, mut received) = stream_of(2, false).await;
         answers.send(Ok(0)).await.unwrap();
-        let next = unanswered.next(&mut received, patience).await;
+        let next = acks.next(&mut received, timeout).await;
         assert_eq!(next.and_then(Result::ok), Some(0));
-        let given_up = unanswered.next(&mut received, patience).await.unwrap().unwrap_err();
-        assert_eq!(given_up.code(), tonic::Code::DeadlineExceeded, "{given_up}");
+        let timed_out = acks.next(&mut received, timeout).await.unwrap().unwrap_err();
+        assert_eq!(timed_out.code(), tonic::Code::DeadlineExceeded, "{timed_out}");
 
-        let (unanswered, _answers, mut received) = stream_of(0, false).await;
-        let waiting = unanswered.next(&mut received, patience);
-        assert!(tokio::time::timeout(patience * 10, waiting).await.is_err());
+        let (acks, _answers, mut received) = stream_of(0, false).await;
+        let waiting = acks.next(&mut received, timeout);
+        assert!(tokio::time::timeout(timeout * 10, waiting).await.is_err());
     }
 
     #[tokio::test]

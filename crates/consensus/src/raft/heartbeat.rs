@@ -12,7 +12,7 @@ use tonic::{Request, Status, Streaming};
 
 use crate::codec::raft::Types;
 use crate::inner::Inner;
-use crate::limits::APPEND_ELECTIONS;
+use crate::limits::APPEND_TIMEOUT_FACTOR;
 use crate::peers::Client;
 
 /// The header that marks a stream of heartbeats. Older releases neither send nor read it.
@@ -28,7 +28,7 @@ pub(crate) fn is_heartbeat_stream<T>(request: &Request<T>) -> bool {
 /// openraft answers only after all earlier entries are synced. If jobs saturate the disks of a majority, the
 /// leader then loses its quorum, reads stall, and an election adds more syncs. But the answer to a heartbeat
 /// acknowledges no entries: it only confirms that the follower has not voted in a later term. A disk that
-/// hangs for [`APPEND_ELECTIONS`] election timeouts still makes the follower look unreachable.
+/// hangs for [`APPEND_TIMEOUT_FACTOR`] election timeouts still makes the follower look unreachable.
 pub(crate) async fn answer(
     inner: &Inner,
     heartbeat: AppendEntriesRequest<Types>,
@@ -37,7 +37,7 @@ pub(crate) async fn answer(
     let without_disk = async {
         // openraft goes first: it also detects a log that has lost entries.
         tokio::time::sleep(inner.timing.heartbeat / 8).await;
-        let is_hung = inner.log.waits_for() >= inner.timing.election_max * APPEND_ELECTIONS;
+        let is_hung = inner.log.longest_wait() >= inner.timing.election_max * APPEND_TIMEOUT_FACTOR;
         let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
         !is_hung && follows.await.unwrap_or(false)
     };
@@ -75,7 +75,7 @@ impl Session {
     }
 
     /// Sends the next heartbeat. The stream is unusable after an error.
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &mut self,
         request: pb::AppendEntriesRequest,
     ) -> Result<pb::AppendEntriesResponse, Status> {

@@ -16,7 +16,7 @@ use prost::Message as _;
 use stint_core::Level;
 use stint_failpoint::failpoint;
 use stint_proto::log::v1 as pb;
-use stint_storage::{Durable, LevelMark, Log};
+use stint_storage::{Durable, Log, StoredLevel};
 use tokio::time::Instant;
 
 use crate::blocking::{blocking, in_place};
@@ -24,10 +24,10 @@ use crate::codec::raft::{
     Entry, LogId, Types, Vote, decode_entry, encode_entry, log_id_of, log_id_to_wire, vote_of,
     vote_to_wire,
 };
-use crate::codec::{Garbled, level_of};
+use crate::codec::{DecodeError, level_of};
 use crate::error::Error;
 use crate::failure::Failure;
-use crate::limits::{CACHE_BYTES_MAX, COMMITTED_MARK_INTERVAL, READ_BYTES_MAX};
+use crate::limits::{CACHE_BYTES_MAX, COMMIT_INDEX_SAVE_INTERVAL, READ_BYTES_MAX};
 
 pub(crate) const VOTE: &str = "vote";
 pub(crate) const COMMITTED: &str = "committed";
@@ -39,8 +39,8 @@ pub(crate) struct LogStore {
     cache: Arc<Mutex<Cache>>,
     waiting: Arc<Mutex<Waiting>>,
     /// When the commit index was last saved.
-    marked: Arc<Mutex<Option<Instant>>>,
-    level: LevelMark,
+    commit_saved_at: Arc<Mutex<Option<Instant>>>,
+    level: StoredLevel,
     failure: Failure,
 }
 
@@ -110,9 +110,9 @@ enum Reader {
 }
 
 impl LogStore {
-    pub(crate) fn new(log: Log, level: LevelMark, failure: Failure) -> Self {
-        let (cache, waiting, marked) = (Arc::default(), Arc::default(), Arc::default());
-        Self { log, cache, waiting, marked, level, failure }
+    pub(crate) fn new(log: Log, level: StoredLevel, failure: Failure) -> Self {
+        let (cache, waiting, saved_at) = (Arc::default(), Arc::default(), Arc::default());
+        Self { log, cache, waiting, commit_saved_at: saved_at, level, failure }
     }
 
     /// Checks that this version supports the entries' feature level, and records that level in the data
@@ -126,7 +126,7 @@ impl LogStore {
         }
         if needed > Level::NEWEST {
             let what = "a log entry".to_owned();
-            self.failure.note(Error::TooOld { what, level: needed });
+            self.failure.record(Error::TooOld { what, level: needed });
             return Err(io::Error::other(format!("an entry needs feature level {needed}")));
         }
         if needed == Level::FIRST || needed.get() <= self.level.get() {
@@ -157,7 +157,7 @@ impl LogStore {
     }
 
     /// Returns the age of the oldest pending write.
-    pub(crate) fn waits_for(&self) -> Duration {
+    pub(crate) fn longest_wait(&self) -> Duration {
         let waiting = self.waiting.lock();
         let first = waiting.appends.front().into_iter().chain(&waiting.write).min();
         first.map_or(Duration::ZERO, Instant::elapsed)
@@ -178,8 +178,8 @@ impl LogStore {
 
     /// Returns the last vote and the last log ID, including writes that are still pending.
     pub(crate) async fn position(&self) -> Result<(Option<Vote>, Option<LogId>), io::Error> {
-        let mut here = self.clone();
-        Ok((here.read_vote().await?, here.get_log_state().await?.last_log_id))
+        let mut store = self.clone();
+        Ok((store.read_vote().await?, store.get_log_state().await?.last_log_id))
     }
 
     fn fail(&self, error: &stint_storage::Error) -> io::Error {
@@ -202,7 +202,7 @@ impl LogStore {
                 found => found.map_err(|error| failure.report("the log", &error))?,
             };
             let decoded = found.into_iter().map(|(_, bytes)| decode_entry(Bytes::from(bytes)));
-            decoded.collect::<Result<Vec<_>, Garbled>>().map_err(io::Error::from)
+            decoded.collect::<Result<Vec<_>, DecodeError>>().map_err(io::Error::from)
         });
         read.await.map_err(io::Error::other)?
     }
@@ -286,11 +286,11 @@ impl RaftLogStorage<Types> for LogStore {
     /// slightly stale index works as well and each save enlarges the next commit, so saves are rate limited.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         {
-            let mut marked = self.marked.lock();
-            if marked.is_some_and(|at| at.elapsed() < COMMITTED_MARK_INTERVAL) {
+            let mut saved_at = self.commit_saved_at.lock();
+            if saved_at.is_some_and(|at| at.elapsed() < COMMIT_INDEX_SAVE_INTERVAL) {
                 return Ok(());
             }
-            *marked = Some(Instant::now());
+            *saved_at = Some(Instant::now());
         }
         let bytes = committed.as_ref().map(|id| log_id_to_wire(id).encode_to_vec());
         let bytes = bytes.unwrap_or_default();
@@ -407,15 +407,15 @@ mod tests {
         let log = log_store(&store);
         let mut raise = Box::pin(log.raise_level(Level::NEWEST));
         assert!(tokio::time::timeout(Duration::from_millis(1), &mut raise).await.is_err());
-        let waited = log.waits_for();
+        let waited = log.longest_wait();
         std::fs::read(&pipe).unwrap();
         assert!(raise.await.is_err());
-        assert!(waited > Duration::ZERO && log.waits_for() == Duration::ZERO, "{waited:?}");
-        let said = log.failure.seen().unwrap().to_string();
+        assert!(waited > Duration::ZERO && log.longest_wait() == Duration::ZERO, "{waited:?}");
+        let message = log.failure.current_error().unwrap().to_string();
         let advice = "(os error 22); fix the disk, then restart the replica";
         assert!(
-            said.contains("format.toml.new: cannot write: ") && said.contains(advice),
-            "{said}"
+            message.contains("format.toml.new: cannot write: ") && message.contains(advice),
+            "{message}"
         );
     }
 
@@ -433,9 +433,9 @@ mod tests {
         assert_eq!(reader.limited_get_log_entries(2, 6).await.unwrap().len(), 4);
         log.clone().purge(LogId::new(leader, 7)).await.unwrap();
         assert!(reader.limited_get_log_entries(2, 6).await.unwrap().is_empty());
-        assert!(log.failure.seen().is_none(), "{:?}", log.failure.seen());
+        assert!(log.failure.current_error().is_none(), "{:?}", log.failure.current_error());
         // A purged entry that this replica itself needs is fatal.
         assert!(reader.try_get_log_entries(2..6).await.is_err());
-        assert!(log.failure.seen().is_some());
+        assert!(log.failure.current_error().is_some());
     }
 }

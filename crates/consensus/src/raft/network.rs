@@ -24,9 +24,9 @@ use crate::codec::raft::{
     vote_to_wire,
 };
 use crate::config::Member;
-use crate::limits::{SNAPSHOT_TIMEOUT, SNAPSHOT_TURN_TIMEOUT};
+use crate::limits::{SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_TIMEOUT};
 use crate::peers::{Client, Lane, Peers};
-use crate::raft::appends::{StreamGuard, Unanswered};
+use crate::raft::appends::{AckTracker, StreamGuard};
 use crate::raft::heartbeat::Session;
 use crate::snapshot::SnapshotData;
 use crate::snapshot::outgoing::{Sending, frames};
@@ -39,17 +39,17 @@ pub(crate) struct Network {
     pub(crate) cluster: Bytes,
     pub(crate) peers: Arc<Peers>,
     /// How long a follower may leave entries unacknowledged.
-    pub(crate) patience: Duration,
+    pub(crate) append_timeout: Duration,
 }
 
 impl Network {
-    fn way(&self, target: u64, node: &Member, lane: Lane) -> Way {
-        Way {
+    fn connection(&self, target: u64, node: &Member, lane: Lane) -> PeerConnection {
+        PeerConnection {
             cluster: self.cluster.clone(),
             target,
             address: node.peer_address.clone(),
             peers: Arc::clone(&self.peers),
-            patience: self.patience,
+            append_timeout: self.append_timeout,
             lane,
             session: None,
         }
@@ -57,28 +57,28 @@ impl Network {
 }
 
 impl RaftNetworkFactory<Types> for Network {
-    type Network = Way;
+    type Network = PeerConnection;
 
-    async fn new_client(&mut self, target: u64, node: &Member) -> Way {
-        self.way(target, node, Lane::Append)
+    async fn new_client(&mut self, target: u64, node: &Member) -> PeerConnection {
+        self.connection(target, node, Lane::Append)
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> Way {
-        self.way(target, node, Lane::Control)
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Member) -> PeerConnection {
+        self.connection(target, node, Lane::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> Way {
-        self.way(target, node, Lane::Bulk)
+    async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> PeerConnection {
+        self.connection(target, node, Lane::Bulk)
     }
 }
 
 /// A Raft client for one peer and one lane.
-pub(crate) struct Way {
+pub(crate) struct PeerConnection {
     cluster: Bytes,
     target: u64,
     address: String,
     peers: Arc<Peers>,
-    patience: Duration,
+    append_timeout: Duration,
     lane: Lane,
     /// The stream of the last heartbeat, if that succeeded.
     session: Option<Session>,
@@ -90,37 +90,37 @@ fn unreachable(status: &Status) -> RPCError<Types> {
     RPCError::Unreachable(Unreachable::from_string(status))
 }
 
-fn within<T>(message: T, limit: Duration) -> Request<T> {
+fn with_timeout<T>(message: T, limit: Duration) -> Request<T> {
     let mut request = Request::new(message);
     request.set_timeout(limit);
     request
 }
 
-impl Way {
+impl PeerConnection {
     fn client(&self, lane: Lane) -> Rpc<Client> {
         self.peers.client(self.target, &self.address, lane).map_err(|status| unreachable(&status))
     }
 
     /// Converts a peer's response, and records whether the peer was reachable.
-    fn noted<T>(&self, answer: Result<T, Status>) -> Rpc<T> {
+    fn log_result<T>(&self, answer: Result<T, Status>) -> Rpc<T> {
         match &answer {
-            Ok(_) => self.peers.troubles.end(self.target),
-            Err(status) => self.peers.troubles.note(self.target, status),
+            Ok(_) => self.peers.failures.clear(self.target),
+            Err(status) => self.peers.failures.record(self.target, status),
         }
         answer.map_err(|status| unreachable(&status))
     }
 
     /// Returns the transfer of the snapshot at `index`, and the frame to start from. Resumes an interrupted
     /// transfer if both sides still have its data.
-    async fn sending(&self, store: StateStore, index: u64) -> Rpc<(Sending, u32)> {
+    async fn resume_or_start(&self, store: StateStore, index: u64) -> Rpc<(Sending, u32)> {
         if let Some(sending) = self.peers.outgoing.take(self.target, index).await {
-            let request = within(
+            let request = with_timeout(
                 pb::SnapshotPlaceRequest {
                     cluster: self.cluster.to_vec(),
                     target: self.target,
                     transfer: sending.transfer,
                 },
-                SNAPSHOT_TURN_TIMEOUT * 2,
+                SNAPSHOT_LOCK_TIMEOUT * 2,
             );
             match self.client(Lane::Bulk)?.snapshot_place(request).await {
                 Ok(place) if sending.has(place.get_ref().next_frame) => {
@@ -137,34 +137,37 @@ impl Way {
             }
         }
         let mut transfer = [0; 8];
-        let drawn = getrandom::fill(&mut transfer);
+        let generated = getrandom::fill(&mut transfer);
         let transfer = u64::from_ne_bytes(transfer);
-        let begun = blocking(move || Sending::begin(&store, transfer)).await;
+        let started = blocking(move || Sending::begin(&store, transfer)).await;
         let failed = |error: &dyn std::fmt::Display| {
             unreachable(&Status::internal(format!("cannot open the snapshot: {error}")))
         };
-        drawn.map_err(|error| failed(&error))?;
-        let sending = begun.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
+        generated.map_err(|error| failed(&error))?;
+        let sending = started.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
         Ok((sending.ok_or_else(|| failed(&"no checkpoint exists"))?, 0))
     }
 
     /// Sends a heartbeat on the existing stream, or on a new one. A timed-out heartbeat drops its stream, so
     /// that a later heartbeat cannot receive its response.
-    async fn beat(&mut self, rpc: &AppendEntriesRequest<Types>) -> Rpc<StreamAppendResult<Types>> {
+    async fn heartbeat(
+        &mut self,
+        rpc: &AppendEntriesRequest<Types>,
+    ) -> Rpc<StreamAppendResult<Types>> {
         let request = append_request(&self.cluster, self.target, rpc);
         if let Some(mut session) = self.session.take() {
             // The peer may have closed the stream or restarted, so fall through to a new stream on an error.
-            if let Ok(answer) = session.ask(request.clone()).await {
-                return self.beaten(session, answer);
+            if let Ok(answer) = session.request(request.clone()).await {
+                return self.finish_heartbeat(session, answer);
             }
         }
-        let asked = Session::begin(self.client(self.lane)?, request).await;
-        let (session, answer) = self.noted(asked)?;
-        self.beaten(session, answer)
+        let result = Session::begin(self.client(self.lane)?, request).await;
+        let (session, answer) = self.log_result(result)?;
+        self.finish_heartbeat(session, answer)
     }
 
     /// Decodes a heartbeat response. Keeps the stream only on success, since the peer closes it otherwise.
-    fn beaten(
+    fn finish_heartbeat(
         &mut self,
         session: Session,
         answer: pb::AppendEntriesResponse,
@@ -228,7 +231,7 @@ fn vote_answer(answer: &pb::VoteResponse) -> Rpc<VoteResponse<Types>> {
     })
 }
 
-impl RaftNetworkV2<Types> for Way {
+impl RaftNetworkV2<Types> for PeerConnection {
     type SnapshotData = SnapshotData;
 
     async fn append_entries(
@@ -247,7 +250,7 @@ impl RaftNetworkV2<Types> for Way {
         let answer = tokio::time::timeout(limit, call)
             .await
             .unwrap_or_else(|_| Err(Status::deadline_exceeded("the append timed out")));
-        append_answer(self.noted(answer)?).map(AppendEntriesResponse::from)
+        append_answer(self.log_result(answer)?).map(AppendEntriesResponse::from)
     }
 
     fn stream_append<S>(
@@ -259,12 +262,12 @@ impl RaftNetworkV2<Types> for Way {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         if self.lane == Lane::Control {
-            let beats =
-                futures_util::stream::unfold((self, input), |(way, mut input)| async move {
+            let heartbeats =
+                futures_util::stream::unfold((self, input), |(connection, mut input)| async move {
                     let rpc = input.next().await?;
-                    Some((way.beat(&rpc).await, (way, input)))
+                    Some((connection.heartbeat(&rpc).await, (connection, input)))
                 });
-            return Box::pin(std::future::ready(Ok(beats.boxed())));
+            return Box::pin(std::future::ready(Ok(heartbeats.boxed())));
         }
         Box::pin(async move {
             // openraft applies its backoff inside the request stream. Connecting before the first request
@@ -276,22 +279,22 @@ impl RaftNetworkV2<Types> for Way {
             let (guard, input) = StreamGuard::new(input);
             let requests = futures_util::stream::once(std::future::ready(first)).chain(input);
             let requests = requests.map(move |rpc| append_request(&cluster, target, &rpc));
-            let (unanswered, patience) = (Unanswered::default(), self.patience);
-            let requests = unanswered.noting(requests);
+            let (acks, timeout) = (AckTracker::default(), self.append_timeout);
+            let requests = acks.track(requests);
             let mut client = self.client(self.lane)?;
             // A connection whose flow-control window is full may never even open the stream.
-            let opened = tokio::time::timeout(patience, client.append_entries(requests)).await;
+            let opened = tokio::time::timeout(timeout, client.append_entries(requests)).await;
             let answers = opened.unwrap_or_else(|_| {
                 Err(Status::deadline_exceeded("the peer accepts no new stream: its disk may hang"))
             });
-            let answers = self.noted(answers)?.into_inner();
+            let answers = self.log_result(answers)?.into_inner();
             let answers = futures_util::stream::unfold(
-                (answers, unanswered, guard),
-                move |(mut answers, unanswered, guard): (tonic::Streaming<_>, Unanswered, _)| async move {
-                    let answer = unanswered.next(&mut answers, patience).await?;
+                (answers, acks, guard),
+                move |(mut answers, acks, guard): (tonic::Streaming<_>, AckTracker, _)| async move {
+                    let answer = acks.next(&mut answers, timeout).await?;
                     let answer =
                         answer.map_err(|status| unreachable(&status)).and_then(append_answer);
-                    Some((answer, (answers, unanswered, guard)))
+                    Some((answer, (answers, acks, guard)))
                 },
             );
             Ok(answers.boxed())
@@ -303,9 +306,9 @@ impl RaftNetworkV2<Types> for Way {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        let request = within(self.vote_request(&rpc), option.hard_ttl());
+        let request = with_timeout(self.vote_request(&rpc), option.hard_ttl());
         let answer = self.client(Lane::Control)?.vote(request).await;
-        vote_answer(self.noted(answer)?.get_ref())
+        vote_answer(self.log_result(answer)?.get_ref())
     }
 
     async fn pre_vote(
@@ -313,9 +316,9 @@ impl RaftNetworkV2<Types> for Way {
         rpc: VoteRequest<Types>,
         option: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
-        let request = within(self.vote_request(&rpc), option.hard_ttl());
+        let request = with_timeout(self.vote_request(&rpc), option.hard_ttl());
         let answer = self.client(Lane::Control)?.pre_vote(request).await;
-        vote_answer(self.noted(answer)?.get_ref())
+        vote_answer(self.log_result(answer)?.get_ref())
     }
 
     async fn full_snapshot(
@@ -339,14 +342,14 @@ impl RaftNetworkV2<Types> for Way {
         };
         let index = snapshot.meta.last_log_id.as_ref().map_or(0, |id| id.index);
         let peers = Arc::clone(&self.peers);
-        let _held = peers.held.begin(self.target, index);
-        let (sending, from) = self.sending(store, index).await?;
+        let _retention = peers.retention.begin(self.target, index);
+        let (sending, from) = self.resume_or_start(store, index).await?;
         let outgoing = Arc::clone(&self.peers.outgoing);
-        let frames = frames(sending, (self.target, from), header, outgoing);
+        let frames = frames(sending, self.target, from, header, outgoing);
         let (progress, target) = (Arc::clone(&peers), self.target);
-        let frames = frames.inspect(move |_| progress.held.note_progress(target));
+        let frames = frames.inspect(move |_| progress.retention.record_progress(target));
         let mut client = self.client(Lane::Bulk)?;
-        let send = client.install_snapshot(within(frames, SNAPSHOT_TIMEOUT));
+        let send = client.install_snapshot(with_timeout(frames, SNAPSHOT_TIMEOUT));
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             answer = send => match answer {
@@ -372,8 +375,8 @@ impl RaftNetworkV2<Types> for Way {
             to: *rpc.to_node_id(),
             last_log_id: rpc.last_log_id().map(log_id_to_wire),
         };
-        let request = within(request, option.hard_ttl());
+        let request = with_timeout(request, option.hard_ttl());
         let answer = self.client(Lane::Control)?.transfer_leader(request).await;
-        self.noted(answer).map(|_| Ok(()))
+        self.log_result(answer).map(|_| Ok(()))
     }
 }

@@ -17,14 +17,14 @@ use crate::codec::disk_of;
 use crate::config::Member;
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{JOIN_PAUSE, JOIN_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
+use crate::limits::{JOIN_RETRY_DELAY, JOIN_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND};
 use crate::members::disks;
 use crate::peers::{Lane, Peers};
 use crate::version::{Build, VERSION};
 
 /// The parameters for joining a cluster.
 #[derive(Debug)]
-pub struct Joining {
+pub struct JoinConfig {
     /// The new replica's ID, which must never have been used.
     pub id: WorkerId,
     /// The cluster ID.
@@ -41,60 +41,63 @@ pub struct Joining {
 
 /// Joins the cluster, records that in `store`, and returns the number of members. It is safe to retry with
 /// the same store, because an invitation is bound to one disk ID.
-pub async fn join(joining: Joining, store: &Store) -> Result<u32, Error> {
-    join_over(None, joining, store).await
+pub async fn join(config: JoinConfig, store: &Store) -> Result<u32, Error> {
+    join_via(None, config, store).await
 }
 
 /// Like [`join`], but over a simulated network if one is given.
-pub async fn join_over(
+pub async fn join_via(
     network: Option<Arc<dyn Network>>,
-    joining: Joining,
+    config: JoinConfig,
     store: &Store,
 ) -> Result<u32, Error> {
     let disk = disks::own(&store.log)?;
-    let peers = Peers::new(joining.peer_tls.clone(), network, SNAPSHOT_BYTES_PER_SECOND);
+    let peers = Peers::new(config.peer_tls.clone(), network, SNAPSHOT_BYTES_PER_SECOND);
     let end = Instant::now() + JOIN_TIMEOUT;
-    let mut whys = Vec::new();
+    let mut failures = Vec::new();
     loop {
-        whys.clear();
-        for (id, address) in &joining.peers {
-            match ask(&peers, &joining, disk, (*id, address)).await {
+        failures.clear();
+        for (id, address) in &config.peers {
+            match request_join(&peers, &config, disk, *id, address).await {
                 Ok((Answer::Joined(members), lineage)) => {
-                    if let Some(lineage) = lineage.filter(|id| *id != joining.cluster) {
+                    if let Some(lineage) = lineage.filter(|id| *id != config.cluster) {
                         store.begin_lineage(lineage)?;
                     }
                     failpoint!("consensus::join::note").map_err(stint_storage::Error::from)?;
-                    let noted = disks::note_joined(&store.log);
-                    noted.map_err(|error| Error::Failed(format!("the log: {error}")))?;
+                    let marked = disks::mark_joined(&store.log);
+                    marked.map_err(|error| Error::Failed(format!("the log: {error}")))?;
                     return Ok(members);
                 }
-                Ok((Answer::Refused(why), _)) => return Err(Error::MembersStay(why)),
-                Ok((Answer::Unavailable(why), _)) => whys.push(format!("{address}: {why}")),
-                Err(status) => whys.push(format!("{address}: {}", status.message())),
+                Ok((Answer::Refused(reason), _)) => return Err(Error::MembershipRefused(reason)),
+                Ok((Answer::Unavailable(reason), _)) => {
+                    failures.push(format!("{address}: {reason}"));
+                }
+                Err(status) => failures.push(format!("{address}: {}", status.message())),
             }
         }
-        if Instant::now() + JOIN_PAUSE >= end {
-            let why = format!("cannot join through any member: {}", whys.join("; "));
-            return Err(Error::Unavailable(why));
+        if Instant::now() + JOIN_RETRY_DELAY >= end {
+            let reason = format!("cannot join through any member: {}", failures.join("; "));
+            return Err(Error::Unavailable(reason));
         }
-        tokio::time::sleep(JOIN_PAUSE).await;
+        tokio::time::sleep(JOIN_RETRY_DELAY).await;
     }
 }
 
-async fn ask(
+async fn request_join(
     peers: &Peers,
-    joining: &Joining,
-    disk: disks::Disk,
-    (id, address): (WorkerId, &String),
+    config: &JoinConfig,
+    disk: disks::DiskId,
+    id: WorkerId,
+    address: &str,
 ) -> Result<(Answer, Option<Lineage>), tonic::Status> {
     let mut client = peers.client(id.get(), address, Lane::Request)?;
     let mut request = tonic::Request::new(pb::JoinRequest {
-        cluster: joining.cluster.to_vec(),
-        secret: joining.secret.clone(),
-        replica: joining.id.get(),
+        cluster: config.cluster.to_vec(),
+        secret: config.secret.clone(),
+        replica: config.id.get(),
         disk: disk.to_vec(),
-        peer_address: joining.member.peer_address.clone(),
-        client_address: joining.member.client_address.clone(),
+        peer_address: config.member.peer_address.clone(),
+        client_address: config.member.client_address.clone(),
         newest_level: Level::NEWEST.get(),
         version: VERSION.to_owned(),
     });
@@ -126,8 +129,8 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
             build.version, build.newest_level
         ));
     }
-    let is_again = inner.applied.read().state.has_taken(hash, replica, disk);
-    if inner.members().0.contains(&replica.get()) && !is_again {
+    let is_retry = inner.applied.read().state.has_taken(hash, replica, disk);
+    if inner.members().0.contains(&replica.get()) && !is_retry {
         return Answer::Refused(format!(
             "replica {replica} is already a member. If its disk is lost, remove it with `stint \
              cluster remove {replica}`, and join with a new id and a new data directory"
@@ -145,15 +148,15 @@ pub(crate) async fn accept(inner: &Inner, request: pb::JoinRequest) -> Answer {
         Ok(Err(refusal)) => return Answer::Refused(refusal.to_string()),
         Err(error) => return Answer::Unavailable(error.to_string()),
     }
-    if let Err(why) = failpoint!("consensus::join::taken") {
-        return Answer::Unavailable(why.to_string());
+    if let Err(reason) = failpoint!("consensus::join::taken") {
+        return Answer::Unavailable(reason.to_string());
     }
     let pb::JoinRequest { peer_address, client_address, .. } = request;
     let node = Some(Member { peer_address, client_address }.into());
     let add = Change::Add(pb::NewMember { replica: replica.get(), node });
     match inner.change(&add, replica).await {
         Ok(()) => Answer::Joined(u32::try_from(inner.members().0.len()).unwrap_or(u32::MAX)),
-        Err(Error::MembersStay(why)) => Answer::Refused(why),
+        Err(Error::MembershipRefused(reason)) => Answer::Refused(reason),
         Err(error) => Answer::Unavailable(error.to_string()),
     }
 }

@@ -12,7 +12,7 @@ use futures_util::Stream;
 use openraft::EntryPayload;
 use stint_core::{Level, WorkerId};
 use stint_proto::peer::v1 as pb;
-use stint_storage::{CheckpointHeader, Identity, Received, StateAnew, StateStore};
+use stint_storage::{CheckpointHeader, Identity, Received, StateRebuild, StateStore};
 use tokio::time::{Instant, timeout};
 use tokio_stream::StreamExt as _;
 use tonic::Status;
@@ -23,17 +23,17 @@ use crate::codec::{decode_header, level_of_header, wire_level};
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{
-    EXAMINE_BYTES, RECOVER_CHECKPOINT_LOOK, RECOVER_CHECKPOINT_TIMEOUT, SNAPSHOT_BYTES_PER_SECOND,
+    EXAMINE_BYTES, RECOVER_CHECKPOINT_TIMEOUT, RECOVER_POLL_INTERVAL, SNAPSHOT_BYTES_PER_SECOND,
     SNAPSHOT_FRAME_TIMEOUT,
 };
 use crate::members::level::check_level;
 use crate::peers::{Lane, Peers};
-use crate::recovery::restore::unfit;
+use crate::recovery::restore::invalid;
 use crate::snapshot::outgoing::{Sending, frames};
 
 /// The parameters for fetching a stopped replica's checkpoint and history from a peer.
 #[derive(Debug)]
-pub struct Recovering {
+pub struct RecoverConfig {
     /// The data directory.
     pub dir: PathBuf,
     /// The identity that the directory must have.
@@ -61,21 +61,21 @@ pub struct Recovered {
 /// was verified.
 ///
 /// # Errors
-/// [`Error::Unfit`] if the log is corrupt too; [`Error::Unavailable`] if no peer provides its state.
-pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
-    let Recovering { dir, identity, mut peers, peer_tls } = recovering;
+/// [`Error::Invalid`] if the log is corrupt too; [`Error::Unavailable`] if no peer provides its state.
+pub async fn recover(config: RecoverConfig) -> Result<Recovered, Error> {
+    let RecoverConfig { dir, identity, mut peers, peer_tls } = config;
     check_level(&dir)?;
     let opened = {
         let dir = dir.clone();
         blocking(move || {
-            let bad = |error| of_log(error, identity);
-            let store = StateAnew::open(&dir, identity).map_err(bad)?;
+            let bad = |error| log_error(error, identity);
+            let store = StateRebuild::open(&dir, identity).map_err(bad)?;
             let lineage = store.lineage()?;
             let members = read_log(&store, identity)?;
             Ok::<_, Error>((store, lineage, members))
         })
     };
-    let (store, lineage, members) = opened.await.map_err(|error| ended(&error))??;
+    let (store, lineage, members) = opened.await.map_err(|error| task_failed(&error))??;
     for (id, node) in members.iter().flat_map(Membership::nodes) {
         if let Some(id) = WorkerId::new(*id)
             && !peers.iter().any(|known| *known == (id, node.peer_address.clone()))
@@ -85,14 +85,14 @@ pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
     }
     peers.retain(|(id, _)| id.get() != identity.replica);
     if peers.is_empty() {
-        return Err(unfit(
+        return Err(invalid(
             "no other replica is known: pass one with --peer ID=HOST:PORT, using the peer address from \
              `stint cluster status -o json`",
         ));
     }
     let cluster = Bytes::copy_from_slice(&lineage.unwrap_or(identity.cluster));
     let purged = store.log.purged().map_or(0, |(index, _)| index);
-    let ways = Peers::new(peer_tls, None, SNAPSHOT_BYTES_PER_SECOND);
+    let clients = Peers::new(peer_tls, None, SNAPSHOT_BYTES_PER_SECOND);
     let mut refusals = Vec::new();
     for (id, address) in &peers {
         let request = pb::FetchSnapshotRequest {
@@ -101,7 +101,7 @@ pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
             replica: identity.replica,
             index: purged,
         };
-        match fetch(&ways, address, request, &store).await {
+        match fetch(&clients, address, request, &store).await {
             Ok(received) => return finish(store, received, *id).await,
             Err(status) => refusals.push(format!("{id} at {address}: {}", status.message())),
         }
@@ -112,29 +112,29 @@ pub async fn recover(recovering: Recovering) -> Result<Recovered, Error> {
     )))
 }
 
-fn ended(error: &dyn std::fmt::Display) -> Error {
+fn task_failed(error: &dyn std::fmt::Display) -> Error {
     Error::Failed(error.to_string())
 }
 
 /// Converts a storage error, and adds recovery instructions if the log is corrupt too.
-fn of_log(error: stint_storage::Error, identity: Identity) -> Error {
+fn log_error(error: stint_storage::Error, identity: Identity) -> Error {
     match WorkerId::new(identity.replica) {
-        Some(replica) if error.is_damage() && !error.matches_only_live() => {
-            unfit(format!("the log: {}", crate::damage::in_words(&error, replica)))
+        Some(replica) if error.is_damage() && !error.is_in_state_file() => {
+            invalid(format!("the log: {}", crate::damage::describe(&error, replica)))
         }
         _ => error.into(),
     }
 }
 
 /// Verifies the whole log by reading it, and returns its last membership.
-fn read_log(store: &StateAnew, identity: Identity) -> Result<Option<Membership>, Error> {
+fn read_log(store: &StateRebuild, identity: Identity) -> Result<Option<Membership>, Error> {
     let log = &store.log;
     let mut found = None;
     let mut next = log.first_index().unwrap_or(u64::MAX);
     let end = log.last_index().map_or(0, |last| last + 1);
     while next < end {
         let entries = log.read(next, end, EXAMINE_BYTES);
-        let entries = entries.map_err(|error| of_log(error, identity))?;
+        let entries = entries.map_err(|error| log_error(error, identity))?;
         for (index, bytes) in entries {
             next = index + 1;
             if let EntryPayload::Membership(members) = decode_entry(Bytes::from(bytes))?.payload {
@@ -147,24 +147,24 @@ fn read_log(store: &StateAnew, identity: Identity) -> Result<Option<Membership>,
 
 /// Downloads one peer's state into a temporary location.
 async fn fetch(
-    ways: &Peers,
+    clients: &Peers,
     address: &str,
     request: pb::FetchSnapshotRequest,
-    store: &StateAnew,
+    store: &StateRebuild,
 ) -> Result<Received, Status> {
     let wanted = request.index;
-    let mut client = ways.client(request.target, address, Lane::Bulk)?;
+    let mut client = clients.client(request.target, address, Lane::Bulk)?;
     let frames = client.fetch_snapshot(request).await?.into_inner();
     let frames = frames.timeout(SNAPSHOT_FRAME_TIMEOUT).map(|frame| {
         frame.unwrap_or_else(|_| Err(Status::deadline_exceeded("the transfer stalled")))
     });
     // The header frame only echoes the request.
     let frames = frames.filter(|frame| frame.as_ref().map_or(true, |frame| frame.header.is_none()));
-    let judge = |head: &CheckpointHeader| {
+    let validate = |head: &CheckpointHeader| {
         let level = level_of_header(&head.header).map(drop);
-        level.map_err(|garbled| Status::failed_precondition(garbled.to_string()))
+        level.map_err(|error| Status::failed_precondition(error.to_string()))
     };
-    let received = ways.incoming.receive(&store.state, (0, 0), frames, judge).await?;
+    let received = clients.incoming.receive(&store.state, 0, 0, frames, validate).await?;
     let index = received.checkpoint().index;
     if index < wanted {
         return Err(Status::unavailable(format!(
@@ -175,28 +175,32 @@ async fn fetch(
 }
 
 /// Installs the received state.
-async fn finish(store: StateAnew, received: Received, from: WorkerId) -> Result<Recovered, Error> {
+async fn finish(
+    store: StateRebuild,
+    received: Received,
+    from: WorkerId,
+) -> Result<Recovered, Error> {
     let done = blocking(move || {
         let head = received.checkpoint().clone();
         let (_, applied, _) = decode_header(&head.header)?;
         let applied = applied.as_ref().map(log_id_of);
-        let applied = applied.ok_or_else(|| unfit("the received state has no log id"))?;
+        let applied = applied.ok_or_else(|| invalid("the received state has no log id"))?;
         let level: Level = level_of_header(&head.header)?;
         store.level.raise(wire_level(level))?;
         // The corrupt file recorded which output exists, so check all output against the peers.
-        crate::apply::missing::mark(&store.log)?;
+        crate::apply::missing_output::set_flag(&store.log)?;
         store.state.install(received)?;
         cut_stale_tail(&store, &applied)?;
         let last = store.log.last_index().unwrap_or(0).max(applied.index);
         let kept = store.finish()?;
         Ok::<_, Error>(Recovered { from, index: applied.index, last, kept })
     });
-    done.await.map_err(|error| ended(&error))?
+    done.await.map_err(|error| task_failed(&error))?
 }
 
 /// Truncates the log if it conflicts with the snapshot's last entry. That entry is committed, so the
 /// conflicting one and its successors never were. Raft does the same when it installs a snapshot online.
-fn cut_stale_tail(store: &StateAnew, applied: &LogId) -> Result<(), Error> {
+fn cut_stale_tail(store: &StateRebuild, applied: &LogId) -> Result<(), Error> {
     let log = &store.log;
     let (Some(first), Some(last)) = (log.first_index(), log.last_index()) else { return Ok(()) };
     if !(first..=last).contains(&applied.index) {
@@ -212,14 +216,14 @@ fn cut_stale_tail(store: &StateAnew, applied: &LogId) -> Result<(), Error> {
 }
 
 /// Streams a checkpoint that covers the requested index, and the history, to a member that lost its state.
-pub(crate) async fn give(
+pub(crate) async fn serve_snapshot(
     inner: &Arc<Inner>,
     request: &pb::FetchSnapshotRequest,
 ) -> Result<impl Stream<Item = pb::SnapshotFrame> + Send + use<>, Status> {
     let Some(replica) = WorkerId::new(request.replica).filter(|id| inner.is_member(id.get()))
     else {
-        let why = format!("replica {:012x} is not a member of this cluster", request.replica);
-        return Err(Status::permission_denied(why));
+        let reason = format!("replica {:012x} is not a member of this cluster", request.replica);
+        return Err(Status::permission_denied(reason));
     };
     let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
     if applied < request.index {
@@ -240,26 +244,26 @@ pub(crate) async fn give(
         ..pb::SnapshotHeader::default()
     };
     // This transfer is not resumable. The receiver starts again after an interruption.
-    let outgoing = Arc::new(inner.peers.outgoing.apart());
-    Ok(frames(sending, (request.replica, 0), header, outgoing))
+    let outgoing = Arc::new(inner.peers.outgoing.detached());
+    Ok(frames(sending, request.replica, 0, header, outgoing))
 }
 
 /// Opens a checkpoint that covers `index`, and triggers a new one if necessary.
 async fn begin(inner: &Inner, index: u64, state: StateStore) -> Result<Sending, Status> {
-    let mut asked: Option<Instant> = None;
+    let mut requested_at: Option<Instant> = None;
     loop {
         let from = state.clone();
-        let begun = inner.blocking(move || Sending::begin(&from, 0)).await;
-        let begun = begun.map_err(|error| Status::unavailable(error.to_string()))?;
-        if let Some(sending) = begun.filter(|sending| sending.index() >= index) {
+        let started = inner.blocking(move || Sending::begin(&from, 0)).await;
+        let started = started.map_err(|error| Status::unavailable(error.to_string()))?;
+        if let Some(sending) = started.filter(|sending| sending.index() >= index) {
             return Ok(sending);
         }
         // Raft ignores the trigger while it is writing a checkpoint, so repeat it.
-        if asked.is_none_or(|at| at.elapsed() >= RECOVER_CHECKPOINT_LOOK * 10) {
-            asked = Some(Instant::now());
+        if requested_at.is_none_or(|at| at.elapsed() >= RECOVER_POLL_INTERVAL * 10) {
+            requested_at = Some(Instant::now());
             let triggered = inner.raft.trigger().snapshot().await;
             triggered.map_err(|error| Status::unavailable(error.to_string()))?;
         }
-        tokio::time::sleep(RECOVER_CHECKPOINT_LOOK).await;
+        tokio::time::sleep(RECOVER_POLL_INTERVAL).await;
     }
 }

@@ -25,13 +25,13 @@ use crate::config::Member;
 use crate::error::Error;
 use crate::limits::EXAMINE_BYTES;
 use crate::members::level::check_level;
-use crate::members::returned::forgive;
+use crate::members::rollback::clear_vote_floor;
 use crate::raft::log_store::{COMMITTED, VOTE};
-use crate::recovery::restore::{NOBODY, append, first_half, put_vote, refound, unfit};
+use crate::recovery::restore::{NO_REPLICA, append, invalid, put_vote, refound, truncate_hash};
 
 /// A summary of a stopped replica's data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Survivor {
+pub struct SurvivorInfo {
     /// The replica and cluster that own the directory.
     pub identity: Identity,
     /// The highest term that it has seen.
@@ -46,7 +46,7 @@ pub struct Survivor {
     pub members: Vec<(u64, Member, bool)>,
 }
 
-impl Survivor {
+impl SurvivorInfo {
     /// Returns the number of voters.
     pub fn voters(&self) -> usize {
         self.members.iter().filter(|(_, _, is_voter)| *is_voter).count()
@@ -61,10 +61,10 @@ impl Survivor {
 /// Summarizes the data directory of a stopped replica. Reads every log entry.
 ///
 /// # Errors
-/// [`Error::Unfit`] if the directory has no identity or a corrupt log; [`Error::Storage`] if it is in use or
+/// [`Error::Invalid`] if the directory has no identity or a corrupt log; [`Error::Storage`] if it is in use or
 /// otherwise corrupt.
-pub fn examine(dir: &Path) -> Result<Survivor, Error> {
-    look(&open(dir)?).map(|(survivor, _)| survivor)
+pub fn examine(dir: &Path) -> Result<SurvivorInfo, Error> {
+    inspect(&open(dir)?).map(|(survivor, _)| survivor)
 }
 
 /// Makes a replica the only member of its cluster, which commits its whole log. `now` only distinguishes this
@@ -72,55 +72,60 @@ pub fn examine(dir: &Path) -> Result<Survivor, Error> {
 ///
 /// # Errors
 /// The errors of [`examine`], in which case nothing is changed.
-pub fn repair(dir: &Path, id: WorkerId, alone: &Member, now: Timestamp) -> Result<Survivor, Error> {
+pub fn repair(
+    dir: &Path,
+    id: WorkerId,
+    member: &Member,
+    now: Timestamp,
+) -> Result<SurvivorInfo, Error> {
     let store = open(dir)?;
-    let (survivor, last) = look(&store)?;
+    let (survivor, last) = inspect(&store)?;
     if survivor.identity.replica != id.get() {
-        return Err(unfit(format!(
+        return Err(invalid(format!(
             "{}: it belongs to replica {:012x}, not to {id}",
             dir.display(),
             survivor.identity.replica
         )));
     }
-    let leader_id = LeaderId::new(survivor.term.max(survivor.last.0) + 1, NOBODY);
+    let leader_id = LeaderId::new(survivor.term.max(survivor.last.0) + 1, NO_REPLICA);
     let at = |number| LogId::new(leader_id, last.index + number);
-    let nodes = BTreeMap::from([(id.get(), alone.clone())]);
+    let nodes = BTreeMap::from([(id.get(), member.clone())]);
     let membership = Membership::new(vec![[id.get()].into()], nodes)
-        .map_err(|error| unfit(format!("invalid membership: {error}")))?;
+        .map_err(|error| invalid(format!("invalid membership: {error}")))?;
     // Use log time, because the local clock has not been checked against any other.
     let stamp = survivor.last_at.unwrap_or(Timestamp::from_ms(0));
     // Change the lineage first. If the repair is interrupted after that, the old peers already reject this
     // replica, and the repair can be run again.
     store.begin_lineage(lineage(&survivor, now))?;
     put_vote(&store, leader_id)?;
-    forgive(&store.log)?;
+    clear_vote_floor(&store.log)?;
     let membership = Entry { log_id: at(1), payload: EntryPayload::Membership(membership) };
     append(&store, &[membership, refound(at(2), stamp, "repair")])?;
     Ok(survivor)
 }
 
-fn lineage(survivor: &Survivor, now: Timestamp) -> [u8; 16] {
+fn lineage(survivor: &SurvivorInfo, now: Timestamp) -> [u8; 16] {
     let Identity { replica, cluster } = survivor.identity;
     let (term, index) = survivor.last;
     let mut hash = Sha256::new();
     hash.update(cluster);
     hash.update(format!("repaired by {replica} behind {index} of {term} at {}", now.as_ms()));
-    first_half(hash)
+    truncate_hash(hash)
 }
 
 fn open(dir: &Path) -> Result<Store, Error> {
     let identity = Store::identity_of(dir)?;
     check_level(dir)?;
-    let nobodys = || unfit(format!("{}: not a replica's data directory", dir.display()));
-    Store::open(dir, identity.ok_or_else(nobodys)?).map_err(|error| {
-        if error.is_damage() && !error.matches_only_live() { damaged(&error) } else { error.into() }
+    let no_identity = || invalid(format!("{}: not a replica's data directory", dir.display()));
+    Store::open(dir, identity.ok_or_else(no_identity)?).map_err(|error| {
+        if error.is_damage() && !error.is_in_state_file() { damaged(&error) } else { error.into() }
     })
 }
 
 /// Scans the store, and returns its summary and last log ID.
-fn look(store: &Store) -> Result<(Survivor, LogId), Error> {
+fn inspect(store: &Store) -> Result<(SurvivorInfo, LogId), Error> {
     let identity = Store::identity_of(store.dir())?;
-    let identity = identity.ok_or_else(|| unfit("the identity file is missing"))?;
+    let identity = identity.ok_or_else(|| invalid("the identity file is missing"))?;
     let checkpoint = store.state.checkpoint()?;
     let (mut last, mut membership, mut last_at) = match &checkpoint {
         Some(header) => {
@@ -152,9 +157,9 @@ fn look(store: &Store) -> Result<(Survivor, LogId), Error> {
         }
     }
     let last =
-        last.ok_or_else(|| unfit("its log is empty: it has never been part of a cluster"))?;
+        last.ok_or_else(|| invalid("its log is empty: it has never been part of a cluster"))?;
     let committed = stored_id(store, COMMITTED)?.map_or(0, |id| id.index);
-    let survivor = Survivor {
+    let survivor = SurvivorInfo {
         identity,
         term: term(store)?.max(last.leader_id.term),
         last: (last.leader_id.term, last.index),
@@ -166,7 +171,7 @@ fn look(store: &Store) -> Result<(Survivor, LogId), Error> {
 }
 
 fn damaged(error: &stint_storage::Error) -> Error {
-    unfit(format!(
+    invalid(format!(
         "{error}. A repair cannot use this replica's log: repair from another surviving replica, \
          or restore a backup"
     ))
@@ -175,14 +180,14 @@ fn damaged(error: &stint_storage::Error) -> Error {
 fn stored_id(store: &Store, key: &str) -> Result<Option<LogId>, Error> {
     let bytes = store.log.get(key)?.filter(|bytes| !bytes.is_empty());
     let id = bytes.map(|bytes| pb::LogId::decode(bytes.as_slice())).transpose();
-    let id = id.map_err(|error| unfit(format!("the saved log id is corrupt: {error}")))?;
+    let id = id.map_err(|error| invalid(format!("the saved log id is corrupt: {error}")))?;
     Ok(id.as_ref().map(log_id_of))
 }
 
 fn term(store: &Store) -> Result<u64, Error> {
     let bytes = store.log.get(VOTE)?;
     let vote = bytes.map(|bytes| pb::Vote::decode(bytes.as_slice())).transpose();
-    let vote = vote.map_err(|error| unfit(format!("the saved vote is corrupt: {error}")))?;
+    let vote = vote.map_err(|error| invalid(format!("the saved vote is corrupt: {error}")))?;
     Ok(vote.map_or(0, |vote| vote_of(&vote).leader_id.term))
 }
 

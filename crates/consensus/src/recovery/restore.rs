@@ -25,10 +25,10 @@ use crate::codec::raft::{
     Entry, LeaderId, LogId, Membership, Payload, StoredMembership, Vote, encode_entry, log_id_of,
     log_id_to_wire, stored_membership_to_wire, vote_to_wire,
 };
-use crate::codec::{decode_header, encode_command, move_header, stamp, wire_level, with_origin};
+use crate::codec::{decode_header, encode_command, rebase_header, stamp, wire_level, with_origin};
 use crate::config::Member;
 use crate::error::Error;
-use crate::limits::{INDEXES_PASSED_OVER, RESTORED_BYTES_UNSYNCED};
+use crate::limits::{INDEXES_SKIPPED, RESTORED_BYTES_UNSYNCED};
 use crate::raft::log_store::VOTE;
 use crate::requests::backup::{ABOUT, OUTPUT, SNAPSHOT, SUMMARY};
 
@@ -86,7 +86,8 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
             (ABOUT, None) => {
                 digest.update(&content);
                 about = Some(
-                    pb::BackupAbout::decode(content.as_slice()).map_err(|error| garbled(&error))?,
+                    pb::BackupAbout::decode(content.as_slice())
+                        .map_err(|error| malformed(&error))?,
                 );
             }
             (SNAPSHOT | OUTPUT, Some(_)) if summary.is_none() => {}
@@ -94,20 +95,20 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
                 digest.update(&content);
                 summary = Some(
                     pb::BackupSummary::decode(content.as_slice())
-                        .map_err(|error| garbled(&error))?,
+                        .map_err(|error| malformed(&error))?,
                 );
             }
-            _ => return Err(unfit(format!("the backup has an unexpected block of kind {kind}"))),
+            _ => return Err(invalid(format!("the backup has an unexpected block of kind {kind}"))),
         }
     }
     let bytes = reader.bytes();
     digest.update(bytes.to_le_bytes());
     let (about, summary) =
-        about.zip(summary).ok_or_else(|| unfit("the backup has no header or no summary"))?;
+        about.zip(summary).ok_or_else(|| invalid("the backup has no header or no summary"))?;
     let level = Level::new(about.level);
     let applied = about.applied.as_ref().map(log_id_of);
     Ok(BackupInfo {
-        cluster: about.cluster.try_into().map_err(|_| unfit("the backup has no cluster id"))?,
+        cluster: about.cluster.try_into().map_err(|_| invalid("the backup has no cluster id"))?,
         replica: about.replica,
         version: about.version,
         at: Timestamp::from_ms(about.at_ms),
@@ -127,32 +128,32 @@ pub fn verify_backup(file: &Path) -> Result<BackupInfo, Error> {
 /// new log marks all running jobs as lost by their workers.
 ///
 /// # Errors
-/// [`Error::Unfit`] if the new cluster has the backup's cluster ID; [`Error::Storage`] if the backup is
+/// [`Error::Invalid`] if the new cluster has the backup's cluster ID; [`Error::Storage`] if the backup is
 /// corrupt or the directory is not empty.
 pub fn restore(
     file: &Path,
     dir: &Path,
     identity: Identity,
-    founders: &BTreeMap<WorkerId, Member>,
+    initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Result<BackupInfo, Error> {
     let info = read_backup(file)?;
     if info.cluster == identity.cluster {
-        return Err(unfit(
+        return Err(invalid(
             "the configuration has the cluster id of the cluster that was backed up. A restore creates a \
              new cluster, which the old replicas must not join: put a new id into the configuration of \
              each replica (openssl rand -hex 16)",
         ));
     }
-    if !founders.keys().any(|id| id.get() == identity.replica) {
-        return Err(unfit(format!(
+    if !initial_members.keys().any(|id| id.get() == identity.replica) {
+        return Err(invalid(format!(
             "replica {:012x} is not in cluster.members of its configuration, which must list every \
              replica of the restored cluster",
             identity.replica
         )));
     }
-    let lineage = lineage(&info, identity, founders);
+    let lineage = lineage(&info, identity, initial_members);
     Store::create_filled(dir, identity, |store| {
-        let now = fill(store, file, founders)?;
+        let now = fill(store, file, initial_members)?;
         store.level().raise(wire_level(info.level))?;
         begin_log(store, &info, now)?;
         Ok::<_, Error>(lineage)
@@ -163,20 +164,20 @@ pub fn restore(
 fn lineage(
     info: &BackupInfo,
     identity: Identity,
-    founders: &BTreeMap<WorkerId, Member>,
+    initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Lineage {
     let mut hash = Sha256::new();
     hash.update(info.digest);
     hash.update(identity.cluster);
-    for (id, member) in founders {
+    for (id, member) in initial_members {
         let Member { peer_address, client_address } = member;
         hash.update(format!("{id} {peer_address} {client_address}\n"));
     }
-    first_half(hash)
+    truncate_hash(hash)
 }
 
 /// Truncates a hash to the length of an ID.
-pub(crate) fn first_half(hash: Sha256) -> Lineage {
+pub(crate) fn truncate_hash(hash: Sha256) -> Lineage {
     let hash: [u8; 32] = hash.finalize().into();
     let (half, _) = hash.split_first_chunk().expect("a 32-byte hash has 16 bytes");
     *half
@@ -186,21 +187,23 @@ pub(crate) fn first_half(hash: Sha256) -> Lineage {
 fn fill(
     store: &Store,
     file: &Path,
-    founders: &BTreeMap<WorkerId, Member>,
+    initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Result<Timestamp, Error> {
     let mut reader = open(file)?;
     let mut incoming = Some(store.state.receive()?);
     let (mut now, mut unsynced) = (Timestamp::from_ms(0), 0);
     while let Some((kind, content)) = reader.next_block()? {
         if kind == SNAPSHOT {
-            let writer =
-                incoming.as_mut().ok_or_else(|| unfit("the backup has state after its output"))?;
+            let writer = incoming
+                .as_mut()
+                .ok_or_else(|| invalid("the backup has state after its output"))?;
             writer.write_frame(&content)?;
         } else if kind == OUTPUT {
             let output =
-                pb::BackupOutput::decode(content.as_slice()).map_err(|error| garbled(&error))?;
+                pb::BackupOutput::decode(content.as_slice()).map_err(|error| malformed(&error))?;
             for pb::BackupLines { period, job, first, count, batch } in output.batches {
-                let job = job.try_into().map_err(|_| unfit("the backup has an invalid job id"))?;
+                let job =
+                    job.try_into().map_err(|_| invalid("the backup has an invalid job id"))?;
                 store.output.append(period, &job, first, count, &batch)?;
             }
             unsynced += content.len();
@@ -212,7 +215,7 @@ fn fill(
         if matches!(kind, OUTPUT | SUMMARY)
             && let Some(writer) = incoming.take()
         {
-            now = install(store, writer, founders)?;
+            now = install(store, writer, initial_members)?;
         }
     }
     Ok(now)
@@ -222,25 +225,25 @@ fn fill(
 fn install(
     store: &Store,
     writer: SnapshotWriter,
-    founders: &BTreeMap<WorkerId, Member>,
+    initial_members: &BTreeMap<WorkerId, Member>,
 ) -> Result<Timestamp, Error> {
     let nodes: BTreeMap<u64, Member> =
-        founders.iter().map(|(id, member)| (id.get(), member.clone())).collect();
+        initial_members.iter().map(|(id, member)| (id.get(), member.clone())).collect();
     let voters = nodes.keys().copied().collect();
     let membership = Membership::new(vec![voters], nodes)
-        .map_err(|error| unfit(format!("invalid membership: {error}")))?;
+        .map_err(|error| invalid(format!("invalid membership: {error}")))?;
     let mut now = Timestamp::from_ms(0);
-    let received = writer.finish_as(|former| {
+    let received = writer.finish_as(|previous| {
         let moved = (|| {
-            let (restored, applied, _) = decode_header(&former.header)?;
+            let (restored, applied, _) = decode_header(&previous.header)?;
             now = restored.now();
             let id = begin(applied.as_ref().map(log_id_of));
             let stored = StoredMembership::new(Some(id), membership);
             let stored = stored_membership_to_wire(&stored);
-            let header = move_header(&former.header, log_id_to_wire(&id), stored)?;
-            Ok::<_, crate::codec::Garbled>(CheckpointHeader { index: id.index, header })
+            let header = rebase_header(&previous.header, log_id_to_wire(&id), stored)?;
+            Ok::<_, crate::codec::DecodeError>(CheckpointHeader { index: id.index, header })
         })();
-        let bad = |error: crate::codec::Garbled| error.to_string();
+        let bad = |error: crate::codec::DecodeError| error.to_string();
         moved.map_err(|error| stint_storage::Error::BadBackup { detail: bad(error) })
     })?;
     failpoint!("consensus::restore::install").map_err(stint_storage::Error::from)?;
@@ -249,18 +252,18 @@ fn install(
 }
 
 /// Returns the log ID at which the restored cluster starts. The checkpoint covers everything up to it.
-fn begin(former: Option<LogId>) -> LogId {
-    let (term, index) = former.map_or((0, 0), |id| (id.leader_id.term, id.index));
-    LogId::new(LeaderId::new(term + 1, NOBODY), index.saturating_add(INDEXES_PASSED_OVER))
+fn begin(previous: Option<LogId>) -> LogId {
+    let (term, index) = previous.map_or((0, 0), |id| (id.leader_id.term, id.index));
+    LogId::new(LeaderId::new(term + 1, NO_REPLICA), index.saturating_add(INDEXES_SKIPPED))
 }
 
 /// The leader ID of the entries that a restore or repair writes. No replica has this ID.
-pub(crate) const NOBODY: u64 = 0;
+pub(crate) const NO_REPLICA: u64 = 0;
 
 fn begin_log(store: &Store, info: &BackupInfo, now: Timestamp) -> Result<(), Error> {
     failpoint!("consensus::restore::log").map_err(stint_storage::Error::from)?;
-    let former = LogId::new(LeaderId::new(info.term, NOBODY), info.index);
-    let last = begin(Some(former));
+    let previous = LogId::new(LeaderId::new(info.term, NO_REPLICA), info.index);
+    let last = begin(Some(previous));
     store.log.purge_to(last.index, &log_id_to_wire(&last).encode_to_vec())?;
     let id = LogId::new(last.leader_id, last.index + 1);
     append(store, &[refound(id, now, "restore")])?;
@@ -268,8 +271,8 @@ fn begin_log(store: &Store, info: &BackupInfo, now: Timestamp) -> Result<(), Err
 }
 
 /// Builds the `Refound` entry, which ends all leases.
-pub(crate) fn refound(id: LogId, now: Timestamp, why: &str) -> Entry {
-    let origin = Origin { request_id: why.to_owned(), ..Origin::default() };
+pub(crate) fn refound(id: LogId, now: Timestamp, reason: &str) -> Entry {
+    let origin = Origin { request_id: reason.to_owned(), ..Origin::default() };
     let command = with_origin(&encode_command(&Command::Refound), &origin);
     let payload = openraft::EntryPayload::Normal(Payload(stamp(now, &command)));
     Entry { log_id: id, payload }
@@ -294,14 +297,14 @@ pub(crate) fn put_vote(store: &Store, leader_id: LeaderId) -> Result<(), Error> 
 
 fn open(file: &Path) -> Result<BackupReader<BufReader<File>>, Error> {
     let opened = File::open(file);
-    let opened = opened.map_err(|error| unfit(format!("{}: {error}", file.display())))?;
+    let opened = opened.map_err(|error| invalid(format!("{}: {error}", file.display())))?;
     Ok(BackupReader::new(BufReader::with_capacity(1 << 20, opened))?)
 }
 
-fn garbled(error: &prost::DecodeError) -> Error {
-    unfit(format!("the backup is corrupt: {error}"))
+fn malformed(error: &prost::DecodeError) -> Error {
+    invalid(format!("the backup is corrupt: {error}"))
 }
 
-pub(crate) fn unfit(why: impl Into<String>) -> Error {
-    Error::Unfit(why.into())
+pub(crate) fn invalid(reason: impl Into<String>) -> Error {
+    Error::Invalid(reason.into())
 }

@@ -42,19 +42,19 @@ impl Replica {
         inner.barrier().await?;
         let (mut left, mut bytes) = (start, 0);
         let (mut records, mut before) = (Vec::<AuditRecord>::new(), filter.before);
-        let mut unwritten = unwritten(inner, before);
+        let mut buffered = buffered(inner, before);
         while records.len() < limit {
             let state = inner.applied.store().state.clone();
-            let page = if unwritten.is_empty() {
+            let page = if buffered.is_empty() {
                 inner.blocking(move || state.audit(before, AUDIT_PAGE)).await?
             } else {
-                std::mem::take(&mut unwritten)
+                std::mem::take(&mut buffered)
             };
             let Some(last) = page.last() else { return Ok(AuditPage { records, rest: None }) };
             before = Some(last.index);
             for stored in &page {
                 let record = AuditRecord::restore(stored)
-                    .map_err(|garbled| Error::Failed(garbled.to_string()))?;
+                    .map_err(|error| Error::Failed(error.to_string()))?;
                 // Log time is monotonic, so all remaining records are older.
                 if filter.since.is_some_and(|since| record.at < since) {
                     return Ok(AuditPage { records, rest: None });
@@ -82,7 +82,7 @@ impl Replica {
 
 /// Returns the buffered audit records, newest first. Read these before the disk, so that a record that is
 /// flushed in between is found in at least one place.
-fn unwritten(inner: &Inner, before: Option<u64>) -> Vec<Audited> {
+fn buffered(inner: &Inner, before: Option<u64>) -> Vec<Audited> {
     let view = inner.applied.read();
     let newest = view.audited.iter().rev();
     newest.filter(|one| before.is_none_or(|index| one.index < index)).cloned().collect()

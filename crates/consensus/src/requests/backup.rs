@@ -21,7 +21,8 @@ use crate::codec::{
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{
-    BACKUP_AHEAD, BACKUP_FETCHES_FAILED_MAX, BACKUP_PATIENCE, BACKUP_STEP_BYTES, LINES_BYTES_MAX,
+    BACKUP_FETCHES_FAILED_MAX, BACKUP_QUEUE_MAX, BACKUP_SEND_TIMEOUT, BACKUP_STEP_BYTES,
+    LINES_BYTES_MAX,
 };
 use crate::replica::Replica;
 use crate::version::VERSION;
@@ -50,12 +51,12 @@ impl Backup {
 }
 
 /// The reason why a backup ended early.
-enum Stop {
-    Gone,
+enum Abort {
+    Disconnected,
     Failed(Error),
 }
 
-impl<E: Into<Error>> From<E> for Stop {
+impl<E: Into<Error>> From<E> for Abort {
     fn from(error: E) -> Self {
         Self::Failed(error.into())
     }
@@ -67,17 +68,17 @@ impl Replica {
     /// during the backup is reclaimed after it ends.
     pub async fn backup(&self) -> Result<Backup, Error> {
         self.barrier().await?;
-        let (sender, pieces) = mpsc::channel(BACKUP_AHEAD);
+        let (sender, pieces) = mpsc::channel(BACKUP_QUEUE_MAX);
         let (inner, runtime) = (Arc::clone(self.inner()), Handle::current());
         tokio::task::spawn_blocking(move || {
             let writer = Writer { inner, runtime: runtime.clone(), to: sender.clone() };
             match writer.write() {
                 Ok(()) => tracing::info!("backup completed"),
-                Err(Stop::Gone) => tracing::warn!("backup aborted by the client"),
-                Err(Stop::Failed(error)) => {
+                Err(Abort::Disconnected) => tracing::warn!("backup aborted by the client"),
+                Err(Abort::Failed(error)) => {
                     tracing::error!(%error, "backup failed");
                     // The client may have disconnected too.
-                    let last = sender.send_timeout(Err(error), BACKUP_PATIENCE);
+                    let last = sender.send_timeout(Err(error), BACKUP_SEND_TIMEOUT);
                     drop(runtime.block_on(last));
                 }
             }
@@ -87,7 +88,7 @@ impl Replica {
 }
 
 /// A consistent view of the cluster's data at one entry.
-struct Moment {
+struct BackupPoint {
     about: pb::BackupAbout,
     /// The output ranges of the unfinished jobs.
     live: Vec<Lines>,
@@ -101,9 +102,9 @@ struct Lines {
     count: u64,
 }
 
-impl Moment {
+impl BackupPoint {
     fn of(applied: &Applied, inner: &Inner) -> Result<Self, Error> {
-        let _whole = applied.written()?;
+        let _buffer = applied.flushed()?;
         let view = applied.read();
         let (parts, index) = (view.state.parts(), view.applied.as_ref().map_or(0, |id| id.index));
         let last = view.applied.as_ref().map(log_id_to_wire);
@@ -142,8 +143,9 @@ struct Writer {
 }
 
 impl Writer {
-    fn write(&self) -> Result<(), Stop> {
-        let Moment { about, live, mut reader } = Moment::of(&self.inner.applied, &self.inner)?;
+    fn write(&self) -> Result<(), Abort> {
+        let BackupPoint { about, live, mut reader } =
+            BackupPoint::of(&self.inner.applied, &self.inner)?;
         failpoint!("consensus::backup::begin").map_err(stint_storage::Error::from)?;
         let (mut encoder, head) = BackupEncoder::new();
         self.send(head)?;
@@ -164,7 +166,7 @@ impl Writer {
             for record in &records {
                 let Some(period) = record.output else { continue };
                 let job = decode_job(&record.body);
-                let job = job.map_err(|garbled| Error::Failed(garbled.to_string()))?;
+                let job = job.map_err(|error| Error::Failed(error.to_string()))?;
                 let lines = Lines { period, job: record.id, count: job.line_count };
                 self.lines(&lines, &mut output, &mut encoder)?;
             }
@@ -180,17 +182,17 @@ impl Writer {
         of: &Lines,
         output: &mut Output,
         encoder: &mut BackupEncoder,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), Abort> {
         let mut next = 0;
         while next < of.count {
             let batches = self.batches(of, next, output)?;
             if batches.is_empty() {
                 let store = self.inner.applied.store();
-                let behind = store.output.next_line(of.period, &of.job, next)?;
-                let behind = behind.filter(|behind| *behind > next).unwrap_or(of.count);
-                let behind = behind.min(of.count);
-                output.summary.lines_missing += behind - next;
-                next = behind;
+                let after_gap = store.output.next_line(of.period, &of.job, next)?;
+                let after_gap = after_gap.filter(|after_gap| *after_gap > next).unwrap_or(of.count);
+                let after_gap = after_gap.min(of.count);
+                output.summary.lines_missing += after_gap - next;
+                next = after_gap;
                 continue;
             }
             for batch in batches {
@@ -206,22 +208,22 @@ impl Writer {
     }
 
     /// Reads output batches from line `next`, and fetches them from a peer if they are missing locally.
-    fn batches(&self, of: &Lines, next: u64, output: &mut Output) -> Result<Vec<Batch>, Stop> {
+    fn batches(&self, of: &Lines, next: u64, output: &mut Output) -> Result<Vec<Batch>, Abort> {
         if self.inner.failure.is_stopping() {
             return Err(Error::ShuttingDown.into());
         }
-        let here = &self.inner.applied.store().output;
-        let batches = here.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
+        let local = &self.inner.applied.store().output;
+        let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
         if !batches.is_empty() || output.fetches_failed >= BACKUP_FETCHES_FAILED_MAX {
             return Ok(batches);
         }
         // If the job was deleted since the backup started, do not restore its output from a lagging peer.
-        let is_gone = !self.is_known(of)?;
-        if !is_gone {
+        let is_removed = !self.is_known(of)?;
+        if !is_removed {
             self.runtime.block_on(self.inner.fetch_output(of.period, of.job, next));
         }
-        let batches = here.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
-        output.fetches_failed += usize::from(batches.is_empty() && !is_gone);
+        let batches = local.read(of.period, &of.job, next, LINES_BYTES_MAX)?;
+        output.fetches_failed += usize::from(batches.is_empty() && !is_removed);
         Ok(batches)
     }
 
@@ -236,7 +238,7 @@ impl Writer {
         Ok(is_live || listed.first().copied().unwrap_or_default())
     }
 
-    fn flush(&self, output: &mut Output, encoder: &mut BackupEncoder) -> Result<(), Stop> {
+    fn flush(&self, output: &mut Output, encoder: &mut BackupEncoder) -> Result<(), Abort> {
         let batches = std::mem::take(&mut output.batches);
         output.bytes = 0;
         if batches.is_empty() {
@@ -245,12 +247,12 @@ impl Writer {
         self.send(encoder.block(OUTPUT, &pb::BackupOutput { batches }.encode_to_vec())?)
     }
 
-    fn send(&self, bytes: Vec<u8>) -> Result<(), Stop> {
+    fn send(&self, bytes: Vec<u8>) -> Result<(), Abort> {
         failpoint!("consensus::backup::send").map_err(stint_storage::Error::from)?;
         let sent = async {
             tokio::select! {
-                sent = self.to.send_timeout(Ok(bytes.into()), BACKUP_PATIENCE) => {
-                    sent.map_err(|_| Stop::Gone)
+                sent = self.to.send_timeout(Ok(bytes.into()), BACKUP_SEND_TIMEOUT) => {
+                    sent.map_err(|_| Abort::Disconnected)
                 }
                 () = self.inner.failure.stopped() => Err(Error::ShuttingDown.into()),
             }
@@ -290,8 +292,7 @@ fn cut(batch: Batch, end: u64) -> Result<Option<Batch>, Error> {
     let Some(left) = u32::try_from(left).ok().filter(|left| *left < batch.line_count) else {
         return Ok(Some(batch));
     };
-    let mut lines =
-        decode_lines(&batch.bytes).map_err(|garbled| Error::Failed(garbled.to_string()))?;
+    let mut lines = decode_lines(&batch.bytes).map_err(|error| Error::Failed(error.to_string()))?;
     lines.truncate(usize::try_from(left).unwrap_or(usize::MAX));
     Ok(Some(Batch { line_count: left, bytes: encode_lines(&lines), ..batch }))
 }

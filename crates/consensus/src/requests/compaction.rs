@@ -9,7 +9,7 @@ use crate::requests::read::decoded;
 
 /// A batch of jobs to remove from history.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Outdated {
+pub struct CompactionBatch {
     /// The job IDs, including those of tombstones.
     pub ids: Vec<JobId>,
     /// The number of tombstones among them.
@@ -23,24 +23,24 @@ pub struct Outdated {
 impl Replica {
     /// Returns up to `limit` jobs that the policy removes, oldest first. Reads local data, which may be
     /// stale. The cost is proportional to the result.
-    pub async fn outdated(&self, by: Retention, limit: usize) -> Result<Outdated, Error> {
+    pub async fn outdated(&self, by: Retention, limit: usize) -> Result<CompactionBatch, Error> {
         let inner = self.inner();
-        inner.write_down().await?;
+        inner.flush_history().await?;
         let now = inner.applied.read().state.now();
         let state = inner.applied.store().state.clone();
         let found = inner.blocking(move || {
-            let mut ids = chosen(&state.oldest(limit)?, &by, now);
+            let mut ids = select(&state.oldest(limit)?, &by, now);
             let jobs = ids.len();
-            ids.extend(chosen(&state.oldest_tombstones(limit - jobs)?, &by, now));
+            ids.extend(select(&state.oldest_tombstones(limit - jobs)?, &by, now));
             let records = records(&state, &ids)?;
             Ok((ids, jobs, records))
         });
         let (ids, jobs, records) = found.await?;
         let count = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
-        let mut outdated = Outdated {
+        let mut outdated = CompactionBatch {
             tombstones: count(ids.len() - jobs),
             ids: ids.into_iter().map(JobId::from_bytes).collect(),
-            ..Outdated::default()
+            ..CompactionBatch::default()
         };
         for (bytes, lines) in records {
             outdated.bytes += count(bytes);
@@ -51,12 +51,12 @@ impl Replica {
 }
 
 /// Returns the oldest jobs that exceed the count or age limit.
-fn chosen(oldest: &Oldest, by: &Retention, now: Timestamp) -> Vec<[u8; 16]> {
+fn select(oldest: &Oldest, by: &Retention, now: Timestamp) -> Vec<[u8; 16]> {
     let surplus = by.to_keep.map_or(0, |keep| oldest.count.saturating_sub(keep));
     let surplus = usize::try_from(surplus).unwrap_or(usize::MAX);
-    let goes = |(place, at)| place < surplus || by.is_too_old(Timestamp::from_ms(at), now);
-    let places = oldest.first.iter().enumerate();
-    places.take_while(|(place, end)| goes((*place, end.at))).map(|(_, end)| end.id).collect()
+    let is_selected = |(rank, at)| rank < surplus || by.is_too_old(Timestamp::from_ms(at), now);
+    let ranked = oldest.first.iter().enumerate();
+    ranked.take_while(|(rank, end)| is_selected((*rank, end.at))).map(|(_, end)| end.id).collect()
 }
 
 /// The size of a record, and the line count of its job.
@@ -79,10 +79,15 @@ mod tests {
     use stint_core::Span;
     use stint_storage::Ended;
 
-    fn chosen_of(count: u64, ends: &[u64], to_keep: Option<u64>, max_age: Option<u64>) -> usize {
+    fn selected_count(
+        count: u64,
+        ends: &[u64],
+        to_keep: Option<u64>,
+        max_age: Option<u64>,
+    ) -> usize {
         let first = ends.iter().map(|at| Ended { at: *at, id: [0; 16] }).collect();
         let by = Retention { to_keep, max_age: max_age.map(Span::from_ms) };
-        chosen(&Oldest { count, first }, &by, Timestamp::from_ms(1_000)).len()
+        select(&Oldest { count, first }, &by, Timestamp::from_ms(1_000)).len()
     }
 
     #[test]
@@ -102,7 +107,7 @@ mod tests {
             (5, Some(1), Some(699), 4),
             (5, None, Some(0), 4),
         ] {
-            let got = chosen_of(count, &ends, to_keep, max_age);
+            let got = selected_count(count, &ends, to_keep, max_age);
             assert_eq!(got, expected, "of {count}, keep {to_keep:?}, age {max_age:?}");
         }
     }

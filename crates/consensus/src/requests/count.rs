@@ -25,7 +25,7 @@ impl Replica {
 impl Applied {
     fn count_jobs(&self) -> Result<Option<BTreeMap<Status, u64>>, stint_storage::Error> {
         // This keeps the applier away without a queued write lock on the view, which would block all its readers.
-        let whole = self.whole();
+        let history_buffer = self.history_buffer();
         let view = self.read();
         let live = view.state.count_by_status().iter();
         let mut counts: BTreeMap<Status, u64> = live
@@ -37,11 +37,11 @@ impl Applied {
         // Some of these jobs may already be in history, in this or an earlier version, so exclude them there.
         let leaving: Vec<_> = view.leaving.keys().map(|id| id.to_bytes()).collect();
         drop(view);
-        let over = self.store().state.counted()?;
-        drop(whole);
-        let over = over.map(|over| over.without(&leaving)).transpose()?.flatten();
-        let Some(over) = over else { return Ok(None) };
-        for (kind, count) in over {
+        let finished = self.store().state.counted()?;
+        drop(history_buffer);
+        let finished = finished.map(|finished| finished.without(&leaving)).transpose()?.flatten();
+        let Some(finished) = finished else { return Ok(None) };
+        for (kind, count) in finished {
             if let Some(status) = status_of_kind(kind) {
                 *counts.entry(status).or_default() += count;
             }

@@ -9,7 +9,9 @@ use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{MEMORY_FULL, MEMORY_LOOK, MEMORY_SHORT, MEMORY_SPENT};
+use crate::limits::{
+    MEMORY_CRITICAL_PERCENT, MEMORY_FULL_PERCENT, MEMORY_SAMPLE_INTERVAL, MEMORY_WARN_PERCENT,
+};
 
 /// The memory limit of this process, and a function that measures its usage.
 #[derive(Clone)]
@@ -40,25 +42,25 @@ impl fmt::Debug for Memory {
 
 /// A replica's memory usage and limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Filling {
+pub struct MemoryUsage {
     /// The memory in use.
     pub used_bytes: u64,
     /// The memory limit.
     pub limit_bytes: u64,
 }
 
-impl Filling {
+impl MemoryUsage {
     /// Returns whether usage has reached `percent` of the limit.
     pub(crate) const fn is_at(self, percent: u64) -> bool {
-        self.used_bytes >= self.mark(percent)
+        self.used_bytes >= self.threshold(percent)
     }
 
-    const fn mark(self, percent: u64) -> u64 {
+    const fn threshold(self, percent: u64) -> u64 {
         self.limit_bytes / 100 * percent
     }
 }
 
-impl fmt::Display for Filling {
+impl fmt::Display for MemoryUsage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} MiB of memory", self.used_bytes >> 20, self.limit_bytes >> 20)
     }
@@ -68,25 +70,25 @@ impl fmt::Display for Filling {
 #[derive(Debug)]
 pub(crate) struct Gauge {
     memory: Memory,
-    seen: Mutex<Option<(Instant, u64)>>,
+    sample: Mutex<Option<(Instant, u64)>>,
 }
 
 impl Gauge {
     pub(crate) const fn new(memory: Memory) -> Self {
-        Self { memory, seen: Mutex::new(None) }
+        Self { memory, sample: Mutex::new(None) }
     }
 
-    pub(crate) fn look(&self) -> Filling {
-        let mut seen = self.seen.lock();
-        let used_bytes = match *seen {
-            Some((at, used_bytes)) if at.elapsed() < MEMORY_LOOK => used_bytes,
+    pub(crate) fn usage(&self) -> MemoryUsage {
+        let mut sample = self.sample.lock();
+        let used_bytes = match *sample {
+            Some((at, used_bytes)) if at.elapsed() < MEMORY_SAMPLE_INTERVAL => used_bytes,
             Some(_) | None => {
                 let used_bytes = (self.memory.used_bytes)();
-                *seen = Some((Instant::now(), used_bytes));
+                *sample = Some((Instant::now(), used_bytes));
                 used_bytes
             }
         };
-        Filling { used_bytes, limit_bytes: self.memory.limit_bytes }
+        MemoryUsage { used_bytes, limit_bytes: self.memory.limit_bytes }
     }
 }
 
@@ -101,18 +103,18 @@ pub(crate) enum Source {
 
 impl Inner {
     /// Checks that this replica and its reachable peers have memory for new work from `source`.
-    pub(crate) fn memory_for(&self, source: Source) -> Result<(), Error> {
+    pub(crate) fn check_memory_for(&self, source: Source) -> Result<(), Error> {
         let percent = match source {
-            Source::Clients => MEMORY_FULL,
-            Source::Schedules => MEMORY_SPENT,
+            Source::Clients => MEMORY_FULL_PERCENT,
+            Source::Schedules => MEMORY_CRITICAL_PERCENT,
         };
-        let own = self.health.memory.look();
+        let own = self.health.memory.usage();
         let own = own.is_at(percent).then_some((self.id.get(), own));
-        let full = own.or_else(|| self.others.with_memory_at(percent));
-        let Some((id, filling)) = full else { return Ok(()) };
+        let full = own.or_else(|| self.peer_table.find_memory_above(percent));
+        let Some((id, usage)) = full else { return Ok(()) };
         let jobs = self.applied.read().state.live_count();
         Err(Error::MemoryFull(format!(
-            "replica {id:012x} uses {filling}, and every replica holds the {jobs} unfinished jobs in \
+            "replica {id:012x} uses {usage}, and every replica holds the {jobs} unfinished jobs in \
              memory. New jobs are accepted again when there are fewer, or when the replicas have more \
              memory"
         )))
@@ -120,16 +122,16 @@ impl Inner {
 
     /// Returns a warning if local memory is low or exhausted.
     pub(crate) fn memory_warning(&self) -> Option<String> {
-        let filling = self.health.memory.look();
+        let usage = self.health.memory.usage();
         let jobs = self.applied.read().state.live_count();
-        let what = if filling.is_at(MEMORY_FULL) {
+        let what = if usage.is_at(MEMORY_FULL_PERCENT) {
             "new jobs are refused".to_owned()
         } else {
-            format!("new jobs are refused above {} MiB", filling.mark(MEMORY_FULL) >> 20)
+            format!("new jobs are refused above {} MiB", usage.threshold(MEMORY_FULL_PERCENT) >> 20)
         };
-        filling.is_at(MEMORY_SHORT).then(|| {
+        usage.is_at(MEMORY_WARN_PERCENT).then(|| {
             format!(
-                "this replica uses {filling}: {what}. {jobs} jobs are unfinished; find out why they are \
+                "this replica uses {usage}: {what}. {jobs} jobs are unfinished; find out why they are \
                  waiting, or give the replicas more memory"
             )
         })
@@ -142,10 +144,10 @@ mod tests {
 
     #[test]
     fn usage_is_compared_as_a_percentage_of_the_limit() {
-        let filling = Filling { used_bytes: 384 << 20, limit_bytes: 512 << 20 };
-        assert!(filling.is_at(75) && !filling.is_at(76));
-        assert_eq!(filling.to_string(), "384 of 512 MiB of memory");
-        let boundless = Gauge::new(Memory::default()).look();
-        assert!(!boundless.is_at(MEMORY_SHORT));
+        let usage = MemoryUsage { used_bytes: 384 << 20, limit_bytes: 512 << 20 };
+        assert!(usage.is_at(75) && !usage.is_at(76));
+        assert_eq!(usage.to_string(), "384 of 512 MiB of memory");
+        let unlimited = Gauge::new(Memory::default()).usage();
+        assert!(!unlimited.is_at(MEMORY_WARN_PERCENT));
     }
 }

@@ -42,7 +42,7 @@ pub(crate) enum Found {
     /// A job in the state or in the history write buffer.
     Live(Arc<Job>),
     /// The ID of a job in history.
-    Over([u8; 16]),
+    Finished([u8; 16]),
 }
 
 /// A page of jobs whose records are loaded lazily, since a thousand records can take 250 MB.
@@ -53,10 +53,7 @@ pub struct JobPage {
 }
 
 impl JobPage {
-    pub(crate) fn new(
-        state: StateStore,
-        (found, rest): (VecDeque<Found>, Option<PageStart>),
-    ) -> Self {
+    pub(crate) fn new(state: StateStore, found: VecDeque<Found>, rest: Option<PageStart>) -> Self {
         Self { state, left: found, rest }
     }
 
@@ -73,19 +70,19 @@ impl JobPage {
 
     /// Returns the next size-limited chunk of jobs, which is empty at the end of the page.
     pub async fn next(&mut self) -> Result<Vec<Arc<Job>>, Error> {
-        self.next_made(|jobs| jobs).await
+        self.next_mapped(|jobs| jobs).await
     }
 
-    /// Loads the next chunk and maps it with `make` on a blocking thread, since converting a few hundred jobs
+    /// Loads the next chunk and maps it with `map` on a blocking thread, since converting a few hundred jobs
     /// takes milliseconds.
-    pub async fn next_made<T: Send + 'static>(
+    pub async fn next_mapped<T: Send + 'static>(
         &mut self,
-        make: impl FnOnce(Vec<Arc<Job>>) -> T + Send + 'static,
+        map: impl FnOnce(Vec<Arc<Job>>) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (state, mut left) = (self.state.clone(), std::mem::take(&mut self.left));
         let step = blocking(move || {
             let jobs = take(&state, &mut left)?;
-            Ok::<_, Error>((make(jobs), left))
+            Ok::<_, Error>((map(jobs), left))
         });
         let (what, left) = step.await.map_err(|_| Error::ShuttingDown)??;
         self.left = left;
@@ -107,7 +104,7 @@ fn take(state: &StateStore, left: &mut VecDeque<Found>) -> Result<Vec<Arc<Job>>,
                 job
             }
             // The job may have been deleted since its key was read.
-            Found::Over(id) => {
+            Found::Finished(id) => {
                 let body = state.get(&id).map_err(|error| failed(&error))?;
                 let Some(body) = body else { continue };
                 bytes += body.len();
@@ -134,9 +131,9 @@ struct History<'a> {
 
 impl<'a> History<'a> {
     fn new(state: &'a StateStore, list: &List) -> Self {
-        let key = |place: ListKey| Key {
-            scheduled_at: place.scheduled_at.as_ms(),
-            id: place.id.to_bytes(),
+        let key = |position: ListKey| Key {
+            scheduled_at: position.scheduled_at.as_ms(),
+            id: position.id.to_bytes(),
         };
         let filter = &list.filter;
         let since = filter.since.map_or(0, Timestamp::as_ms);
@@ -194,13 +191,13 @@ impl<'a> History<'a> {
 
 /// The number and size of the records scanned for one page.
 #[derive(Default)]
-struct Look {
+struct ScanBudget {
     records: usize,
     bytes: usize,
 }
 
-impl Look {
-    const fn is_enough(&self) -> bool {
+impl ScanBudget {
+    const fn is_spent(&self) -> bool {
         self.records >= LIST_RECORDS_MAX || self.bytes >= LIST_BYTES_MAX
     }
 
@@ -225,35 +222,35 @@ pub(crate) fn read(
     live: Scan,
 ) -> Result<(VecDeque<Found>, Option<PageStart>), Error> {
     let is_live: BTreeSet<JobId> = live.jobs.iter().map(|job| job.id).collect();
-    let mut alive = live.jobs.into_iter().peekable();
+    let mut live_jobs = live.jobs.into_iter().peekable();
     let is_plain = list.filter.is_plain();
     let mut history = History::new(state, list);
-    let mut look = Look::default();
+    let mut budget = ScanBudget::default();
     let mut page = VecDeque::new();
     let mut from = list.from;
     loop {
-        let over = history.peek()?.map(place_of);
-        let live_place = alive.peek().map(|job| ListKey::of(job));
+        let finished = history.peek()?.map(list_key);
+        let live_key = live_jobs.peek().map(|job| ListKey::of(job));
         // Stop where the scan of live jobs stopped, since more of them may follow.
-        let places = [live_place, over].into_iter().flatten();
-        let next = places
+        let keys = [live_key, finished].into_iter().flatten();
+        let next = keys
             .min_by(|a, b| list.order.compare(a, b))
             .filter(|next| live.stopped.is_none_or(|end| list.order.compare(next, &end).is_le()));
-        let Some(place) = next else {
+        let Some(position) = next else {
             let rest = live.stopped.map(|end| PageStart { after: Some(end), ..from });
             return Ok((page, rest));
         };
-        if page.len() >= list.limit || look.is_enough() {
+        if page.len() >= list.limit || budget.is_spent() {
             return Ok((page, Some(from)));
         }
-        from.after = Some(place);
-        let found = if live_place == Some(place) {
-            alive.next().map(Found::Live)
+        from.after = Some(position);
+        let found = if live_key == Some(position) {
+            live_jobs.next().map(Found::Live)
         } else {
             history.buffer.pop_front();
-            let is_other = is_live.contains(&place.id)
-                || !is_plain && !look.matches(state, &list.filter, place.id)?;
-            (!is_other).then(|| Found::Over(place.id.to_bytes()))
+            let is_other = is_live.contains(&position.id)
+                || !is_plain && !budget.matches(state, &list.filter, position.id)?;
+            (!is_other).then(|| Found::Finished(position.id.to_bytes()))
         };
         let Some(found) = found else { continue };
         if from.skip > 0 {
@@ -264,7 +261,7 @@ pub(crate) fn read(
     }
 }
 
-fn place_of(key: Key) -> ListKey {
+fn list_key(key: Key) -> ListKey {
     ListKey { scheduled_at: Timestamp::from_ms(key.scheduled_at), id: JobId::from_bytes(key.id) }
 }
 

@@ -20,13 +20,13 @@ use crate::codec::{
 };
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{FORWARD_BYTES_MAX, LEADER_PAUSE};
+use crate::limits::{FORWARD_BYTES_MAX, LEADER_RETRY_DELAY};
 use crate::peers::Lane;
-use crate::peers::troubles::unanswered;
+use crate::peers::failures::unanswered;
 use crate::replica::Replica;
-use crate::requests::gather::{PACE, gather};
-use crate::requests::memory::{Filling, Source};
-use crate::requests::room::Need;
+use crate::requests::batcher::{BATCH_LIMITS, run_batcher};
+use crate::requests::disk_space::SpaceClass;
+use crate::requests::memory::{MemoryUsage, Source};
 
 /// The outcome of one proposal attempt.
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ pub(crate) struct Forward {
 /// The exceptions: a repeated claim takes more jobs. A repeated deletion reports a missing object, or deletes
 /// one created in between. A token may have been revoked before it is created again. A compacted job may have
 /// been resubmitted under its key.
-fn may_be_repeated(command: &Command) -> bool {
+fn is_idempotent(command: &Command) -> bool {
     match command {
         Command::Claim { .. }
         | Command::DeleteCron { .. }
@@ -117,8 +117,8 @@ impl Replica {
     }
 
     /// Returns this replica's memory use and limit.
-    pub fn memory(&self) -> Filling {
-        self.inner().health.memory.look()
+    pub fn memory(&self) -> MemoryUsage {
+        self.inner().health.memory.usage()
     }
 }
 
@@ -129,12 +129,12 @@ impl Inner {
         command: Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
-        let began = Instant::now();
+        let started = Instant::now();
         let outcome = self.propose_until_answered(command, origin).await;
         if outcome.is_ok() {
-            self.health.counts.proposals.note(began.elapsed());
+            self.health.counts.proposals.record(started.elapsed());
         } else {
-            self.health.counts.proposals_failed.add_one();
+            self.health.counts.proposals_failed.increment();
         }
         outcome
     }
@@ -145,9 +145,9 @@ impl Inner {
         command: &Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Bytes, Refusal>, Error> {
-        self.room_to_propose(command)?;
-        self.is_level_for(command).await?;
-        if let Some(refusal) = self.id_of_a_member(command) {
+        self.check_space_to_propose(command)?;
+        self.require_level(command).await?;
+        if let Some(refusal) = self.check_id_not_member(command) {
             return Ok(Err(refusal));
         }
         let bytes_max = bytes_max(command);
@@ -170,7 +170,7 @@ impl Inner {
         command: Command,
         origin: Option<&Origin>,
     ) -> Result<Result<Reply, Refusal>, Error> {
-        let repeatable = may_be_repeated(&command);
+        let repeatable = is_idempotent(&command);
         let command = match self.prepare(&command, origin).await? {
             Ok(encoded) => encoded,
             Err(refusal) => return Ok(Err(refusal)),
@@ -178,9 +178,9 @@ impl Inner {
         let end = Instant::now() + self.timing.request;
         let mut unknown = None;
         loop {
-            let is_fit = self.failure.seen().map_or_else(|| self.require_leader(), Err);
-            if let Err(error) = is_fit {
-                return Err(after(unknown, error));
+            let ready = self.failure.current_error().map_or_else(|| self.require_leader(), Err);
+            if let Err(error) = ready {
+                return Err(with_uncertainty(unknown, error));
             }
             let attempt = self.propose_once(command.clone());
             let left = end.saturating_duration_since(Instant::now());
@@ -188,30 +188,32 @@ impl Inner {
                 Ok(outcome) => outcome,
                 Err(_) => Proposed::Unknown("the request timed out".to_owned()),
             };
-            let why = match outcome {
+            let reason = match outcome {
                 Proposed::Answered(index, answer) => {
                     let applied = self.wait_applied(index, end).await;
-                    let why = || Some(format!("entry {index} is committed"));
-                    return applied.map(|()| answer).map_err(|error| after(why(), error));
+                    let reason = || Some(format!("entry {index} is committed"));
+                    return applied
+                        .map(|()| answer)
+                        .map_err(|error| with_uncertainty(reason(), error));
                 }
                 Proposed::NotLeader => "none is known".to_owned(),
-                Proposed::Refused(error) => return Err(after(unknown, error)),
-                Proposed::Unknown(why) if repeatable => {
-                    unknown = Some(why.clone());
-                    why
+                Proposed::Refused(error) => return Err(with_uncertainty(unknown, error)),
+                Proposed::Unknown(reason) if repeatable => {
+                    unknown = Some(reason.clone());
+                    reason
                 }
-                Proposed::Unknown(why) => return Err(Error::Unknown(why)),
+                Proposed::Unknown(reason) => return Err(Error::Unknown(reason)),
             };
-            if Instant::now() + LEADER_PAUSE >= end {
-                return Err(after(unknown, Error::NoLeader(why)));
+            if Instant::now() + LEADER_RETRY_DELAY >= end {
+                return Err(with_uncertainty(unknown, Error::NoLeader(reason)));
             }
-            tokio::time::sleep(LEADER_PAUSE).await;
+            tokio::time::sleep(LEADER_RETRY_DELAY).await;
         }
     }
 
     /// Rejects a remote worker that uses a member's ID. The state cannot check this, because it does not know
     /// about an initial member that has no worker.
-    fn id_of_a_member(&self, command: &Command) -> Option<Refusal> {
+    fn check_id_not_member(&self, command: &Command) -> Option<Refusal> {
         let Command::Machines(change) = command else { return None };
         let MachinesChange::Admit { worker, .. } = **change else { return None };
         let is_member = self.applied.read().membership.nodes().any(|(id, _)| *id == worker.get());
@@ -237,32 +239,33 @@ impl Inner {
         match decoded.collect::<Result<Vec<_>, _>>() {
             Ok(decoded) => {
                 if let Some(error) =
-                    decoded.iter().find_map(|command| self.level_for(command).err())
+                    decoded.iter().find_map(|command| self.check_level_for(command).err())
                 {
                     return vec![Proposed::Refused(error); commands.len()];
                 }
-                self.propose_with_room(commands, &decoded).await
+                self.propose_if_space(commands, &decoded).await
             }
-            Err(garbled) => {
-                tracing::warn!(%garbled, "rejected invalid proposals from a peer");
-                vec![Proposed::Refused(Error::Unavailable(garbled.to_string())); commands.len()]
+            Err(cause) => {
+                tracing::warn!(%cause, "rejected invalid proposals from a peer");
+                vec![Proposed::Refused(Error::Unavailable(cause.to_string())); commands.len()]
             }
         }
     }
 
     /// Proposes the commands for which there is enough memory and disk space, and rejects the others.
-    async fn propose_with_room(&self, commands: Vec<Bytes>, decoded: &[Command]) -> Vec<Proposed> {
-        if self.room_for(Need::Memory(Source::Clients)).is_ok() {
-            return self.propose_here(commands).await;
+    async fn propose_if_space(&self, commands: Vec<Bytes>, decoded: &[Command]) -> Vec<Proposed> {
+        if self.check_space(SpaceClass::Memory(Source::Clients)).is_ok() {
+            return self.propose_as_leader(commands).await;
         }
-        let needs: Vec<_> = {
+        let classes: Vec<_> = {
             let view = self.applied.read();
-            decoded.iter().map(|command| Need::of(command, &view.state)).collect()
+            decoded.iter().map(|command| SpaceClass::of(command, &view.state)).collect()
         };
-        let refused: Vec<_> = needs.into_iter().map(|need| self.room_for(need).err()).collect();
-        let fit = commands.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
-        let fit = fit.map(|(bytes, _)| bytes).collect();
-        let mut answers = self.propose_here(fit).await.into_iter();
+        let refused: Vec<_> =
+            classes.into_iter().map(|class| self.check_space(class).err()).collect();
+        let admitted = commands.into_iter().zip(&refused).filter(|(_, refused)| refused.is_none());
+        let admitted = admitted.map(|(bytes, _)| bytes).collect();
+        let mut answers = self.propose_as_leader(admitted).await.into_iter();
         let answer = |refused| match refused {
             Some(error) => Proposed::Refused(error),
             None => answers.next().unwrap_or(Proposed::NotLeader),
@@ -271,24 +274,24 @@ impl Inner {
     }
 
     /// Submits commands to Raft as one batch on the leader, and waits for all outcomes.
-    pub(crate) async fn propose_here(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
+    pub(crate) async fn propose_as_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
         if count == 0 {
             return Vec::new();
         }
-        if self.silence().is_some() {
+        if self.leader_outage().is_some() {
             // Without a quorum the entries would stay uncommitted in the local log, with an unknown outcome.
             return vec![Proposed::NotLeader; count];
         }
-        if let Err(error) = self.room_for(Need::Upkeep) {
+        if let Err(error) = self.check_space(SpaceClass::Essential) {
             return vec![Proposed::Refused(error); count];
         }
         let Some(at) = self.clock.wait(self.timing.request).await else {
-            let why = "cluster time is unknown until a majority of replicas responds".to_owned();
-            return vec![Proposed::Refused(Error::Unavailable(why)); count];
+            let reason = "cluster time is unknown until a majority of replicas responds".to_owned();
+            return vec![Proposed::Refused(Error::Unavailable(reason)); count];
         };
-        if let Err(why) = failpoint!("consensus::propose::begin") {
-            return vec![Proposed::Refused(Error::Unavailable(why.to_string())); count];
+        if let Err(reason) = failpoint!("consensus::propose::begin") {
+            return vec![Proposed::Refused(Error::Unavailable(reason.to_string())); count];
         }
         let entries: Vec<_> =
             commands.into_iter().map(|command| Payload(stamp(at, &command))).collect();
@@ -310,18 +313,18 @@ impl Inner {
             });
         }
         outcomes.resize(count, Proposed::Unknown("the leader stopped".to_owned()));
-        if let Err(why) = failpoint!("consensus::propose::answered") {
-            return vec![Proposed::Unknown(why.to_string()); count];
+        if let Err(reason) = failpoint!("consensus::propose::answered") {
+            return vec![Proposed::Unknown(reason.to_string()); count];
         }
         outcomes
     }
 
     /// Batches local proposals and sends them to the leader.
     pub(crate) async fn forward(self: Arc<Self>, queue: mpsc::Receiver<Forward>) {
-        gather(PACE, queue, |gathered| {
+        run_batcher(BATCH_LIMITS, queue, |pending| {
             // Drop proposals whose callers timed out. They were told that the outcome is unknown.
-            gathered.retain(|forward| !forward.answer.is_closed());
-            (!gathered.is_empty()).then(|| self.send_forwards(one_message(gathered)))
+            pending.retain(|forward| !forward.answer.is_closed());
+            (!pending.is_empty()).then(|| self.send_forwards(take_batch(pending)))
         })
         .await;
     }
@@ -330,7 +333,7 @@ impl Inner {
         let count = batch.len();
         let (commands, waiting): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|forward| (forward.command, forward.answer)).unzip();
-        let mut outcomes = self.ask_leader(commands).await;
+        let mut outcomes = self.send_to_leader(commands).await;
         outcomes.resize(count, Proposed::Unknown("the leader's answer is incomplete".to_owned()));
         for (waiting, outcome) in waiting.into_iter().zip(outcomes) {
             // The caller may have timed out.
@@ -338,14 +341,14 @@ impl Inner {
         }
     }
 
-    async fn ask_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
+    async fn send_to_leader(&self, commands: Vec<Bytes>) -> Vec<Proposed> {
         let count = commands.len();
         if self.raft.is_leader() {
             // The callers time out after the same duration.
-            let answers = self.propose_here(commands);
-            let why = "the request timed out".to_owned();
+            let answers = self.propose_as_leader(commands);
+            let reason = "the request timed out".to_owned();
             let answers = tokio::time::timeout(self.timing.request, answers).await;
-            return answers.unwrap_or_else(|_| vec![Proposed::Unknown(why); count]);
+            return answers.unwrap_or_else(|_| vec![Proposed::Unknown(reason); count]);
         }
         let Some((leader, address)) = self.leader() else {
             return vec![Proposed::NotLeader; count];
@@ -360,8 +363,8 @@ impl Inner {
             return vec![Proposed::NotLeader; count];
         }
         let answer = client.propose(request).await;
-        if let Err(why) = failpoint!("consensus::forward::answered") {
-            return vec![Proposed::Unknown(why.to_string()); count];
+        if let Err(reason) = failpoint!("consensus::forward::answered") {
+            return vec![Proposed::Unknown(reason.to_string()); count];
         }
         match answer {
             Ok(answer) => answer.into_inner().results.into_iter().map(of_wire).collect(),
@@ -373,15 +376,15 @@ impl Inner {
 
 /// Returns the error to report. If an earlier attempt may be in the log, the outcome is unknown regardless of
 /// `error`.
-fn after(unknown: Option<String>, error: Error) -> Error {
+fn with_uncertainty(unknown: Option<String>, error: Error) -> Error {
     match (unknown, error) {
         (None, error) | (Some(_), error @ Error::Unknown(_)) => error,
-        (Some(why), error) => Error::Unknown(format!("{why}, but {error}")),
+        (Some(reason), error) => Error::Unknown(format!("{reason}, but {error}")),
     }
 }
 
 /// Removes one size-limited batch from the front, with at least one proposal.
-fn one_message(batch: &mut Vec<Forward>) -> Vec<Forward> {
+fn take_batch(batch: &mut Vec<Forward>) -> Vec<Forward> {
     let mut bytes = 0;
     let fits = |forward: &&Forward| {
         let is_first = bytes == 0;
@@ -415,10 +418,10 @@ pub(crate) fn to_wire(outcome: Proposed) -> pb::ProposeResult {
             Wire::Answered(pb::Answered { index, answer: encode_answer(&answer).into() })
         }
         Proposed::NotLeader => Wire::NotLeader(true),
-        Proposed::Refused(Error::DiskFull(why)) => Wire::DiskFull(why),
-        Proposed::Refused(Error::MemoryFull(why)) => Wire::Unavailable(why),
+        Proposed::Refused(Error::DiskFull(reason)) => Wire::DiskFull(reason),
+        Proposed::Refused(Error::MemoryFull(reason)) => Wire::Unavailable(reason),
         Proposed::Refused(error) => Wire::Unavailable(error.to_string()),
-        Proposed::Unknown(why) => Wire::Unknown(why),
+        Proposed::Unknown(reason) => Wire::Unknown(reason),
     };
     pb::ProposeResult { result: Some(result), is_memory_full }
 }
@@ -430,15 +433,15 @@ fn of_wire(result: pb::ProposeResult) -> Proposed {
     match result.result {
         Some(Wire::Answered(answered)) => match decode_answer(&answered.answer) {
             Ok(answer) => Proposed::Answered(answered.index, answer),
-            Err(garbled) => Proposed::Unknown(garbled.to_string()),
+            Err(error) => Proposed::Unknown(error.to_string()),
         },
         Some(Wire::NotLeader(_)) => Proposed::NotLeader,
-        Some(Wire::Unavailable(why)) if result.is_memory_full => {
-            Proposed::Refused(Error::MemoryFull(why))
+        Some(Wire::Unavailable(reason)) if result.is_memory_full => {
+            Proposed::Refused(Error::MemoryFull(reason))
         }
-        Some(Wire::Unavailable(why)) => Proposed::Refused(Error::Unavailable(why)),
-        Some(Wire::DiskFull(why)) => Proposed::Refused(Error::DiskFull(why)),
-        Some(Wire::Unknown(why)) => Proposed::Unknown(why),
+        Some(Wire::Unavailable(reason)) => Proposed::Refused(Error::Unavailable(reason)),
+        Some(Wire::DiskFull(reason)) => Proposed::Refused(Error::DiskFull(reason)),
+        Some(Wire::Unknown(reason)) => Proposed::Unknown(reason),
         None => Proposed::Unknown("the leader's answer is empty".to_owned()),
     }
 }

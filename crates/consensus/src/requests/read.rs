@@ -15,9 +15,9 @@ use crate::blocking::blocking;
 use crate::codec::{decode_job, decode_lines};
 use crate::error::Error;
 use crate::inner::Inner;
-use crate::limits::{GAPS_PER_READ_MAX, LEADER_PAUSE, LINES_BYTES_MAX, LIST_LIVE_MAX};
+use crate::limits::{GAPS_PER_READ_MAX, LEADER_RETRY_DELAY, LINES_BYTES_MAX, LIST_LIVE_MAX};
 use crate::peers::Lane;
-use crate::peers::troubles::unanswered;
+use crate::peers::failures::unanswered;
 use crate::replica::Replica;
 use crate::requests::page::{JobPage, List, PageStart};
 
@@ -41,8 +41,8 @@ impl Inner {
         let index = index.map_err(|_| Error::NoLeader("the request timed out".to_owned()))??;
         let applied = self.wait_applied(index, end).await;
         // A read has no side effects, so report it as unavailable instead of unknown.
-        let Err(Error::Unknown(why)) = applied else { return applied };
-        Err(Error::Unavailable(format!("{why}; ask another replica")))
+        let Err(Error::Unknown(reason)) = applied else { return applied };
+        Err(Error::Unavailable(format!("{reason}; ask another replica")))
     }
 
     /// Requests one read index for all callers that are waiting when the request is sent.
@@ -60,31 +60,31 @@ impl Inner {
     async fn read_index(&self) -> Result<u64, Error> {
         let end = Instant::now() + self.timing.request;
         loop {
-            if let Some(error) = self.failure.seen() {
+            if let Some(error) = self.failure.current_error() {
                 return Err(error);
             }
             self.require_leader()?;
             let left = end.saturating_duration_since(Instant::now());
-            let why = match tokio::time::timeout(left, self.read_index_once()).await {
+            let reason = match tokio::time::timeout(left, self.read_index_once()).await {
                 Ok(Ok(index)) => return Ok(index),
-                Ok(Err(why)) => why,
+                Ok(Err(reason)) => reason,
                 Err(_) => "the request timed out".to_owned(),
             };
-            if Instant::now() + LEADER_PAUSE >= end {
-                return Err(Error::NoLeader(why));
+            if Instant::now() + LEADER_RETRY_DELAY >= end {
+                return Err(Error::NoLeader(reason));
             }
-            tokio::time::sleep(LEADER_PAUSE).await;
+            tokio::time::sleep(LEADER_RETRY_DELAY).await;
         }
     }
 
     async fn read_index_once(&self) -> Result<u64, String> {
-        if self.is_founding() {
-            return Err(self.why_founding());
+        if self.is_bootstrapping() {
+            return Err(self.bootstrap_status());
         }
         if self.raft.is_leader() {
-            return self.read_index_here().await;
+            return self.read_index_as_leader().await;
         }
-        failpoint!("consensus::read::ask").map_err(|why| why.to_string())?;
+        failpoint!("consensus::read::ask").map_err(|reason| reason.to_string())?;
         let Some((leader, address)) = self.leader() else {
             return Err("none is known".to_owned());
         };
@@ -95,14 +95,14 @@ impl Inner {
             client.read_index(request).await.map_err(|status| unanswered(leader, &status))?;
         match answer.into_inner().result {
             Some(pb::read_index_response::Result::ReadIndex(index)) => Ok(index),
-            Some(pb::read_index_response::Result::Unavailable(why)) => Err(why),
+            Some(pb::read_index_response::Result::Unavailable(reason)) => Err(reason),
             None => Err("the leader's answer is empty".to_owned()),
         }
     }
 
     /// Returns the read index on the leader, after a majority has confirmed its leadership.
-    pub(crate) async fn read_index_here(&self) -> Result<u64, String> {
-        failpoint!("consensus::read::index").map_err(|why| why.to_string())?;
+    pub(crate) async fn read_index_as_leader(&self) -> Result<u64, String> {
+        failpoint!("consensus::read::index").map_err(|reason| reason.to_string())?;
         let linearizer = self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
         linearizer.map(|found| found.read_log_id().index()).map_err(|error| error.to_string())
     }
@@ -137,12 +137,12 @@ impl Inner {
             }
             let output = self.applied.store().output.clone();
             let batches = answer.batches.clone();
-            let kept = self.blocking(move || {
+            let stored = self.blocking(move || {
                 batches.iter().try_for_each(|batch| {
                     output.append(period, &job, batch.first, batch.count, &batch.batch)
                 })
             });
-            if let Err(error) = kept.await {
+            if let Err(error) = stored.await {
                 tracing::warn!(%error, "cannot store output fetched from a peer");
             }
             let batches = answer.batches.into_iter();
@@ -158,11 +158,11 @@ impl Inner {
         if !error.is_damage() {
             return Error::Failed(error.to_string());
         }
-        let words = crate::damage::in_words(error, self.id);
-        tracing::error!("{words}");
+        let message = crate::damage::describe(error, self.id);
+        tracing::error!("{message}");
         let mut notices = self.health.notices.lock();
-        notices.insert(DAMAGE, vec![words.clone()]);
-        Error::Unavailable(format!("{words}. Ask another replica"))
+        notices.insert(DAMAGE, vec![message.clone()]);
+        Error::Unavailable(format!("{message}. Ask another replica"))
     }
 
     pub(crate) async fn blocking<T: Send + 'static>(
@@ -204,9 +204,9 @@ impl Replica {
             live.chain(view.leaving.range(within.clone()).map(|(id, _)| *id).take(limit)).collect()
         };
         let state = inner.applied.store().state.clone();
-        let over = within.start().to_bytes()..=within.end().to_bytes();
-        let over = inner.blocking(move || state.ids(over, limit)).await?;
-        found.extend(over.into_iter().map(JobId::from_bytes));
+        let finished = within.start().to_bytes()..=within.end().to_bytes();
+        let finished = inner.blocking(move || state.ids(finished, limit)).await?;
+        found.extend(finished.into_iter().map(JobId::from_bytes));
         Ok(found.into_iter().take(limit).collect())
     }
 
@@ -222,24 +222,24 @@ impl Replica {
             let mut live = if filter.matches_only_finished() {
                 Scan::default()
             } else {
-                let places_max = if filter.is_plain() { usize::MAX } else { LIST_LIVE_MAX };
-                view.state.scan(filter, *order, from.after, enough, places_max)
+                let scan_max = if filter.is_plain() { usize::MAX } else { LIST_LIVE_MAX };
+                view.state.scan(filter, *order, from.after, enough, scan_max)
             };
             let leaving = view.leaving.values().filter(|job| job.status != Status::Deleted);
             let leaving = leaving.filter(|job| filter.matches(job));
-            let is_behind = |job: &&Arc<Job>| {
+            let is_after_cursor = |job: &&Arc<Job>| {
                 from.after.is_none_or(|at| order.compare(&ListKey::of(job), &at).is_gt())
             };
-            live.jobs.extend(leaving.filter(is_behind).map(Arc::clone));
+            live.jobs.extend(leaving.filter(is_after_cursor).map(Arc::clone));
             live
         };
         live.jobs.sort_by(|a, b| order.compare(&ListKey::of(a), &ListKey::of(b)));
         let state = inner.applied.store().state.clone();
         let (history, list) = (state.clone(), list.clone());
-        let found = inner
+        let (found, rest) = inner
             .blocking(move || Ok(crate::requests::page::read(&history, &list, live)))
             .await??;
-        Ok(JobPage::new(state, found))
+        Ok(JobPage::new(state, found, rest))
     }
 
     /// Loads a whole page at once, and returns it with the next cursor. Use this only for small pages.
@@ -274,21 +274,21 @@ impl Replica {
             }
             let output = inner.applied.store().output.clone();
             let read = move || {
-                let here = output.read(period, &id, first, LINES_BYTES_MAX)?;
-                Ok((here, output.next_line(period, &id, first)?))
+                let local = output.read(period, &id, first, LINES_BYTES_MAX)?;
+                Ok((local, output.next_line(period, &id, first)?))
             };
-            let (here, next_here) = inner.blocking(read).await?;
-            let here = here.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
-            let lines = unpacked(here, first, lines_max)?;
+            let (local, next_local) = inner.blocking(read).await?;
+            let local = local.into_iter().map(|batch| (batch.first_line, batch.bytes)).collect();
+            let lines = decode_batches(local, first, lines_max)?;
             if !lines.is_empty() {
                 return Ok(lines);
             }
-            let there = inner.fetch_output(period, id, first).await;
-            let lines = unpacked(there.batches, first, lines_max)?;
+            let remote = inner.fetch_output(period, id, first).await;
+            let lines = decode_batches(remote.batches, first, lines_max)?;
             if !lines.is_empty() {
                 return Ok(lines);
             }
-            let next = [next_here, there.next].into_iter().flatten().min();
+            let next = [next_local, remote.next].into_iter().flatten().min();
             let Some(next) = next.filter(|next| *next > first) else { break };
             first = next;
         }
@@ -297,7 +297,7 @@ impl Replica {
 }
 
 /// Decodes consecutive lines from `first` up to the first gap.
-fn unpacked(
+fn decode_batches(
     batches: Vec<(u64, Vec<u8>)>,
     first: u64,
     lines_max: usize,
@@ -305,7 +305,7 @@ fn unpacked(
     let mut next = first;
     let mut found = Vec::new();
     for (number, bytes) in batches {
-        let lines = decode_lines(&bytes).map_err(|garbled| Error::Failed(garbled.to_string()))?;
+        let lines = decode_lines(&bytes).map_err(|error| Error::Failed(error.to_string()))?;
         if number > next {
             break;
         }
@@ -328,5 +328,5 @@ pub(crate) struct Fetched {
 }
 
 pub(crate) fn decoded(body: &[u8]) -> Result<Arc<Job>, Error> {
-    decode_job(body).map(Arc::new).map_err(|garbled| Error::Failed(garbled.to_string()))
+    decode_job(body).map(Arc::new).map_err(|error| Error::Failed(error.to_string()))
 }

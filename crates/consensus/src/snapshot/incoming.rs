@@ -10,12 +10,12 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use crate::blocking::discard;
-use crate::limits::{SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT};
+use crate::limits::{SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_RESUME_TIMEOUT};
 
 /// The receiver of snapshots, which allows one transfer at a time.
 pub(crate) struct Incoming {
     /// Held by the active transfer.
-    turn: Semaphore,
+    lock: Semaphore,
     /// Signals the active transfer to abort, because its connection is dead or a new transfer has arrived.
     interrupts: watch::Sender<u64>,
     partial: Mutex<Option<Partial>>,
@@ -31,20 +31,20 @@ struct Partial {
 impl Incoming {
     pub(crate) fn new() -> Self {
         let interrupts = watch::Sender::new(0);
-        Self { turn: Semaphore::new(1), interrupts, partial: Mutex::new(None) }
+        Self { lock: Semaphore::new(1), interrupts, partial: Mutex::new(None) }
     }
 
-    async fn turn(&self) -> Result<tokio::sync::SemaphorePermit<'_>, Status> {
+    async fn lock(&self) -> Result<tokio::sync::SemaphorePermit<'_>, Status> {
         self.interrupts.send_modify(|count| *count += 1);
-        let turn = timeout(SNAPSHOT_TURN_TIMEOUT, self.turn.acquire()).await;
-        let turn =
-            turn.map_err(|_| Status::unavailable("another snapshot transfer is in progress"))?;
-        turn.map_err(|_| Status::unavailable("this replica is shutting down"))
+        let permit = timeout(SNAPSHOT_LOCK_TIMEOUT, self.lock.acquire()).await;
+        let permit =
+            permit.map_err(|_| Status::unavailable("another snapshot transfer is in progress"))?;
+        permit.map_err(|_| Status::unavailable("this replica is shutting down"))
     }
 
     /// Returns the frame from which `transfer` can resume, or 0 if it must restart.
-    pub(crate) async fn place(&self, transfer: u64) -> Result<u32, Status> {
-        let _turn = self.turn().await?;
+    pub(crate) async fn next_frame(&self, transfer: u64) -> Result<u32, Status> {
+        let _permit = self.lock().await?;
         let partial = self.partial.lock();
         let partial = partial.as_ref().filter(|partial| partial.transfer == transfer);
         Ok(partial.map_or(0, |partial| partial.writer.frames()))
@@ -52,7 +52,7 @@ impl Incoming {
 
     /// Discards an interrupted transfer that has expired.
     pub(crate) fn expire(&self) {
-        let is_old = |partial: &mut Partial| partial.since.elapsed() >= SNAPSHOT_KEPT;
+        let is_old = |partial: &mut Partial| partial.since.elapsed() >= SNAPSHOT_RESUME_TIMEOUT;
         let expired = self.partial.lock().take_if(is_old);
         discard(expired);
     }
@@ -62,24 +62,25 @@ impl Incoming {
     pub(crate) async fn receive(
         &self,
         store: &StateStore,
-        (transfer, from): (u64, u32),
+        transfer: u64,
+        from: u32,
         frames: impl Stream<Item = Result<pb::SnapshotFrame, Status>>,
-        judge: impl Fn(&CheckpointHeader) -> Result<(), Status>,
+        validate: impl Fn(&CheckpointHeader) -> Result<(), Status>,
     ) -> Result<Received, Status> {
-        let _turn = self.turn().await?;
+        let _permit = self.lock().await?;
         let mut interrupts = self.interrupts.subscribe();
-        let former = self.partial.lock().take();
-        let mut writer = match former {
-            Some(former) if from > 0 => {
-                if former.transfer != transfer || former.writer.frames() != from {
-                    discard(Some(former));
+        let previous = self.partial.lock().take();
+        let mut writer = match previous {
+            Some(previous) if from > 0 => {
+                if previous.transfer != transfer || previous.writer.frames() != from {
+                    discard(Some(previous));
                     return Err(Status::aborted("cannot resume the snapshot at that frame"));
                 }
-                former.writer
+                previous.writer
             }
             None if from > 0 => return Err(Status::aborted("no partial snapshot to resume")),
-            former => {
-                discard(former);
+            previous => {
+                discard(previous);
                 let store = store.clone();
                 blocking(move || store.receive()).await?
             }
@@ -100,17 +101,16 @@ impl Incoming {
                     })
                     .await?;
                     if is_head && let Some(head) = writer.checkpoint() {
-                        judge(head)?;
+                        validate(head)?;
                     }
                 }
                 None if writer.is_ended() => return blocking(move || writer.finish()).await,
                 end @ (None | Some(Err(_))) => {
                     let since = Instant::now();
                     *self.partial.lock() = Some(Partial { transfer, writer, since });
-                    let why = end.and_then(Result::err);
-                    return Err(
-                        why.unwrap_or_else(|| Status::aborted("the snapshot stream ended early"))
-                    );
+                    let reason = end.and_then(Result::err);
+                    return Err(reason
+                        .unwrap_or_else(|| Status::aborted("the snapshot stream ended early")));
                 }
             }
         }

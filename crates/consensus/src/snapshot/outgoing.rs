@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::blocking::discard;
 use crate::limits::{
-    SNAPSHOT_FRAME_TIMEOUT, SNAPSHOT_KEPT, SNAPSHOT_TURN_TIMEOUT, SNAPSHOT_WINDOW_BYTES,
+    SNAPSHOT_FRAME_TIMEOUT, SNAPSHOT_LOCK_TIMEOUT, SNAPSHOT_RESUME_TIMEOUT, SNAPSHOT_WINDOW_BYTES,
 };
 
 /// An active or interrupted snapshot transfer to a peer.
@@ -55,7 +55,7 @@ impl Sending {
     }
 
     /// Returns the buffered frames from number `from` on.
-    fn again(&self, from: u32) -> Vec<Bytes> {
+    fn frames_from(&self, from: u32) -> Vec<Bytes> {
         let count = usize::try_from(self.next.saturating_sub(from)).unwrap_or(usize::MAX);
         self.recent.iter().skip(self.recent.len().saturating_sub(count)).cloned().collect()
     }
@@ -81,18 +81,18 @@ impl Sending {
 pub(crate) struct Outgoing {
     /// The rate limit for each peer.
     bytes_per_second: u64,
-    kept: Mutex<BTreeMap<u64, (Instant, Sending)>>,
+    interrupted: Mutex<BTreeMap<u64, (Instant, Sending)>>,
     /// The latest sender task for each peer. A task stores its transfer in `kept` when it ends.
     senders: Mutex<BTreeMap<u64, JoinHandle<()>>>,
 }
 
 impl Outgoing {
     pub(crate) fn new(bytes_per_second: u64) -> Self {
-        Self { bytes_per_second, kept: Mutex::default(), senders: Mutex::default() }
+        Self { bytes_per_second, interrupted: Mutex::default(), senders: Mutex::default() }
     }
 
     /// Returns a separate instance with the same rate limit, for a transfer that is never resumed.
-    pub(crate) fn apart(&self) -> Self {
+    pub(crate) fn detached(&self) -> Self {
         Self::new(self.bytes_per_second)
     }
 
@@ -101,9 +101,9 @@ impl Outgoing {
     pub(crate) async fn take(&self, peer: u64, index: u64) -> Option<Sending> {
         let sender = self.senders.lock().remove(&peer);
         if let Some(sender) = sender {
-            timeout(SNAPSHOT_TURN_TIMEOUT, sender).await.ok();
+            timeout(SNAPSHOT_LOCK_TIMEOUT, sender).await.ok();
         }
-        let (_, sending) = self.kept.lock().remove(&peer)?;
+        let (_, sending) = self.interrupted.lock().remove(&peer)?;
         if sending.index() == index {
             return Some(sending);
         }
@@ -113,21 +113,22 @@ impl Outgoing {
 
     /// Stores a transfer so that it can resume when the peer is reachable again.
     pub(crate) fn keep(&self, peer: u64, sending: Sending) {
-        let previous = self.kept.lock().insert(peer, (Instant::now(), sending));
+        let previous = self.interrupted.lock().insert(peer, (Instant::now(), sending));
         discard(previous);
     }
 
     /// Discards a completed transfer.
     pub(crate) fn forget(&self, peer: u64) {
-        let sent = self.kept.lock().remove(&peer);
+        let sent = self.interrupted.lock().remove(&peer);
         discard(sent);
     }
 
     /// Discards expired transfers, since each one pins disk space.
     pub(crate) fn expire(&self) {
-        let is_old =
-            |_: &u64, (since, _): &mut (Instant, Sending)| since.elapsed() >= SNAPSHOT_KEPT;
-        let expired: Vec<_> = self.kept.lock().extract_if(.., is_old).collect();
+        let is_old = |_: &u64, (since, _): &mut (Instant, Sending)| {
+            since.elapsed() >= SNAPSHOT_RESUME_TIMEOUT
+        };
+        let expired: Vec<_> = self.interrupted.lock().extract_if(.., is_old).collect();
         discard(Some(expired).filter(|expired| !expired.is_empty()));
     }
 }
@@ -136,22 +137,23 @@ impl Outgoing {
 /// in `outgoing`.
 pub(crate) fn frames(
     mut sending: Sending,
-    (peer, from): (u64, u32),
+    peer: u64,
+    from: u32,
     mut header: pb::SnapshotHeader,
     outgoing: Arc<Outgoing>,
 ) -> impl Stream<Item = pb::SnapshotFrame> + Send + 'static {
     let (sender, receiver) = mpsc::channel(2);
-    let kept_by = Arc::clone(&outgoing);
+    let registry = Arc::clone(&outgoing);
     let task = tokio::spawn(async move {
         header.transfer = sending.transfer;
         header.from_frame = from;
         let first = pb::SnapshotFrame { header: Some(header), data: Bytes::new() };
-        let mut pace = Pace::new(outgoing.bytes_per_second);
-        let mut is_going = send(&sender, first).await;
-        for data in sending.again(from) {
-            is_going = is_going && send(&sender, pb::SnapshotFrame { header: None, data }).await;
+        let mut limiter = RateLimiter::new(outgoing.bytes_per_second);
+        let mut is_open = send(&sender, first).await;
+        for data in sending.frames_from(from) {
+            is_open = is_open && send(&sender, pb::SnapshotFrame { header: None, data }).await;
         }
-        while is_going {
+        while is_open {
             // After a read error the stream lacks its final frame, so the receiver rejects it.
             let reading = crate::blocking::blocking(move || {
                 let read = sending.read();
@@ -165,10 +167,10 @@ pub(crate) fn frames(
             match read {
                 Ok(Some(data)) => {
                     tokio::select! {
-                        () = tokio::time::sleep(pace.pause(data.len())) => {}
+                        () = tokio::time::sleep(limiter.pause(data.len())) => {}
                         () = sender.closed() => {}
                     }
-                    is_going = send(&sender, pb::SnapshotFrame { header: None, data }).await;
+                    is_open = send(&sender, pb::SnapshotFrame { header: None, data }).await;
                 }
                 Ok(None) => break,
                 Err(error) => return tracing::error!(%error, "cannot read the snapshot"),
@@ -178,7 +180,7 @@ pub(crate) fn frames(
         outgoing.keep(peer, sending);
         drop(sender);
     });
-    kept_by.senders.lock().insert(peer, task);
+    registry.senders.lock().insert(peer, task);
     tokio_stream::wrappers::ReceiverStream::new(receiver)
 }
 
@@ -188,13 +190,13 @@ async fn send(sender: &Sender<pb::SnapshotFrame>, frame: pb::SnapshotFrame) -> b
 }
 
 /// A byte rate limiter.
-pub(super) struct Pace {
+pub(super) struct RateLimiter {
     began: Instant,
     bytes: u64,
     bytes_per_second: u64,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(super) fn new(bytes_per_second: u64) -> Self {
         Self { began: Instant::now(), bytes: 0, bytes_per_second }
     }

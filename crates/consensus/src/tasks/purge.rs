@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, VecDeque};
 
 use stint_failpoint::failpoint;
 
-use crate::config::Keep;
+use crate::config::LogRetention;
 use crate::inner::Inner;
 use crate::limits::{BYTES_KEPT_STEPS, PURGE_ENTRIES_MAX};
-use crate::snapshot::held::Now;
+use crate::snapshot::retention::Progress;
 
 /// Decides when and where to purge. openraft's own policy would count only entries, not bytes.
 pub(crate) struct Purge {
-    keep: Keep,
-    cut: Cut,
+    retention: LogRetention,
+    size_limit: SizeLimit,
 }
 
 /// The log indexes from the Raft metrics.
-struct Marks {
+struct Indexes {
     checkpoint: u64,
     purged: u64,
     last: u64,
@@ -25,7 +25,7 @@ struct Marks {
     matched: BTreeMap<u64, u64>,
 }
 
-impl Marks {
+impl Indexes {
     fn of(inner: &Inner) -> Self {
         let metrics = inner.metrics();
         let matched = metrics.replication.iter().flatten();
@@ -40,21 +40,22 @@ impl Marks {
 }
 
 impl Purge {
-    pub(crate) fn new(keep: Keep) -> Self {
-        Self { keep, cut: Cut::new(keep.bytes) }
+    pub(crate) fn new(retention: LogRetention) -> Self {
+        Self { retention, size_limit: SizeLimit::new(retention.bytes) }
     }
 
     /// Asks Raft to purge the entries that a checkpoint covers and that no follower should need.
-    pub(crate) async fn look(&mut self, inner: &Inner) {
+    pub(crate) async fn run_once(&mut self, inner: &Inner) {
         let applied = inner.applied.read().applied.as_ref().map_or(0, |id| id.index);
-        self.cut.note(applied, inner.applied.bytes());
-        let marks = Marks::of(inner);
+        self.size_limit.record(applied, inner.applied.bytes());
+        let indexes = Indexes::of(inner);
         // Tests force a purge with this failpoint instead of writing enough data.
         let is_wanted = failpoint!("consensus::upkeep::purge").is_err();
-        let place = if is_wanted { applied } else { self.place(&marks, inner.applied.bytes()) };
-        let held = self.held(inner, &marks).unwrap_or(u64::MAX);
-        let upto = place.min(marks.checkpoint).min(held);
-        if upto > marks.purged
+        let point =
+            if is_wanted { applied } else { self.purge_point(&indexes, inner.applied.bytes()) };
+        let needed = self.needed_by_followers(inner, &indexes).unwrap_or(u64::MAX);
+        let upto = point.min(indexes.checkpoint).min(needed);
+        if upto > indexes.purged
             && let Err(error) = inner.raft.trigger().purge_log(upto).await
         {
             tracing::debug!(%error, "cannot purge the log: Raft has stopped");
@@ -62,53 +63,53 @@ impl Purge {
     }
 
     /// Returns the last index that the count and size limits allow to purge.
-    fn place(&mut self, marks: &Marks, bytes: u64) -> u64 {
-        let by_count = marks.checkpoint.saturating_sub(self.keep.entries);
+    fn purge_point(&mut self, indexes: &Indexes, bytes: u64) -> u64 {
+        let by_count = indexes.checkpoint.saturating_sub(self.retention.entries);
         // Purge in large steps, but no larger than the retained count.
-        let step = self.keep.entries.clamp(1, PURGE_ENTRIES_MAX);
-        let by_count = Some(by_count).filter(|place| *place >= marks.purged + step);
-        by_count.max(self.cut.place(bytes)).unwrap_or(0)
+        let step = self.retention.entries.clamp(1, PURGE_ENTRIES_MAX);
+        let by_count = Some(by_count).filter(|point| *point >= indexes.purged + step);
+        by_count.max(self.size_limit.purge_point(bytes)).unwrap_or(0)
     }
 
     /// Returns the index after which entries are held for followers that receive a snapshot.
-    fn held(&self, inner: &Inner, marks: &Marks) -> Option<u64> {
-        let now = Now {
-            matched: &marks.matched,
-            near: marks.last.saturating_sub(self.keep.entries),
+    fn needed_by_followers(&self, inner: &Inner, indexes: &Indexes) -> Option<u64> {
+        let now = Progress {
+            matched: &indexes.matched,
+            near: indexes.last.saturating_sub(self.retention.entries),
             bytes: inner.applied.bytes(),
             free_bytes: inner.applied.store().free_bytes().unwrap_or(0),
         };
-        inner.peers.held.look(&now)
+        inner.peers.retention.oldest_needed(&now)
     }
 }
 
-/// Finds the purge index that retains about `keep` bytes of entries.
-struct Cut {
-    keep: u64,
+/// Finds the purge index that retains about `retention` bytes of entries.
+struct SizeLimit {
+    retention: u64,
     /// Sampled pairs of an index and the bytes applied up to it, oldest first.
-    places: VecDeque<(u64, u64)>,
+    samples: VecDeque<(u64, u64)>,
 }
 
-impl Cut {
-    fn new(keep: u64) -> Self {
-        Self { keep, places: VecDeque::new() }
+impl SizeLimit {
+    fn new(retention: u64) -> Self {
+        Self { retention, samples: VecDeque::new() }
     }
 
     /// Records the number of bytes applied up to `index`.
-    fn note(&mut self, index: u64, bytes: u64) {
-        let step = self.keep / BYTES_KEPT_STEPS;
-        if self.places.back().is_none_or(|(_, last)| bytes - last >= step.max(1)) {
-            self.places.push_back((index, bytes));
+    fn record(&mut self, index: u64, bytes: u64) {
+        let step = self.retention / BYTES_KEPT_STEPS;
+        if self.samples.back().is_none_or(|(_, last)| bytes - last >= step.max(1)) {
+            self.samples.push_back((index, bytes));
         }
     }
 
     /// Returns the newest sampled index with enough bytes after it, and drops older samples.
-    fn place(&mut self, bytes: u64) -> Option<u64> {
-        let enough = |at: &(u64, u64)| bytes - at.1 >= self.keep;
-        while self.places.get(1).is_some_and(enough) {
-            self.places.pop_front();
+    fn purge_point(&mut self, bytes: u64) -> Option<u64> {
+        let enough = |at: &(u64, u64)| bytes - at.1 >= self.retention;
+        while self.samples.get(1).is_some_and(enough) {
+            self.samples.pop_front();
         }
-        self.places.front().filter(|at| enough(at)).map(|at| at.0)
+        self.samples.front().filter(|at| enough(at)).map(|at| at.0)
     }
 }
 
@@ -118,18 +119,18 @@ mod tests {
 
     #[test]
     fn purging_retains_enough_bytes_with_few_samples() {
-        let mut cut = Cut::new(6_400);
+        let mut size_limit = SizeLimit::new(6_400);
         for index in 0..100_000 {
             let bytes = index * 10;
-            cut.note(index, bytes);
-            match cut.place(bytes) {
-                Some(place) => {
-                    let stays = (index - place) * 10;
-                    assert!((6_400..6_700).contains(&stays), "{stays} bytes stay at {index}");
+            size_limit.record(index, bytes);
+            match size_limit.purge_point(bytes) {
+                Some(point) => {
+                    let retained = (index - point) * 10;
+                    assert!((6_400..6_700).contains(&retained), "{retained} bytes stay at {index}");
                 }
                 None => assert!(bytes < 6_400, "no purge index at {index}"),
             }
-            assert!(cut.places.len() <= 70, "{} samples", cut.places.len());
+            assert!(size_limit.samples.len() <= 70, "{} samples", size_limit.samples.len());
         }
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use stint_core::Job;
 use stint_storage::{Filter, Key, StateStore};
 
-use crate::apply::missing;
+use crate::apply::missing_output;
 use crate::error::Error;
 use crate::inner::Inner;
 use crate::limits::{
@@ -20,25 +20,25 @@ use crate::requests::read::decoded;
 
 /// The jobs that may be missing output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Suspects {
+enum Scope {
     All,
-    OfPeriods(BTreeSet<u32>),
+    Periods(BTreeSet<u32>),
 }
 
-impl Suspects {
-    fn contain(&self, job: &Job) -> bool {
+impl Scope {
+    fn contains(&self, job: &Job) -> bool {
         let period = job.created_at.day();
         job.line_count > 0
             && match self {
                 Self::All => true,
-                Self::OfPeriods(periods) => periods.contains(&period),
+                Self::Periods(periods) => periods.contains(&period),
             }
     }
 }
 
 /// Runs until it is aborted.
 pub(crate) async fn run(inner: Arc<Inner>) {
-    let mut has_jumped = match missing::is_marked(&inner.applied.store().log) {
+    let mut needs_full_scan = match missing_output::is_set(&inner.applied.store().log) {
         Ok(is_marked) => is_marked,
         Err(error) => {
             tracing::warn!(%error, "cannot read the missing output flag; assuming that it is set");
@@ -48,30 +48,30 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let mut pause = REFILL_INTERVAL;
     loop {
         tokio::select! {
-            () = inner.applied.jumped.notified() => {
-                has_jumped = true;
+            () = inner.applied.snapshot_installed.notified() => {
+                needs_full_scan = true;
                 pause = REFILL_INTERVAL;
             }
             () = tokio::time::sleep(pause) => {}
         }
         let lost: BTreeSet<u32> =
             inner.applied.store().output.losses().iter().map(|loss| loss.period).collect();
-        if !has_jumped && lost.is_empty() {
+        if !needs_full_scan && lost.is_empty() {
             pause = REFILL_INTERVAL;
             continue;
         }
-        if has_jumped && let Err(error) = inner.suspect_all().await {
+        if needs_full_scan && let Err(error) = inner.mark_all_for_sweep().await {
             tracing::warn!(%error, "cannot schedule a sweep of orphaned output");
         }
-        let suspects = if has_jumped { Suspects::All } else { Suspects::OfPeriods(lost.clone()) };
-        match inner.refill(&suspects).await {
+        let scope = if needs_full_scan { Scope::All } else { Scope::Periods(lost.clone()) };
+        match inner.refill(&scope).await {
             Ok(incomplete) => {
                 for period in lost.difference(&incomplete) {
-                    inner.whole_again(*period);
+                    inner.mark_recovered(*period);
                 }
-                if has_jumped && incomplete.is_empty() {
-                    has_jumped = false;
-                    inner.all_here();
+                if needs_full_scan && incomplete.is_empty() {
+                    needs_full_scan = false;
+                    inner.clear_missing_flag();
                 }
             }
             Err(error) => tracing::warn!(%error, "cannot scan for missing output"),
@@ -103,25 +103,25 @@ fn records(
 impl Inner {
     /// Schedules a sweep of all periods. A snapshot does not list the removed jobs whose output is still
     /// here.
-    async fn suspect_all(&self) -> Result<(), Error> {
+    async fn mark_all_for_sweep(&self) -> Result<(), Error> {
         let store = self.applied.store();
         let (state, output) = (store.state.clone(), store.output.clone());
-        self.blocking(move || state.suspect(&output.periods()?)).await?;
+        self.blocking(move || state.mark_for_sweep(&output.periods()?)).await?;
         self.applied.compacted.notify_one();
         Ok(())
     }
 
     /// Refills all unfinished and finished jobs. Returns the periods that are still missing lines.
-    async fn refill(&self, suspects: &Suspects) -> Result<BTreeSet<u32>, Error> {
+    async fn refill(&self, scope: &Scope) -> Result<BTreeSet<u32>, Error> {
         let mut incomplete = BTreeSet::new();
         let live: Vec<Arc<Job>> = {
             let view = self.applied.read();
-            view.state.jobs().filter(|job| suspects.contain(job)).map(Arc::clone).collect()
+            view.state.jobs().filter(|job| scope.contains(job)).map(Arc::clone).collect()
         };
         for job in live {
             self.refill_job(&job, &mut incomplete).await?;
         }
-        self.write_down().await?;
+        self.flush_history().await?;
         let mut after = None;
         loop {
             let state = self.applied.store().state.clone();
@@ -132,7 +132,7 @@ impl Inner {
             after = last;
             for body in bodies {
                 let job = decoded(&body)?;
-                if suspects.contain(&job) {
+                if scope.contains(&job) {
                     self.refill_job(&job, &mut incomplete).await?;
                 }
             }
@@ -145,43 +145,43 @@ impl Inner {
         let mut next = 0;
         while next < job.line_count {
             let output = self.applied.store().output.clone();
-            let here =
+            let local =
                 self.blocking(move || output.read(period, &id, next, LINES_BYTES_MAX)).await?;
-            let here = here.last().map(|batch| batch.first_line + u64::from(batch.line_count));
-            if let Some(end) = here.filter(|end| *end > next) {
+            let local = local.last().map(|batch| batch.first_line + u64::from(batch.line_count));
+            if let Some(end) = local.filter(|end| *end > next) {
                 next = end;
                 continue;
             }
             let fetched = self.fetch_output(period, id, next).await;
             // Check whether the fetched lines were stored.
             let output = self.applied.store().output.clone();
-            let (is_here, next_here) = self
+            let (is_stored, next_local) = self
                 .blocking(move || {
-                    let is_here = !output.read(period, &id, next, 1)?.is_empty();
-                    Ok((is_here, output.next_line(period, &id, next)?))
+                    let is_stored = !output.read(period, &id, next, 1)?.is_empty();
+                    Ok((is_stored, output.next_line(period, &id, next)?))
                 })
                 .await?;
-            if is_here {
+            if is_stored {
                 continue;
             }
             incomplete.insert(period);
             // No replica has this line, but later lines may exist.
-            let behind = [next_here, fetched.next].into_iter().flatten().min();
-            match behind.filter(|behind| *behind > next) {
-                Some(behind) => next = behind,
+            let after_gap = [next_local, fetched.next].into_iter().flatten().min();
+            match after_gap.filter(|after_gap| *after_gap > next) {
+                Some(after_gap) => next = after_gap,
                 None => return Ok(()),
             }
         }
         Ok(())
     }
 
-    fn all_here(&self) {
-        if let Err(error) = missing::unmark(&self.applied.store().log) {
+    fn clear_missing_flag(&self) {
+        if let Err(error) = missing_output::clear(&self.applied.store().log) {
             tracing::warn!(%error, "cannot clear the missing output flag");
         }
     }
 
-    fn whole_again(&self, period: u32) {
+    fn mark_recovered(&self, period: u32) {
         match self.applied.store().output.recovered(period) {
             Ok(()) => tracing::info!(period, "recovered lost output"),
             Err(error) => tracing::warn!(period, %error, "cannot clear an output loss record"),

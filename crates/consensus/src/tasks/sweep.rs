@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use stint_core::JobId;
 use stint_failpoint::failpoint;
-use stint_storage::{Error as StorageError, Gone, Swept};
+use stint_storage::{Error as StorageError, Removed, Swept};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::apply::state_machine::Applied;
@@ -19,7 +19,7 @@ use crate::limits::{SHRINK_RECORDS_MIN, SWEEP_DELAY_MAX, SWEEP_INTERVAL, SWEEP_Q
 /// Runs until it is aborted.
 pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
-        quiet(&inner.applied).await;
+        wait_until_quiet(&inner.applied).await;
         if let Err(error) = inner.sweep().await {
             tracing::warn!(%error, "cannot reclaim the space of compacted jobs");
         }
@@ -31,11 +31,11 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 }
 
 /// Waits for compaction to go idle, so that a period is rewritten once and not after every step.
-async fn quiet(applied: &Applied) {
+async fn wait_until_quiet(applied: &Applied) {
     let end = Instant::now() + SWEEP_DELAY_MAX;
     loop {
-        let look = end.min(Instant::now() + SWEEP_QUIET);
-        if timeout_at(look, applied.compacted.notified()).await.is_err() {
+        let deadline = end.min(Instant::now() + SWEEP_QUIET);
+        if timeout_at(deadline, applied.compacted.notified()).await.is_err() {
             return;
         }
     }
@@ -44,10 +44,10 @@ async fn quiet(applied: &Applied) {
 impl Inner {
     async fn sweep(&self) -> Result<(), Error> {
         let state = self.applied.store().state.clone();
-        for gone in self.blocking(move || state.gone()).await? {
-            if gone.unswept > 0 {
+        for removed in self.blocking(move || state.removed_by_period()).await? {
+            if removed.unswept > 0 {
                 let applied = Arc::clone(&self.applied);
-                self.blocking(move || sweep_period(&applied, gone)).await?;
+                self.blocking(move || sweep_period(&applied, removed)).await?;
             }
         }
         let applied = Arc::clone(&self.applied);
@@ -55,19 +55,19 @@ impl Inner {
     }
 }
 
-fn sweep_period(applied: &Applied, gone: Gone) -> Result<(), StorageError> {
+fn sweep_period(applied: &Applied, removed: Removed) -> Result<(), StorageError> {
     failpoint!("consensus::sweep::period")?;
     let today = applied.read().state.now().day();
-    let swept = applied.store().output.sweep(gone, gone.period < today, |jobs| {
+    let swept = applied.store().output.sweep(removed, removed.period < today, |jobs| {
         if applied.failure.is_stopping() { Ok(None) } else { are_kept(applied, jobs).map(Some) }
     })?;
-    tracing::info!(period = gone.period, ?swept, "swept the output of removed jobs");
-    let is_anew = match swept {
+    tracing::info!(period = removed.period, ?swept, "swept the output of removed jobs");
+    let was_rewritten = match swept {
         Swept::Deleted(_) => false,
-        Swept::Anew(_) | Swept::Gone => true,
+        Swept::Rewritten(_) | Swept::Removed => true,
         Swept::Interrupted => return Ok(()),
     };
-    applied.store().state.swept(gone, is_anew)
+    applied.store().state.swept(removed, was_rewritten)
 }
 
 /// Returns which jobs still exist. Checks the state and the write buffer before history, so that a job that

@@ -10,18 +10,20 @@ use stint_failpoint::failpoint;
 use tokio::time::Instant;
 
 use crate::inner::Inner;
-use crate::limits::{DISCONNECTED_CHECK, DISCONNECTED_CHECK_FOLLOWER, DUE_LOOK, LEASE_LOOK};
+use crate::limits::{
+    DISCONNECTED_CHECK, DISCONNECTED_CHECK_FOLLOWER, DUE_CHECK_INTERVAL, LEASE_CHECK_INTERVAL,
+};
 
 mod crons;
 mod disconnected;
 
 /// The latest renewal of each live worker, and when this leader first saw it, sorted by worker ID.
-type Seen = Vec<((WorkerId, Epoch, u64), Instant)>;
+type Renewals = Vec<((WorkerId, Epoch, u64), Instant)>;
 
 /// The leader's lease timers.
 struct Leases {
-    seen: Seen,
-    looked: Instant,
+    renewals: Renewals,
+    checked_at: Instant,
     /// The applied index at the last check.
     applied: Option<u64>,
     /// The earliest time at which a known lease can expire.
@@ -30,19 +32,23 @@ struct Leases {
 
 impl Leases {
     fn new() -> Self {
-        Self { seen: Seen::new(), looked: Instant::now(), applied: None, end: None }
+        Self { renewals: Renewals::new(), checked_at: Instant::now(), applied: None, end: None }
     }
 
     /// A new leader grants every worker a full lease.
-    fn forget(&mut self) {
-        self.seen.clear();
+    fn clear(&mut self) {
+        self.renewals.clear();
         (self.applied, self.end) = (None, None);
     }
 
     /// Returns when to check next: soon after any new entry, which may be a renewal, and otherwise at the
     /// earliest expiry.
-    fn next_look(&self, applied: Option<u64>) -> Option<Instant> {
-        if applied == self.applied { self.end } else { Some(self.looked + LEASE_LOOK) }
+    fn next_check(&self, applied: Option<u64>) -> Option<Instant> {
+        if applied == self.applied {
+            self.end
+        } else {
+            Some(self.checked_at + LEASE_CHECK_INTERVAL)
+        }
     }
 }
 
@@ -57,7 +63,7 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     let (mut timers_checked, mut leads_since) = (Instant::now(), None);
     loop {
         let is_leader = server.borrow_and_update().state.is_leader();
-        let leads = is_leader && inner.silence().is_none();
+        let leads = is_leader && inner.leader_outage().is_none();
         let now = Instant::now();
         leads_since = leads.then(|| leads_since.unwrap_or(now));
         if timers_checked + DISCONNECTED_CHECK <= now {
@@ -73,15 +79,16 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         let pause = if leads {
             let applied = *progress.borrow_and_update();
             let now = Instant::now();
-            if leases.next_look(applied).is_some_and(|at| at <= now) {
-                (leases.looked, leases.applied) = (now, applied);
-                leases.end = expire(&inner, &mut leases.seen).await;
+            if leases.next_check(applied).is_some_and(|at| at <= now) {
+                (leases.checked_at, leases.applied) = (now, applied);
+                leases.end = expire(&inner, &mut leases.renewals).await;
             }
-            let until_look = leases.next_look(applied).map(|at| at.saturating_duration_since(now));
-            tick(&inner, &mut invalid).await.min(until_look.unwrap_or(DUE_LOOK))
+            let until_check =
+                leases.next_check(applied).map(|at| at.saturating_duration_since(now));
+            tick(&inner, &mut invalid).await.min(until_check.unwrap_or(DUE_CHECK_INTERVAL))
         } else {
-            leases.forget();
-            if is_leader { LEASE_LOOK } else { DISCONNECTED_CHECK_FOLLOWER }
+            leases.clear();
+            if is_leader { LEASE_CHECK_INTERVAL } else { DISCONNECTED_CHECK_FOLLOWER }
         };
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
@@ -98,61 +105,61 @@ async fn tick(inner: &Inner, invalid: &mut crons::InvalidSchedules) -> Duration 
         let view = inner.applied.read();
         (view.state.next_deadline(), view.state.next_cron_due(), view.state.now())
     };
-    let Some(now) = inner.clock.now() else { return LEASE_LOOK };
+    let Some(now) = inner.clock.now() else { return LEASE_CHECK_INTERVAL };
     // If a majority of clocks went back, log time did not. Deadlines that it has reached are due now.
     let now = now.max(reached);
-    let mut most = DUE_LOOK;
+    let mut wait_max = DUE_CHECK_INTERVAL;
     if cron_due.is_some_and(|due| due <= now) {
-        most = crons::fire(inner, invalid, now).await;
-        if most.is_zero() {
+        wait_max = crons::fire(inner, invalid, now).await;
+        if wait_max.is_zero() {
             return Duration::ZERO;
         }
     }
     match due {
         Some(due) if due <= now => {
             if failpoint!("consensus::ticker::tick").is_err() {
-                return LEASE_LOOK;
+                return LEASE_CHECK_INTERVAL;
             }
             if let Err(error) = inner.propose(Command::Tick, None).await {
                 tracing::warn!(%error, "cannot propose a tick");
-                return LEASE_LOOK;
+                return LEASE_CHECK_INTERVAL;
             }
             Duration::from_millis(1)
         }
         Some(_) | None => {
             let next = due.into_iter().chain(cron_due).filter(|due| *due > now).min();
             let wait = |due: stint_core::Timestamp| due.as_ms() - now.as_ms();
-            next.map_or(most, |due| most.min(Duration::from_millis(wait(due))))
+            next.map_or(wait_max, |due| wait_max.min(Duration::from_millis(wait(due))))
         }
     }
 }
 
 /// Proposes the expiry of overdue leases. Returns the earliest time at which another can expire.
-async fn expire(inner: &Inner, seen: &mut Seen) -> Option<Instant> {
+async fn expire(inner: &Inner, renewals: &mut Renewals) -> Option<Instant> {
     let now = Instant::now();
-    let mut over = Vec::new();
+    let mut expired = Vec::new();
     let mut ends = Vec::new();
     {
         let view = inner.applied.read();
-        let before = std::mem::replace(seen, Vec::with_capacity(seen.len()));
+        let before = std::mem::replace(renewals, Vec::with_capacity(renewals.len()));
         let mut before = before.into_iter().peekable();
         for worker in view.state.workers().filter(|worker| worker.status == WorkerStatus::Running) {
             let lease = Duration::from_millis(worker.ttl.as_ms()) + inner.timing.lease_margin;
             let last = (worker.id, worker.epoch, worker.renewal);
             while before.next_if(|(known, _)| *known < last).is_some() {}
             let since = before.next_if(|(known, _)| *known == last).map_or(now, |(_, at)| at);
-            seen.push((last, since));
+            renewals.push((last, since));
             if since + lease <= now {
-                over.push(last);
+                expired.push(last);
                 // Check again soon, in case the proposal fails.
-                ends.push(now + LEASE_LOOK);
+                ends.push(now + LEASE_CHECK_INTERVAL);
             } else {
                 ends.push(since + lease);
             }
         }
     }
     // A partition can expire hundreds of leases at once, and ticks wait meanwhile, so propose concurrently.
-    join_all(over.into_iter().map(|lease| end(inner, lease))).await;
+    join_all(expired.into_iter().map(|lease| end(inner, lease))).await;
     ends.into_iter().min()
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use hyper_util::rt::TokioIo;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
-use stint_consensus::{Config, Keep, Member, Replica};
+use stint_consensus::{Config, LogRetention, Member, Replica};
 use stint_proto::peer::v1 as pb;
 use stint_proto::peer::v1::peer_client::PeerClient;
 use stint_storage::{Identity, Store};
@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::foreign_peers::raft_messages;
 use crate::harness::{CLUSTER, id, listen, timing, until};
-use crate::strangers::raft_messages;
 
 /// The replica under test. Its peers are 1 and 3.
 const US: u64 = 2;
@@ -77,7 +77,8 @@ async fn impersonators_and_non_members_are_rejected() {
         peer_address: addresses.get(&number).cloned().unwrap_or("127.0.0.1:3".to_owned()),
         client_address: format!("127.0.0.1:1{number}"),
     };
-    let founders: BTreeMap<_, _> = [1, US, 3].map(|number| (id(number), member(number))).into();
+    let initial_members: BTreeMap<_, _> =
+        [1, US, 3].map(|number| (id(number), member(number))).into();
     let data = TempDir::new().expect("a temporary directory");
     let mut replicas = Vec::new();
     for (number, listener) in listeners {
@@ -86,33 +87,33 @@ async fn impersonators_and_non_members_are_rejected() {
         let config = Config {
             id: id(number),
             cluster: CLUSTER,
-            founders: founders.clone(),
+            initial_members: initial_members.clone(),
             peer_listener: listener.into(),
             wall_clock: stint_consensus::WallClock::default(),
             memory: stint_consensus::Memory::default(),
             peer_tls: Some(peers(&authority, dir.path(), number)),
             timing: timing(),
-            keep: Keep::default(),
+            retention: LogRetention::default(),
         };
         replicas.push(Replica::start(config, store.expect("a store")).await.expect("a replica"));
     }
     let replica = &replicas[1];
     until("a leader", async || replica.status().leader.is_some()).await;
 
-    for (speaker, why) in [(3, "claims to be replica 000000000001"), (9, "is not a member")] {
-        let mut client = client(&address, peers(&authority, dir.path(), speaker)).await;
+    for (sender, reason) in [(3, "claims to be replica 000000000001"), (9, "is not a member")] {
+        let mut client = client(&address, peers(&authority, dir.path(), sender)).await;
         for (what, answer) in raft_messages(&mut client, CLUSTER, id(US)).await {
             let status = answer.expect_err(what);
             // A rejected append stream may just end.
             if what != "append" {
                 assert_eq!(status.code(), Code::PermissionDenied, "{what}: {status:?}");
-                assert!(status.message().contains(why), "{what}: {status:?}");
+                assert!(status.message().contains(reason), "{what}: {status:?}");
             }
         }
     }
-    let mut stranger = client(&address, peers(&authority, dir.path(), 9)).await;
+    let mut outsider = client(&address, peers(&authority, dir.path(), 9)).await;
     let read = pb::ReadIndexRequest { cluster: CLUSTER.to_vec() };
-    let status = stranger.read_index(read).await.expect_err("a non-member cannot read");
+    let status = outsider.read_index(read).await.expect_err("a non-member cannot read");
     assert_eq!(status.code(), Code::PermissionDenied, "{status:?}");
     assert!(replica.status().term < 1_000_000, "{:?}", replica.status());
 

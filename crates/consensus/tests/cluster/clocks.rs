@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use stint_consensus::Keep;
+use stint_consensus::LogRetention;
 use stint_core::{Command, CronId, CronPolicy, JobSpec, NewCron, Span, State, Timestamp};
 
+use crate::fake_worker::{FakeWorker, LONG, propose, submit};
 use crate::harness::{Cluster, timing, until};
-use crate::puppet::{LONG, Puppet, propose, submit};
 
 const HOUR: Duration = Duration::from_hours(1);
 const HALF_AN_HOUR: Span = Span::from_ms(1_800_000);
@@ -39,9 +39,9 @@ fn cron(anchor: Timestamp) -> NewCron {
 /// cron had caught up. The tick waited for the clocks although it was due in log time.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tick_due_in_log_time_fires_after_clocks_go_back() {
-    let cluster = Cluster::start(timing(), Keep::default()).await;
+    let cluster = Cluster::start(timing(), LogRetention::default()).await;
     let replica = cluster.replica(cluster.leader().await);
-    Puppet::register(replica, LONG).await;
+    FakeWorker::register(replica, LONG).await;
     submit(replica).await;
     let before = replica.with_state(State::now);
     cluster.set_clocks_ahead(HOUR);
@@ -60,8 +60,8 @@ async fn a_tick_due_in_log_time_fires_after_clocks_go_back() {
     })
     .await;
     // The next tick does wait, and the status reports for how long.
-    let is_told = || replica.status().standstill.is_some_and(|ahead| ahead > HOUR / 2);
-    until("the status to report stalled log time", async || is_told()).await;
+    let is_reported = || replica.status().standstill.is_some_and(|ahead| ahead > HOUR / 2);
+    until("the status to report stalled log time", async || is_reported()).await;
     cluster.set_clocks_ahead(HOUR);
     until("the warning to clear", async || replica.status().standstill.is_none()).await;
 }

@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
-use stint_consensus::{Keep, List, Replica};
+use stint_consensus::{List, LogRetention, Replica};
 use stint_core::{Change, Command, Compaction, Job, JobId, LeaseId, SettingsChange, State, limits};
 use stint_storage::StateStore;
 
+use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
-use crate::history::are_counted;
-use crate::puppet::{LONG, Puppet, has_all_lines, propose, read, submit};
+use crate::history::assert_counts_match;
 
 /// A worker that runs a compaction job.
 struct Compactor {
-    puppet: Puppet,
+    puppet: FakeWorker,
     run: (JobId, LeaseId),
 }
 
 impl Compactor {
     /// Sets retention to `count` jobs, and starts the compaction job.
-    async fn keeping(replica: &Replica, puppet: Puppet, count: u64) -> Self {
+    async fn keeping(replica: &Replica, fake: FakeWorker, count: u64) -> Self {
         let change = SettingsChange {
             job_history_compaction_enabled: Change::To(true),
             job_history_to_keep: Change::To(Some(count)),
@@ -26,7 +26,7 @@ impl Compactor {
         };
         propose(replica, Command::PutSettings(change)).await;
         let job = submit(replica).await;
-        Self { puppet, run: (job, puppet.claim(replica, job).await) }
+        Self { puppet: fake, run: (job, fake.claim(replica, job).await) }
     }
 
     /// Removes up to `limit` jobs, and returns how many.
@@ -37,7 +37,7 @@ impl Compactor {
         let jobs = replica.outdated(by, limit).await.expect("storage works").ids;
         let count = jobs.len();
         if count > 0 {
-            let Puppet { id: worker, epoch } = self.puppet;
+            let FakeWorker { id: worker, epoch } = self.puppet;
             let (job, lease) = self.run;
             let step = Compaction { worker, epoch, job, lease, by, jobs };
             propose(replica, Command::Compact(Box::new(step))).await;
@@ -50,10 +50,10 @@ impl Compactor {
     }
 }
 
-async fn run(replica: &Replica, puppet: Puppet, count: usize) -> Vec<Arc<Job>> {
+async fn run(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<Arc<Job>> {
     let mut jobs = Vec::new();
     for _ in 0..count {
-        jobs.push(puppet.run(replica, 3).await);
+        jobs.push(fake.run(replica, 3).await);
     }
     jobs
 }
@@ -78,7 +78,7 @@ fn history(state: &StateStore) -> Vec<(Vec<u8>, bool)> {
     listed.chain(tombstones).map(body).collect()
 }
 
-async fn are_alike(cluster: &Cluster, what: &str) {
+async fn assert_replicas_equal(cluster: &Cluster, what: &str) {
     let expected = list(cluster.replica(0)).await;
     for number in 1..3 {
         assert_eq!(list(cluster.replica(number)).await, expected, "{what}: replica {number}");
@@ -88,7 +88,7 @@ async fn are_alike(cluster: &Cluster, what: &str) {
         assert_eq!(history(&cluster.node(number).state), expected, "{what}: replica {number}");
     }
     for replica in cluster.replicas() {
-        are_counted(replica, what).await;
+        assert_counts_match(replica, what).await;
     }
     let applied = |number| {
         let replica: &Replica = cluster.replica(number);
@@ -104,63 +104,63 @@ async fn are_alike(cluster: &Cluster, what: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_propagates_compaction_to_a_follower() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let away = cluster.follower().await;
-    let here = (away + 1) % 3;
-    let puppet = Puppet::register(cluster.replica(here), LONG).await;
-    let old = run(cluster.replica(here), puppet, 20).await;
+    let absent = cluster.follower().await;
+    let here = (absent + 1) % 3;
+    let fake = FakeWorker::register(cluster.replica(here), LONG).await;
+    let old = run(cluster.replica(here), fake, 20).await;
     let tombstone = old[3].id;
     propose(cluster.replica(here), Command::Delete { job: tombstone }).await;
     for job in old.iter().filter(|job| job.id != tombstone) {
-        until("all to have the lines", async || cluster.lines_here(away, job) == 3).await;
+        until("all to have the lines", async || cluster.local_lines(absent, job) == 3).await;
     }
-    let last = cluster.last_index(away);
-    cluster.stop(away).await;
+    let last = cluster.last_index(absent);
+    cluster.stop(absent).await;
 
     let replica = cluster.replica(here);
-    let kept = run(replica, puppet, 5).await;
+    let kept = run(replica, fake, 5).await;
     // Tombstones have their own count, so this one is retained.
-    let compactor = Compactor::keeping(replica, puppet, 5).await;
+    let compactor = Compactor::keeping(replica, fake, 5).await;
     compactor.compact(replica).await;
     assert_eq!(read(replica, tombstone).await.status, stint_core::Status::Deleted);
     // Write until the compaction entries are purged from the log.
     while cluster.node(here).log.purged().is_none_or(|(purged, _)| purged <= last + 50) {
         let job = submit(replica).await;
-        let lease = puppet.claim(replica, job).await;
-        puppet.print(replica, (job, lease), 0, 9).await;
+        let lease = fake.claim(replica, job).await;
+        fake.print(replica, (job, lease), 0, 9).await;
     }
-    cluster.start_one(away).await;
-    let replica = cluster.replica(away);
+    cluster.start_one(absent).await;
+    let replica = cluster.replica(absent);
     for job in old.iter().filter(|job| job.id != tombstone) {
         assert_eq!(replica.job(job.id).await.expect("an answer"), None, "{}", job.id);
     }
     for number in 0..3 {
         until("the output of removed jobs to be swept", async || {
-            old.iter().all(|job| cluster.lines_here(number, job) == 0)
+            old.iter().all(|job| cluster.local_lines(number, job) == 0)
         })
         .await;
         for job in &kept {
             assert_eq!(*read(cluster.replica(number), job.id).await, **job);
-            has_all_lines(cluster.replica(number), job).await;
+            assert_all_lines(cluster.replica(number), job).await;
         }
     }
-    are_alike(&cluster, "after a snapshot").await;
+    assert_replicas_equal(&cluster, "after a snapshot").await;
     cluster.stop_all().await;
     cluster.start_all().await;
-    are_alike(&cluster, "after a restart").await;
+    assert_replicas_equal(&cluster, "after a restart").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restart_during_compaction_replays_the_same_history() {
-    for keep in [Keep::default(), SHORT] {
-        let mut cluster = Cluster::start(timing(), keep).await;
-        let puppet = Puppet::register(cluster.replica(0), LONG).await;
-        run(cluster.replica(0), puppet, 20).await;
-        let compactor = Compactor::keeping(cluster.replica(0), puppet, 5).await;
+    for retention in [LogRetention::default(), SHORT] {
+        let mut cluster = Cluster::start(timing(), retention).await;
+        let fake = FakeWorker::register(cluster.replica(0), LONG).await;
+        run(cluster.replica(0), fake, 20).await;
+        let compactor = Compactor::keeping(cluster.replica(0), fake, 5).await;
         for _ in 0..3 {
             assert_eq!(compactor.step(cluster.replica(0), 3).await, 3);
         }
         // Jobs that finish later must not affect the replay of those steps.
-        let young = run(cluster.replica(0), puppet, 8).await;
+        let young = run(cluster.replica(0), fake, 8).await;
         let before = list(cluster.replica(0)).await;
         cluster.stop_all().await;
         cluster.start_all().await;
@@ -169,14 +169,14 @@ async fn a_restart_during_compaction_replays_the_same_history() {
         };
         let after = list(cluster.replica(1)).await;
         assert_eq!(without_compactor(after), without_compactor(before));
-        are_alike(&cluster, "in the middle").await;
+        assert_replicas_equal(&cluster, "in the middle").await;
         compactor.compact(cluster.replica(0)).await;
-        are_alike(&cluster, "at the end").await;
+        assert_replicas_equal(&cluster, "at the end").await;
         let left = without_compactor(list(cluster.replica(2)).await);
         assert_eq!(left.len(), 5);
         assert!(left.iter().all(|job| young.contains(job)), "the newest jobs are retained");
         for job in &left {
-            has_all_lines(cluster.replica(2), job).await;
+            assert_all_lines(cluster.replica(2), job).await;
         }
     }
 }

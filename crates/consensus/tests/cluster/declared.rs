@@ -2,8 +2,8 @@
 
 use stint_core::{ActionOffer, Command, Declare, DeclaredChange, Level, Refusal, Reply};
 
+use crate::fake_worker::propose;
 use crate::harness::{Cluster, SHORT, timing, until};
-use crate::puppet::propose;
 
 /// Returns a declaration of about 12 MB.
 fn large(revision: u64) -> Command {
@@ -27,21 +27,21 @@ async fn the_largest_declaration_replicates_and_survives_restart() {
             async || cluster.replica(number).with_state(stint_core::State::level) >= Level::THIRD;
         until("the level", level).await;
     }
-    let (away, asked) = ((cluster.leader().await + 2) % 3, cluster.follower().await);
-    cluster.stop(away).await;
-    let command = large(cluster.replica(asked).with_state(stint_core::State::revision));
-    let answer = cluster.replica(asked).propose(command).await.expect("an answer");
+    let (absent, follower) = ((cluster.leader().await + 2) % 3, cluster.follower().await);
+    cluster.stop(absent).await;
+    let command = large(cluster.replica(follower).with_state(stint_core::State::revision));
+    let answer = cluster.replica(follower).propose(command).await.expect("an answer");
     // After an election the command is retried, and then refused because it was already applied.
     let is_done = matches!(answer, Ok(Reply::Ok) | Err(Refusal::OtherDeclarations { revision: 1 }));
     assert!(is_done, "{answer:?}");
-    assert_eq!(has(&cluster, asked), 60, "the proposing replica has applied it");
-    cluster.start_one(away).await;
+    assert_eq!(has(&cluster, follower), 60, "the proposing replica has applied it");
+    cluster.start_one(absent).await;
     for number in 0..3 {
         until("all actions", async || has(&cluster, number) == 60).await;
     }
     // Write until a checkpoint covers the entry and the log purges it.
     for _ in 0..80 {
-        propose(cluster.replica(asked), Command::Tick).await;
+        propose(cluster.replica(follower), Command::Tick).await;
     }
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;

@@ -2,24 +2,24 @@
 
 use std::time::{Duration, Instant};
 
-use stint_consensus::{Keep, Timing};
+use stint_consensus::{LogRetention, Timing};
 
-use crate::harness::{Cluster, soon, timing};
-use crate::puppet::{LONG, Puppet, read, submit};
+use crate::fake_worker::{FakeWorker, LONG, read, submit};
+use crate::harness::{Cluster, timing, with_timeout};
 
 /// Returns election timeouts far longer than the test may take.
-fn hardly_ever() -> Timing {
+fn long_election_timing() -> Timing {
     let (election_min, election_max) = (Duration::from_mins(1), Duration::from_mins(2));
     Timing { election_min, election_max, ..timing() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopping_leader_transfers_without_an_election_timeout() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
-    Puppet::register(cluster.replica(0), LONG).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    FakeWorker::register(cluster.replica(0), LONG).await;
     let first = cluster.leader().await;
     // Restart the followers with long election timeouts. Heartbeats keep them followers.
-    cluster.timing = hardly_ever();
+    cluster.timing = long_election_timing();
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     for number in &others {
         cluster.stop(*number).await;
@@ -28,10 +28,10 @@ async fn a_stopping_leader_transfers_without_an_election_timeout() {
     }
     let id = submit(cluster.replica(others[0])).await;
 
-    let asked = Instant::now();
+    let started = Instant::now();
     cluster.stop(first).await;
     let second = cluster.leader_among(&others).await;
-    let took = asked.elapsed();
+    let took = started.elapsed();
     assert!(took < Duration::from_secs(20), "it took {took:?}, as long as an election");
     for number in others {
         read(cluster.replica(number), id).await;
@@ -42,17 +42,17 @@ async fn a_stopping_leader_transfers_without_an_election_timeout() {
     // The restarted replica reconnects immediately, so the next transfer is fast too.
     cluster.start_one(first).await;
     read(cluster.replica(first), id).await;
-    let asked = Instant::now();
+    let started = Instant::now();
     cluster.stop(second).await;
     cluster.leader().await;
-    let took = asked.elapsed();
+    let took = started.elapsed();
     assert!(took < Duration::from_secs(20), "it took {took:?}, as long as an election");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_releases_the_data_directory() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
-    Puppet::register(cluster.replica(0), LONG).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    FakeWorker::register(cluster.replica(0), LONG).await;
     for round in 0..2 {
         for number in 0..3 {
             submit(cluster.replica(number)).await;
@@ -61,18 +61,18 @@ async fn shutdown_releases_the_data_directory() {
             assert!(store.is_ok(), "replica {number}, round {round}: {:?}", store.err());
             drop(store);
             cluster.start_one(number).await;
-            soon("the leader", cluster.leader()).await;
+            with_timeout("the leader", cluster.leader()).await;
         }
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_ends_event_subscriptions() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
-    Puppet::register(cluster.replica(0), LONG).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    FakeWorker::register(cluster.replica(0), LONG).await;
     let stopped = cluster.follower().await;
     let mut events = cluster.replica(stopped).events(None);
     let follow = tokio::spawn(async move { while events.next().await.is_ok() {} });
     cluster.stop(stopped).await;
-    soon("the end of the events", follow).await.expect("no panic");
+    with_timeout("the end of the events", follow).await.expect("no panic");
 }

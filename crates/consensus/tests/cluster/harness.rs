@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use prost::Message as _;
-use stint_consensus::{Config, Keep, Member, Replica, Timing, WallClock};
+use stint_consensus::{Config, LogRetention, Member, Replica, Timing, WallClock};
 use stint_core::{Job, WorkerId};
 use stint_proto::log::v1 as pb;
 use stint_storage::{Disk, Identity, Log, Output, StateStore, Store};
@@ -16,13 +16,13 @@ use tempfile::TempDir;
 use crate::relay::Relay;
 
 /// The timeout for every wait, long enough for the slowest machine. Passing tests use a fraction of it.
-pub(crate) const PATIENCE: Duration = Duration::from_mins(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
 pub(crate) const CLUSTER: [u8; 16] = [5; 16];
 
 /// Retention settings with frequent checkpoints and a short log.
-pub(crate) const SHORT: Keep =
-    Keep { checkpoint_entries: 50, checkpoint_bytes: 1 << 30, entries: 10, bytes: 1 << 30 };
+pub(crate) const SHORT: LogRetention =
+    LogRetention { checkpoint_entries: 50, checkpoint_bytes: 1 << 30, entries: 10, bytes: 1 << 30 };
 
 pub(crate) fn id(number: u64) -> WorkerId {
     WorkerId::new(number).expect("a small number")
@@ -41,11 +41,11 @@ pub(crate) fn timing() -> Timing {
 }
 
 /// The parts of a replica that survive a restart.
-struct Site {
+struct Slot {
     dir: TempDir,
     disk: Disk,
     address: String,
-    founders: BTreeMap<WorkerId, Member>,
+    initial_members: BTreeMap<WorkerId, Member>,
     /// Reserves the port until the first start.
     listener: Option<TcpListener>,
 }
@@ -68,8 +68,8 @@ impl Node {
 /// Three replicas, numbered 0 to 2, each running or stopped.
 pub(crate) struct Cluster {
     pub(crate) timing: Timing,
-    pub(crate) keep: Keep,
-    sites: Vec<Site>,
+    pub(crate) retention: LogRetention,
+    slots: Vec<Slot>,
     nodes: Vec<Option<Node>>,
     relays: BTreeMap<(usize, usize), Relay>,
     /// How far all replicas' wall clocks are ahead of the host's.
@@ -78,25 +78,25 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts three replicas and waits for a leader.
-    pub(crate) async fn start(timing: Timing, keep: Keep) -> Self {
-        let mut cluster = Self::prepare(timing, keep);
+    pub(crate) async fn start(timing: Timing, retention: LogRetention) -> Self {
+        let mut cluster = Self::prepare(timing, retention);
         cluster.start_all().await;
         cluster
     }
 
     /// Like [`Self::start`], with a relay in each direction between every pair of replicas.
-    pub(crate) async fn with_relays(timing: Timing, keep: Keep) -> Self {
-        let mut cluster = Self::prepare(timing, keep);
+    pub(crate) async fn with_relays(timing: Timing, retention: LogRetention) -> Self {
+        let mut cluster = Self::prepare(timing, retention);
         for from in 0..3 {
             for to in (0..3).filter(|to| *to != from) {
-                let target = cluster.sites[to].address.parse().expect("an address");
+                let target = cluster.slots[to].address.parse().expect("an address");
                 let relay = Relay::to(target).await;
-                let founders = &mut cluster.sites[from].founders;
-                let member = founders.get_mut(&Self::id(to)).expect("an initial member");
+                let initial_members = &mut cluster.slots[from].initial_members;
+                let member = initial_members.get_mut(&Self::id(to)).expect("an initial member");
                 member.peer_address.clone_from(&relay.address);
                 cluster.relays.insert((from, to), relay);
             }
-            cluster.found(from, &[&[0, 1, 2]]);
+            cluster.write_membership(from, &[&[0, 1, 2]]);
         }
         cluster.start_all().await;
         cluster
@@ -104,16 +104,16 @@ impl Cluster {
 
     /// Starts three replicas whose logs end with a joint configuration of these voter sets.
     pub(crate) async fn with_voters(sets: &[&[usize]]) -> Self {
-        let mut cluster = Self::prepare(timing(), Keep::default());
-        (0..3).for_each(|number| cluster.found(number, sets));
+        let mut cluster = Self::prepare(timing(), LogRetention::default());
+        (0..3).for_each(|number| cluster.write_membership(number, sets));
         cluster.start_all().await;
         cluster
     }
 
     /// Writes a replica's first log entry. The log ID is the same on all replicas, so the entry is never
     /// overwritten and each replica keeps its own peer addresses.
-    fn found(&self, number: usize, sets: &[&[usize]]) {
-        let nodes = self.sites[number].founders.iter().map(|(id, member)| {
+    fn write_membership(&self, number: usize, sets: &[&[usize]]) {
+        let nodes = self.slots[number].initial_members.iter().map(|(id, member)| {
             let Member { peer_address, client_address } = member.clone();
             (id.get(), pb::Node { peer_address, client_address })
         });
@@ -134,23 +134,23 @@ impl Cluster {
         is_written.recv().expect("an outcome").expect("storage works");
     }
 
-    fn prepare(timing: Timing, keep: Keep) -> Self {
+    fn prepare(timing: Timing, retention: LogRetention) -> Self {
         let listeners: Vec<_> = (0..3).map(|_| listen()).collect();
-        let founders: BTreeMap<_, _> = listeners
+        let initial_members: BTreeMap<_, _> = listeners
             .iter()
             .enumerate()
             .map(|(number, listener)| (Self::id(number), member(listener)))
             .collect();
-        let site = |listener: TcpListener| Site {
+        let slot = |listener: TcpListener| Slot {
             dir: tempfile::tempdir().expect("a temporary directory"),
             disk: Disk::default(),
             address: address(&listener),
-            founders: founders.clone(),
+            initial_members: initial_members.clone(),
             listener: Some(listener),
         };
-        let sites = listeners.into_iter().map(site).collect();
+        let slots = listeners.into_iter().map(slot).collect();
         let nodes = (0..3).map(|_| None).collect();
-        Self { timing, keep, sites, nodes, relays: BTreeMap::new(), ahead_ms: Arc::default() }
+        Self { timing, retention, slots, nodes, relays: BTreeMap::new(), ahead_ms: Arc::default() }
     }
 
     pub(crate) fn id(number: usize) -> WorkerId {
@@ -175,37 +175,37 @@ impl Cluster {
     }
 
     pub(crate) fn dir(&self, number: usize) -> &std::path::Path {
-        self.sites[number].dir.path()
+        self.slots[number].dir.path()
     }
 
     pub(crate) fn peer_address(&self, number: usize) -> &str {
-        &self.sites[number].address
+        &self.slots[number].address
     }
 
-    pub(crate) fn founders(&self) -> BTreeMap<WorkerId, Member> {
-        self.sites[0].founders.clone()
+    pub(crate) fn initial_members(&self) -> BTreeMap<WorkerId, Member> {
+        self.slots[0].initial_members.clone()
     }
 
     /// Opens the data directory of a stopped replica.
     pub(crate) fn open(&self, number: usize) -> Result<Store, stint_storage::Error> {
         let identity = Identity { replica: Self::id(number).get(), cluster: CLUSTER };
-        Store::open_on(self.dir(number), identity, &self.sites[number].disk)
+        Store::open_on(self.dir(number), identity, &self.slots[number].disk)
     }
 
     /// Sets the disk hooks that a replica uses from its next start.
     pub(crate) fn set_disk(&mut self, number: usize, disk: Disk) {
-        self.sites[number].disk = disk;
+        self.slots[number].disk = disk;
     }
 
     pub(crate) async fn start_one(&mut self, number: usize) {
         let store = self.open(number).expect("a store");
         let (output, log, state) = (store.output.clone(), store.log.clone(), store.state.clone());
-        let site = &mut self.sites[number];
-        let listener = site.listener.take().unwrap_or_else(|| listen_again(&site.address));
+        let slot = &mut self.slots[number];
+        let listener = slot.listener.take().unwrap_or_else(|| listen_again(&slot.address));
         let config = Config {
             id: Self::id(number),
             cluster: CLUSTER,
-            founders: site.founders.clone(),
+            initial_members: slot.initial_members.clone(),
             peer_listener: listener.into(),
             wall_clock: {
                 let ahead_ms = Arc::clone(&self.ahead_ms);
@@ -216,7 +216,7 @@ impl Cluster {
             memory: stint_consensus::Memory::default(),
             peer_tls: None,
             timing: self.timing,
-            keep: self.keep,
+            retention: self.retention,
         };
         let replica = Replica::start(config, store).await.expect("a replica");
         self.nodes[number] = Some(Node { replica, output, log, state });
@@ -235,7 +235,7 @@ impl Cluster {
     /// Stops a replica, and releases its data directory.
     pub(crate) async fn stop(&mut self, number: usize) {
         let node = self.nodes[number].take().expect("the replica runs");
-        soon("a replica to stop", node.replica.shutdown()).await.expect("a clean shutdown");
+        with_timeout("a replica to stop", node.replica.shutdown()).await.expect("a clean shutdown");
     }
 
     /// Stops all replicas, the leader last to avoid leadership transfers.
@@ -259,12 +259,12 @@ impl Cluster {
         };
         eventually(what, async || {
             let nodes = numbers.iter().filter_map(|number| self.nodes[*number].as_ref());
-            let said: Vec<_> = nodes.map(|node| node.replica.status().leader).collect();
-            let leader = (*said.first()?)?;
+            let leaders: Vec<_> = nodes.map(|node| node.replica.status().leader).collect();
+            let leader = (*leaders.first()?)?;
             let runs =
                 |number: &usize| Self::id(*number) == leader && self.nodes[*number].is_some();
             let number = numbers.iter().copied().find(runs)?;
-            said.iter().all(|one| *one == Some(leader)).then_some(number)
+            leaders.iter().all(|one| *one == Some(leader)).then_some(number)
         })
         .await
     }
@@ -290,27 +290,27 @@ impl Cluster {
     }
 
     /// Closes a replica's inbound connections. Peers may reconnect immediately.
-    pub(crate) fn sever(&self, number: usize) {
-        self.relays_to(number).for_each(Relay::sever);
+    pub(crate) fn reset_connections(&self, number: usize) {
+        self.relays_to(number).for_each(Relay::reset_connections);
     }
 
     /// Returns the number of bytes that peers have sent to a replica.
-    pub(crate) fn passed_to(&self, number: usize) -> u64 {
+    pub(crate) fn bytes_sent_to(&self, number: usize) -> u64 {
         self.relays_to(number).map(Relay::passed).sum()
     }
 
     fn relays_to(&self, number: usize) -> impl Iterator<Item = &Relay> {
         let is_to = move |(_, to): &(usize, usize)| *to == number;
-        self.relays.iter().filter(move |(way, _)| is_to(way)).map(|(_, relay)| relay)
+        self.relays.iter().filter(move |(route, _)| is_to(route)).map(|(_, relay)| relay)
     }
 
     fn relays_of(&self, number: usize) -> impl Iterator<Item = &Relay> {
         let is_of = move |(from, to): &(usize, usize)| *from == number || *to == number;
-        self.relays.iter().filter(move |(way, _)| is_of(way)).map(|(_, relay)| relay)
+        self.relays.iter().filter(move |(route, _)| is_of(route)).map(|(_, relay)| relay)
     }
 
     /// Counts the job's consecutive lines, from the first, on the replica's own disk.
-    pub(crate) fn lines_here(&self, number: usize, job: &Job) -> u64 {
+    pub(crate) fn local_lines(&self, number: usize, job: &Job) -> u64 {
         let (day, id) = (job.created_at.day(), job.id.to_bytes());
         let batches = self.node(number).output.read(day, &id, 0, 1 << 20).expect("storage works");
         batches.iter().map(|batch| u64::from(batch.line_count)).sum()
@@ -320,11 +320,11 @@ impl Cluster {
 /// Polls until the closure returns a value.
 pub(crate) async fn eventually<T>(
     what: impl Fn() -> String,
-    mut look: impl AsyncFnMut() -> Option<T>,
+    mut check: impl AsyncFnMut() -> Option<T>,
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(found) = look().await {
+        if let Some(found) = check().await {
             return found;
         }
         assert!(Instant::now() < deadline, "timed out waiting for {}", what());
@@ -333,13 +333,13 @@ pub(crate) async fn eventually<T>(
 }
 
 /// Waits for a condition.
-pub(crate) async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    eventually(|| what.to_owned(), async || is_so().await.then_some(())).await;
+pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
+    eventually(|| what.to_owned(), async || condition().await.then_some(())).await;
 }
 
 /// Awaits a future with a timeout.
-pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let outcome = tokio::time::timeout(PATIENCE, future).await;
+pub(crate) async fn with_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
+    let outcome = tokio::time::timeout(TIMEOUT, future).await;
     outcome.unwrap_or_else(|_| panic!("timed out waiting for {what}"))
 }
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::StreamExt as _;
-use stint_consensus::{AuditFilter, Keep, List, Origin, PageStart, Replica};
+use stint_consensus::{AuditFilter, List, LogRetention, Origin, PageStart, Replica};
 use stint_core::{Command, Exit, ExitCause, Finished, JobId, Order, Status};
 
+use crate::fake_worker::{FakeWorker, LONG, new_job, propose, read};
 use crate::harness::{Cluster, timing};
-use crate::puppet::{LONG, Puppet, new_job, propose, read};
 
 /// More jobs than one history batch, so that some are flushed and some are buffered.
 const JOBS: usize = 300;
@@ -22,14 +22,14 @@ fn origin() -> Origin {
 }
 
 /// Submits `count` audited jobs and runs them to completion.
-async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
+async fn done(replica: &Replica, fake: FakeWorker, count: usize) -> Vec<JobId> {
     let submissions = futures_util::stream::iter(0..count).map(|_| async {
         let (id, command) = new_job(replica);
         replica.propose_for(&origin(), command).await.expect("an answer").expect("a job");
         id
     });
     let ids: Vec<_> = submissions.buffer_unordered(50).collect().await;
-    let (worker, epoch) = (puppet.id, puppet.epoch);
+    let (worker, epoch) = (fake.id, fake.epoch);
     loop {
         propose(replica, Command::Claim { worker, epoch, max: 100 }).await;
         let runs: Vec<_> = replica.with_state(|state| {
@@ -49,8 +49,8 @@ async fn done(replica: &Replica, puppet: Puppet, count: usize) -> Vec<JobId> {
 /// Returns the IDs of all jobs that a replica lists, page by page.
 async fn listed(replica: &Replica) -> Vec<JobId> {
     let (mut all, mut from) = (Vec::new(), Some(PageStart::default()));
-    while let Some(place) = from {
-        let list = List { from: place, limit: 70, ..List::default() };
+    while let Some(start) = from {
+        let list = List { from: start, limit: 70, ..List::default() };
         let (jobs, rest) = replica.list_jobs(&list).await.expect("a page");
         all.extend(jobs.iter().map(|job| job.id));
         from = rest;
@@ -59,13 +59,13 @@ async fn listed(replica: &Replica) -> Vec<JobId> {
 }
 
 /// Asserts that the job counts match a full listing, in both orders.
-pub(crate) async fn are_counted(replica: &Replica, what: &str) {
+pub(crate) async fn assert_counts_match(replica: &Replica, what: &str) {
     let mut walks = Vec::new();
     for order in [Order::NewestFirst, Order::OldestFirst] {
         let (mut counts, mut all) = (BTreeMap::<Status, u64>::new(), Vec::new());
         let mut from = Some(PageStart::default());
-        while let Some(place) = from {
-            let list = List { from: place, order, limit: 90, ..List::default() };
+        while let Some(start) = from {
+            let list = List { from: start, order, limit: 90, ..List::default() };
             let (jobs, rest) = replica.list_jobs(&list).await.expect("a page");
             for job in jobs {
                 *counts.entry(job.status).or_default() += 1;
@@ -97,18 +97,18 @@ async fn audited(replica: &Replica) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn finished_jobs_are_listed_exactly_once() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
-    let puppet = Puppet::register(cluster.replica(0), LONG).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    let fake = FakeWorker::register(cluster.replica(0), LONG).await;
     let mut expected = BTreeSet::new();
     for count in [JOBS, 5] {
-        let ids = done(cluster.replica(0), puppet, count).await;
+        let ids = done(cluster.replica(0), fake, count).await;
         expected.extend(ids.iter().copied());
         for replica in cluster.replicas() {
             let all = listed(replica).await;
             assert_eq!(all.len(), expected.len(), "each is listed once");
             assert_eq!(all.into_iter().collect::<BTreeSet<_>>(), expected);
             assert_eq!(audited(replica).await, expected.len(), "each is audited once");
-            are_counted(replica, "just ended").await;
+            assert_counts_match(replica, "just ended").await;
             for id in &ids {
                 assert_eq!(read(replica, *id).await.status, Status::Done);
             }
@@ -121,11 +121,11 @@ async fn finished_jobs_are_listed_exactly_once() {
         for replica in cluster.replicas() {
             assert_eq!(read(replica, id).await.status, Status::Deleted);
             assert!(!listed(replica).await.contains(&id), "a deleted job is listed");
-            are_counted(replica, "one is deleted").await;
+            assert_counts_match(replica, "one is deleted").await;
         }
     }
     let left: BTreeSet<_> = expected.iter().copied().filter(|id| !gone.contains(id)).collect();
-    done(cluster.replica(0), puppet, 3).await;
+    done(cluster.replica(0), fake, 3).await;
     cluster.stop_all().await;
     cluster.start_all().await;
     cluster.leader().await;
@@ -133,6 +133,6 @@ async fn finished_jobs_are_listed_exactly_once() {
         let all: BTreeSet<_> = listed(replica).await.into_iter().collect();
         assert!(all.is_superset(&left) && all.len() == left.len() + 3, "after a restart");
         assert_eq!(audited(replica).await, expected.len() + 3);
-        are_counted(replica, "after a restart").await;
+        assert_counts_match(replica, "after a restart").await;
     }
 }

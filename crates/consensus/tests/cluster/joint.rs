@@ -1,8 +1,8 @@
 //! Tests losing the leader in the middle of a membership change, after the joint configuration and before the
 //! final one.
 
+use crate::fake_worker::{FakeWorker, LONG};
 use crate::harness::{Cluster, until};
-use crate::puppet::{LONG, Puppet};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_completes_a_joint_configuration() {
@@ -15,5 +15,5 @@ async fn a_new_leader_completes_a_joint_configuration() {
     // The old voter set has no majority without this replica.
     cluster.stop(0).await;
     cluster.leader().await;
-    Puppet::register(cluster.replica(2), LONG).await;
+    FakeWorker::register(cluster.replica(2), LONG).await;
 }

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use stint_consensus::{Keep, Replica, Timing};
+use stint_consensus::{LogRetention, Replica, Timing};
 use stint_core::{Span, Status, WorkerId, WorkerStatus};
 
+use crate::fake_worker::{FakeWorker, read, submit};
 use crate::harness::{Cluster, timing, until};
-use crate::puppet::{Puppet, read, submit};
 
 const TTL: Span = Span::from_ms(3_000);
 
@@ -16,7 +16,7 @@ fn lease(timing: &Timing) -> Duration {
 }
 
 /// Waits until this replica sees the worker as dead. The expiry happened before the returned time.
-async fn dead(replica: &Replica, worker: WorkerId) -> Instant {
+async fn wait_until_dead(replica: &Replica, worker: WorkerId) -> Instant {
     let status = || replica.with_state(|s| s.worker(worker).map(|worker| worker.status));
     until("the lease to expire", async || status() == Some(WorkerStatus::Dead)).await;
     Instant::now()
@@ -24,21 +24,21 @@ async fn dead(replica: &Replica, worker: WorkerId) -> Instant {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lease_expires_only_after_ttl_and_margin() {
-    let cluster = Cluster::start(timing(), Keep::default()).await;
+    let cluster = Cluster::start(timing(), LogRetention::default()).await;
     let replica = cluster.replica(cluster.follower().await);
-    let puppet = Puppet::register(replica, TTL).await;
+    let fake = FakeWorker::register(replica, TTL).await;
     let id = submit(replica).await;
-    puppet.claim(replica, id).await;
+    fake.claim(replica, id).await;
     // Renew for longer than one lease.
-    let born = Instant::now();
-    let mut renewed = born;
-    while born.elapsed() < lease(&cluster.timing) + Duration::from_secs(1) {
+    let started = Instant::now();
+    let mut renewed = started;
+    while started.elapsed() < lease(&cluster.timing) + Duration::from_secs(1) {
         renewed = Instant::now();
-        puppet.heartbeat(replica).await;
+        fake.heartbeat(replica).await;
         // The test is about elapsed time, so renew at a worker's pace, well within the TTL.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let died = dead(replica, puppet.id).await;
+    let died = wait_until_dead(replica, fake.id).await;
     let lived = died - renewed;
     assert!(lived >= lease(&cluster.timing), "expired {lived:?} after the last renewal");
     assert_eq!(read(replica, id).await.status, Status::WorkerDead);
@@ -46,16 +46,16 @@ async fn a_lease_expires_only_after_ttl_and_margin() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_grants_every_worker_a_full_lease() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
     let first = cluster.leader().await;
     let worker = (first + 1) % 3;
-    let puppet = Puppet::register(cluster.replica(worker), TTL).await;
-    puppet.heartbeat(cluster.replica(worker)).await;
+    let fake = FakeWorker::register(cluster.replica(worker), TTL).await;
+    fake.heartbeat(cluster.replica(worker)).await;
     // Most of the lease passes under the first leader.
     tokio::time::sleep(Duration::from_millis(TTL.as_ms() * 2 / 3)).await;
     let last_seen_leading = Instant::now();
     cluster.stop(first).await;
-    let died = dead(cluster.replica(worker), puppet.id).await;
+    let died = wait_until_dead(cluster.replica(worker), fake.id).await;
     let granted = died - last_seen_leading;
     assert!(granted >= lease(&cluster.timing), "the new leader granted {granted:?} only");
 }

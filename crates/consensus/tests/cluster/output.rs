@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use stint_core::Job;
 
+use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, line, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
-use crate::puppet::{LONG, Puppet, has_all_lines, line, read, submit};
 
 /// Runs enough jobs to exceed the retained log, and leaves one running.
-async fn go_on_without(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
+async fn run_jobs_on(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
     let replica = cluster.replica(here);
-    let puppet = Puppet::register(replica, LONG).await;
+    let fake = FakeWorker::register(replica, LONG).await;
     let mut jobs = Vec::new();
     for _ in 0..25 {
-        jobs.push(puppet.run(replica, 5).await);
+        jobs.push(fake.run(replica, 5).await);
     }
     let running = submit(replica).await;
-    let lease = puppet.claim(replica, running).await;
-    puppet.print(replica, (running, lease), 0, 7).await;
+    let lease = fake.claim(replica, running).await;
+    fake.print(replica, (running, lease), 0, 7).await;
     jobs.push(read(replica, running).await);
     jobs
 }
@@ -25,119 +25,119 @@ async fn go_on_without(cluster: &Cluster, here: usize) -> Vec<Arc<Job>> {
 /// Stops a follower until the others have purged the entries that it needs. Returns that follower, a running
 /// replica, and the jobs.
 async fn lag(cluster: &mut Cluster) -> (usize, usize, Vec<Arc<Job>>) {
-    let away = cluster.follower().await;
-    let last = cluster.last_index(away);
-    cluster.stop(away).await;
-    let here = (away + 1) % 3;
-    let jobs = go_on_without(cluster, here).await;
-    for number in (0..3).filter(|number| *number != away) {
+    let absent = cluster.follower().await;
+    let last = cluster.last_index(absent);
+    cluster.stop(absent).await;
+    let here = (absent + 1) % 3;
+    let jobs = run_jobs_on(cluster, here).await;
+    for number in (0..3).filter(|number| *number != absent) {
         let log = &cluster.node(number).log;
         until("the log to be purged", async || {
             log.purged().is_some_and(|(purged, _)| purged > last)
         })
         .await;
     }
-    (away, here, jobs)
+    (absent, here, jobs)
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn output_is_refilled_after_a_snapshot() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let (away, here, jobs) = lag(&mut cluster).await;
-    cluster.start_one(away).await;
+    let (absent, here, jobs) = lag(&mut cluster).await;
+    cluster.start_one(absent).await;
     for job in &jobs {
-        assert_eq!(*read(cluster.replica(away), job.id).await, **job);
+        assert_eq!(*read(cluster.replica(absent), job.id).await, **job);
         // Reads fetch from a peer until the refill completes.
-        has_all_lines(cluster.replica(away), job).await;
+        assert_all_lines(cluster.replica(absent), job).await;
     }
-    let first = cluster.node(away).log.first_index();
-    let (purged, _) = cluster.node(away).log.purged().expect("a snapshot was installed");
+    let first = cluster.node(absent).log.first_index();
+    let (purged, _) = cluster.node(absent).log.purged().expect("a snapshot was installed");
     assert!(first.is_none_or(|first| first > purged), "{first:?} after {purged}");
     until("the output to be fetched", async || {
-        jobs.iter().all(|job| cluster.lines_here(away, job) == job.line_count)
+        jobs.iter().all(|job| cluster.local_lines(absent, job) == job.line_count)
     })
     .await;
-    let other = 3 - away - here;
+    let other = 3 - absent - here;
     cluster.stop(here).await;
     cluster.stop(other).await;
     for job in &jobs {
-        has_all_lines(cluster.replica(away), job).await;
+        assert_all_lines(cluster.replica(absent), job).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unfinished_refill_resumes_after_a_restart() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let (away, here, jobs) = lag(&mut cluster).await;
+    let (absent, here, jobs) = lag(&mut cluster).await;
     let job = Arc::clone(&jobs[0]);
     let (day, id) = (job.created_at.day(), job.id.to_bytes());
     // Make this job's output unavailable on every peer for now.
     let kept = cluster.node(here).output.read(day, &id, 0, 1 << 20).expect("storage works");
-    for number in (0..3).filter(|number| *number != away) {
+    for number in (0..3).filter(|number| *number != absent) {
         cluster.node(number).output.delete(day, &id).expect("a deletion");
     }
-    cluster.start_one(away).await;
+    cluster.start_one(absent).await;
     until("the rest to be fetched", async || {
-        jobs.iter().skip(1).all(|job| cluster.lines_here(away, job) == job.line_count)
+        jobs.iter().skip(1).all(|job| cluster.local_lines(absent, job) == job.line_count)
     })
     .await;
-    cluster.stop(away).await;
+    cluster.stop(absent).await;
     for batch in kept {
         let output = &cluster.node(here).output;
         output
             .append(day, &id, batch.first_line, batch.line_count, &batch.bytes)
             .expect("storage works");
     }
-    cluster.start_one(away).await;
-    until("the lines to be fetched", async || cluster.lines_here(away, &job) == job.line_count)
+    cluster.start_one(absent).await;
+    until("the lines to be fetched", async || cluster.local_lines(absent, &job) == job.line_count)
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_output_is_reported_until_it_is_refilled() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let jobs = go_on_without(&cluster, 0).await;
+    let jobs = run_jobs_on(&cluster, 0).await;
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
-    let harmed = 2;
+    let damaged = 2;
     cluster.stop_all().await;
     let day = jobs[0].created_at.day();
-    let dir = cluster.dir(harmed).join("output").join(day.to_string());
+    let dir = cluster.dir(damaged).join("output").join(day.to_string());
     std::fs::remove_dir_all(&dir).unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
-    cluster.start_one(harmed).await;
-    let warnings = || cluster.replica(harmed).status().warnings;
+    cluster.start_one(damaged).await;
+    let warnings = || cluster.replica(damaged).status().warnings;
     let about = format!("output of day {day} was lost");
     let warned = warnings();
     assert!(warned.iter().any(|warning| warning.starts_with(&about)), "warnings: {warned:?}");
     cluster.start_one(0).await;
     cluster.start_one(1).await;
     cluster.leader().await;
-    let warnings = || cluster.replica(harmed).status().warnings;
+    let warnings = || cluster.replica(damaged).status().warnings;
     until("the warning to go away", async || warnings().is_empty()).await;
     for job in jobs.iter().filter(|job| job.created_at.day() == day) {
-        let here = cluster.lines_here(harmed, job);
+        let here = cluster.local_lines(damaged, job);
         assert_eq!(here, job.line_count, "lines of {} are back", job.id);
-        let found = cluster.replica(harmed).lines(job, 0, 1).await.expect("a line");
+        let found = cluster.replica(damaged).lines(job, 0, 1).await.expect("a line");
         assert_eq!(found, [(0, line(0))]);
     }
 }
 
 /// Creates a job with 100 lines in batches of ten. Replica `n` keeps only the batches that start at a line in
 /// `kept[n]`.
-async fn torn(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
+async fn job_with_gaps(cluster: &Cluster, kept: [&[u64]; 3]) -> Arc<Job> {
     let replica = cluster.replica(0);
-    let puppet = Puppet::register(replica, LONG).await;
+    let fake = FakeWorker::register(replica, LONG).await;
     let id = submit(replica).await;
-    let job = (id, puppet.claim(replica, id).await);
+    let job = (id, fake.claim(replica, id).await);
     for first in (0..100).step_by(10) {
-        puppet.print(replica, job, first, first + 10).await;
+        fake.print(replica, job, first, first + 10).await;
     }
-    puppet.finish(replica, job).await;
+    fake.finish(replica, job).await;
     let record = read(replica, id).await;
     let (day, id) = (record.created_at.day(), id.to_bytes());
     for (number, kept) in kept.into_iter().enumerate() {
-        until("the lines to be here", async || cluster.lines_here(number, &record) == 100).await;
+        until("the lines to be here", async || cluster.local_lines(number, &record) == 100).await;
         let output = &cluster.node(number).output;
         let batches = output.read(day, &id, 0, 1 << 20).expect("storage works");
         output.delete(day, &id).expect("a deletion");
@@ -170,10 +170,10 @@ async fn reads_combine_peers_and_skip_lost_lines() {
     // Lines 30-49 and 90-99 are lost everywhere. Only replica 1 has 10-19, and only replica 2 has 60-79. The
     // first line after the gap is on a peer, although replica 0 has later ones.
     let kept: [&[u64]; 3] = [&[0, 20, 80], &[10, 50, 80], &[50, 60, 70]];
-    let job = torn(&cluster, kept).await;
+    let job = job_with_gaps(&cluster, kept).await;
     let there: Vec<_> = (0..30).chain(50..90).collect();
     assert_eq!(numbers(&cluster, 0, &job).await, there);
-    assert_eq!(cluster.lines_here(0, &job), 30, "fetched lines are stored up to the gap");
+    assert_eq!(cluster.local_lines(0, &job), 30, "fetched lines are stored up to the gap");
     // The other replicas find the same lines, locally or on replica 0.
     for number in [2, 1] {
         assert_eq!(numbers(&cluster, number, &job).await, there, "replica {number}");
@@ -196,7 +196,7 @@ async fn reads_combine_peers_and_skip_lost_lines() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lines_on_a_partitioned_peer_are_skipped_until_it_heals() {
     let cluster = Cluster::with_relays(timing(), SHORT).await;
-    let job = torn(&cluster, [&[0, 90], &[0, 10, 20, 90], &[0, 90]]).await;
+    let job = job_with_gaps(&cluster, [&[0, 90], &[0, 10, 20, 90], &[0, 90]]).await;
     cluster.cut_off(1);
     let there: Vec<_> = (0..10).chain(90..100).collect();
     assert_eq!(numbers(&cluster, 0, &job).await, there, "only reachable replicas count");

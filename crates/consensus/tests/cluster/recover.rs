@@ -3,30 +3,30 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use stint_consensus::{Error, Recovered, Recovering, recover};
+use stint_consensus::{Error, RecoverConfig, Recovered, recover};
 use stint_core::Status;
 use stint_storage::Identity;
 
-use crate::harness::{CLUSTER, Cluster, SHORT, soon, timing, until};
-use crate::puppet::{has_all_lines, read, submit};
-use crate::restart::live;
+use crate::fake_worker::{assert_all_lines, read, submit};
+use crate::harness::{CLUSTER, Cluster, SHORT, timing, until, with_timeout};
+use crate::restart::populate;
 
 /// Overwrites a file except for its first pages, which point to the rest.
-fn garble(path: &Path) {
+fn corrupt(path: &Path) {
     let mut bytes = fs::read(path).expect("the file");
     bytes[1 << 13..].fill(0xa5);
     fs::write(path, bytes).expect("the file");
 }
 
 async fn recovered(cluster: &Cluster, number: usize) -> Result<Recovered, Error> {
-    let founders = cluster.founders().into_iter();
-    let recovering = Recovering {
+    let initial_members = cluster.initial_members().into_iter();
+    let config = RecoverConfig {
         dir: cluster.dir(number).to_owned(),
         identity: Identity { replica: Cluster::id(number).get(), cluster: CLUSTER },
-        peers: founders.map(|(id, member)| (id, member.peer_address)).collect(),
+        peers: initial_members.map(|(id, member)| (id, member.peer_address)).collect(),
         peer_tls: None,
     };
-    soon("the recovery", recover(recovering)).await
+    with_timeout("the recovery", recover(config)).await
 }
 
 fn names(dir: &Path) -> Vec<PathBuf> {
@@ -39,7 +39,7 @@ fn names(dir: &Path) -> Vec<PathBuf> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrupt_state_is_fetched_from_a_peer() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let jobs = live(&cluster, 25).await;
+    let jobs = populate(&cluster, 25).await;
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
@@ -54,10 +54,10 @@ async fn a_corrupt_state_is_fetched_from_a_peer() {
         if is_missing {
             fs::remove_file(&state).expect("the file");
         } else {
-            garble(&state);
+            corrupt(&state);
         }
         let refused = cluster.open(number).err().expect("the store fails to open");
-        assert!(refused.matches_only_live(), "{refused}");
+        assert!(refused.is_in_state_file(), "{refused}");
         let meanwhile = submit(cluster.replica((number + 1) % 3)).await;
 
         let got = recovered(&cluster, number).await.expect("a state");
@@ -76,7 +76,7 @@ async fn a_corrupt_state_is_fetched_from_a_peer() {
         for job in &jobs {
             assert_eq!(*read(replica, job.id).await, *job, "on replica {number}");
             if job.status != Status::Deleted {
-                has_all_lines(replica, job).await;
+                assert_all_lines(replica, job).await;
             }
         }
         read(replica, meanwhile).await;
@@ -90,11 +90,11 @@ async fn a_corrupt_state_is_fetched_from_a_peer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_recovery_changes_nothing() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    live(&cluster, 3).await;
+    populate(&cluster, 3).await;
     let number = cluster.follower().await;
     cluster.stop(number).await;
     let dir = cluster.dir(number).to_owned();
-    garble(&dir.join("state.redb"));
+    corrupt(&dir.join("state.redb"));
     let damaged = fs::read(dir.join("state.redb")).expect("the file");
     let others: Vec<_> = (0..3).filter(|other| *other != number).collect();
     for other in &others {
@@ -112,7 +112,7 @@ async fn a_failed_recovery_changes_nothing() {
         fs::write(segment.path(), vec![0xa5; 1 << 16]).expect("a segment");
     }
     let refused = recovered(&cluster, number).await.expect_err("its log is damaged, too");
-    let words = refused.to_string();
-    assert!(words.contains("the log: ") && words.contains("stint cluster remove"), "{words}");
+    let message = refused.to_string();
+    assert!(message.contains("the log: ") && message.contains("stint cluster remove"), "{message}");
     assert_eq!(fs::read(dir.join("state.redb")).expect("the file"), damaged, "{:?}", names(&dir));
 }

@@ -14,13 +14,13 @@ use tokio::task::JoinSet;
 /// anything, like packet loss, and delivers them later.
 pub(crate) struct Relay {
     pub(crate) address: String,
-    way: Way,
+    route: Route,
     _serving: JoinSet<()>,
 }
 
 /// The state shared by all connections of a relay.
 #[derive(Clone)]
-struct Way {
+struct Route {
     target: SocketAddr,
     is_open: Arc<watch::Sender<bool>>,
     /// Incremented to close all connections.
@@ -33,59 +33,59 @@ impl Relay {
     pub(crate) async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
-        let way = Way {
+        let route = Route {
             target,
             is_open: Arc::new(watch::Sender::new(true)),
             breaks: Arc::new(watch::Sender::new(0)),
             passed: Arc::default(),
         };
         let mut serving = JoinSet::new();
-        serving.spawn(serve(listener, way.clone()));
-        Self { address, way, _serving: serving }
+        serving.spawn(serve(listener, route.clone()));
+        Self { address, route, _serving: serving }
     }
 
     pub(crate) fn cut(&self) {
-        self.way.is_open.send_replace(false);
+        self.route.is_open.send_replace(false);
     }
 
     pub(crate) fn heal(&self) {
-        self.way.is_open.send_replace(true);
+        self.route.is_open.send_replace(true);
     }
 
     /// Closes all current connections.
-    pub(crate) fn sever(&self) {
-        self.way.breaks.send_modify(|breaks| *breaks += 1);
+    pub(crate) fn reset_connections(&self) {
+        self.route.breaks.send_modify(|breaks| *breaks += 1);
     }
 
     /// Returns the number of bytes forwarded to the target.
     pub(crate) fn passed(&self) -> u64 {
-        self.way.passed.load(Ordering::Relaxed)
+        self.route.passed.load(Ordering::Relaxed)
     }
 }
 
-async fn serve(listener: TcpListener, way: Way) {
+async fn serve(listener: TcpListener, route: Route) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => {
                 let Ok((near, _)) = accepted else { return };
-                connections.spawn(connect(near, way.clone()));
+                connections.spawn(connect(near, route.clone()));
             }
             Some(_) = connections.join_next() => {}
         }
     }
 }
 
-async fn connect(near: TcpStream, way: Way) {
-    let (mut is_open, mut breaks) = (way.is_open.subscribe(), way.breaks.subscribe());
+async fn connect(near: TcpStream, route: Route) {
+    let (mut is_open, mut breaks) = (route.is_open.subscribe(), route.breaks.subscribe());
     if is_open.wait_for(|is_open| *is_open).await.is_err() {
         return;
     }
-    let Ok(far) = TcpStream::connect(way.target).await else { return };
+    let Ok(far) = TcpStream::connect(route.target).await else { return };
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    let there = pass(near_in, far_out, is_open.clone(), &way.passed);
-    let nowhere = AtomicU64::new(0);
-    let back = pass(far_in, near_out, is_open, &nowhere);
+    let there = pass(near_in, far_out, is_open.clone(), &route.passed);
+    let uncounted = AtomicU64::new(0);
+    let back = pass(far_in, near_out, is_open, &uncounted);
     tokio::select! {
         _ = async { tokio::join!(there, back) } => {}
         _ = breaks.changed() => {}

@@ -1,15 +1,15 @@
 //! Tests that a full cluster restart recovers everything from disk.
 
-use stint_consensus::Keep;
+use stint_consensus::LogRetention;
 use stint_core::{Command, Job, Status};
 
+use crate::fake_worker::{FakeWorker, LONG, assert_all_lines, propose, read, submit};
 use crate::harness::{Cluster, SHORT, timing, until};
-use crate::puppet::{LONG, Puppet, has_all_lines, propose, read, submit};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_restarts_from_its_logs() {
-    let mut cluster = Cluster::start(timing(), Keep::default()).await;
-    let jobs = live(&cluster, 3).await;
+    let mut cluster = Cluster::start(timing(), LogRetention::default()).await;
+    let jobs = populate(&cluster, 3).await;
     for number in 0..3 {
         let checkpoint = cluster.node(number).state.checkpoint().expect("storage works");
         assert!(checkpoint.is_none(), "replica {number} has a checkpoint");
@@ -20,7 +20,7 @@ async fn the_cluster_restarts_from_its_logs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_restarts_from_checkpoints() {
     let mut cluster = Cluster::start(timing(), SHORT).await;
-    let jobs = live(&cluster, 25).await;
+    let jobs = populate(&cluster, 25).await;
     for number in 0..3 {
         until("the log to be purged", async || cluster.node(number).log.purged().is_some()).await;
     }
@@ -28,22 +28,22 @@ async fn the_cluster_restarts_from_checkpoints() {
 }
 
 /// Creates done, canceled, deleted, waiting and running jobs.
-pub(crate) async fn live(cluster: &Cluster, count: usize) -> Vec<Job> {
-    let puppet = Puppet::register(cluster.replica(0), LONG).await;
+pub(crate) async fn populate(cluster: &Cluster, count: usize) -> Vec<Job> {
+    let fake = FakeWorker::register(cluster.replica(0), LONG).await;
     let mut ids = Vec::new();
     for round in 0..count {
         let replica = cluster.replica(round % 3);
-        ids.push(puppet.run(replica, 5).await.id);
+        ids.push(fake.run(replica, 5).await.id);
     }
     let replica = cluster.replica(1);
     let running = submit(replica).await;
-    let lease = puppet.claim(replica, running).await;
-    puppet.print(replica, (running, lease), 0, 4).await;
+    let lease = fake.claim(replica, running).await;
+    fake.print(replica, (running, lease), 0, 4).await;
     let canceled = submit(replica).await;
     propose(replica, Command::Cancel { job: canceled }).await;
     let deleted = submit(replica).await;
     propose(replica, Command::Delete { job: deleted }).await;
-    let gone = puppet.run(replica, 2).await.id;
+    let gone = fake.run(replica, 2).await.id;
     let waiting = submit(replica).await;
     propose(replica, Command::Delete { job: gone }).await;
     ids.extend([running, canceled, deleted, gone, waiting]);
@@ -66,8 +66,8 @@ async fn restart(cluster: &mut Cluster, jobs: &[Job]) {
         for job in jobs {
             assert_eq!(*read(replica, job.id).await, *job, "on replica {number}");
             if job.status != Status::Deleted {
-                assert_eq!(cluster.lines_here(number, job), job.line_count, "of {job:?}");
-                has_all_lines(replica, job).await;
+                assert_eq!(cluster.local_lines(number, job), job.line_count, "of {job:?}");
+                assert_all_lines(replica, job).await;
             }
         }
         assert_eq!(workers(cluster, number), before, "on replica {number}");

@@ -7,7 +7,7 @@ use stint_consensus::Replica;
 use stint_core::{State, TokenHash, WORKER_REFUSED, WorkerId};
 use tokio::time::Instant;
 
-use crate::limits::{REFUSAL_KEPT, REFUSALS_MAX};
+use crate::limits::{REFUSAL_TTL, REFUSALS_MAX};
 
 /// Returns the hash that the cluster stores for a secret.
 pub(super) fn hash(secret: &str) -> TokenHash {
@@ -28,8 +28,10 @@ pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
         Some((parts.next()??, parts.next()??))
     };
     let (age, remedy) = match (numbers(worker), numbers(replica)) {
-        (Some(its), Some(ours)) if its.0 == ours.0 && its.1.abs_diff(ours.1) <= 1 => return Ok(()),
-        (its, ours) if its < ours => ("old", "upgrade the worker"),
+        (Some(theirs), Some(ours)) if theirs.0 == ours.0 && theirs.1.abs_diff(ours.1) <= 1 => {
+            return Ok(());
+        }
+        (theirs, ours) if theirs < ours => ("old", "upgrade the worker"),
         _ => ("new", "upgrade the replicas first"),
     };
     Err(format!(
@@ -43,21 +45,21 @@ pub(super) fn check_version(worker: &str, replica: &str) -> Result<(), String> {
 pub(super) struct Refusals(VecDeque<(WorkerId, Instant, String)>);
 
 impl Refusals {
-    pub(super) fn note(&mut self, replica: &Replica, worker: WorkerId, text: String) {
+    pub(super) fn record(&mut self, replica: &Replica, worker: WorkerId, text: String) {
         let now = Instant::now();
-        self.0.retain(|(former, _, said)| *former != worker || *said != text);
+        self.0.retain(|(previous, _, logged)| *previous != worker || *logged != text);
         self.0.push_front((worker, now, text));
         self.0.truncate(REFUSALS_MAX);
-        self.show(replica, now);
+        self.publish(replica, now);
     }
 
     /// Clears the warnings about a worker that has since been accepted.
     pub(super) fn forget(&mut self, worker: WorkerId) {
-        self.0.retain(|(former, ..)| *former != worker);
+        self.0.retain(|(previous, ..)| *previous != worker);
     }
 
-    pub(super) fn show(&mut self, replica: &Replica, now: Instant) {
-        self.0.retain(|(_, at, _)| now < *at + REFUSAL_KEPT);
+    pub(super) fn publish(&mut self, replica: &Replica, now: Instant) {
+        self.0.retain(|(_, at, _)| now < *at + REFUSAL_TTL);
         let notices =
             self.0.iter().map(|(worker, _, text)| format!("{WORKER_REFUSED}{worker} {text}"));
         replica.notice("refused workers", notices.collect());
@@ -76,10 +78,11 @@ mod tests {
         for (version, age) in
             [("1.8.9", "old"), ("0.10.2", "old"), ("", "old"), ("1.12.0", "new"), ("2.10.0", "new")]
         {
-            let told = check_version(version, "1.10.2").unwrap_err();
+            let message = check_version(version, "1.10.2").unwrap_err();
             assert!(
-                told.contains(&format!("{version} is too {age} for a replica of version 1.10.2")),
-                "{told}"
+                message
+                    .contains(&format!("{version} is too {age} for a replica of version 1.10.2")),
+                "{message}"
             );
         }
     }

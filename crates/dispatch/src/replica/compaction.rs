@@ -23,15 +23,17 @@ pub(super) async fn step(
     };
     let Some(by) = rule else { return Ok(Compacted::default()) };
     let found = replica.outdated(by, COMPACTED_PER_ENTRY_MAX).await.map_err(failed)?;
-    let stint_consensus::Outdated { ids, tombstones, lines, bytes } = found;
+    let stint_consensus::CompactionBatch { ids, tombstones, lines, bytes } = found;
     let jobs = u64::try_from(ids.len()).unwrap_or(u64::MAX) - tombstones;
     if !ids.is_empty() {
         let command =
             Command::Compact(Box::new(Compaction { worker, epoch, job, lease, by, jobs: ids }));
         match replica.propose(command).await.map_err(failed)? {
             Ok(_) => {}
-            Err(why @ Refusal::OtherRetention) => return Err(Error::Unavailable(why.to_string())),
-            Err(why) => return Err(Error::Refused(why.to_string())),
+            Err(reason @ Refusal::OtherRetention) => {
+                return Err(Error::Unavailable(reason.to_string()));
+            }
+            Err(reason) => return Err(Error::Refused(reason.to_string())),
         }
     }
     Ok(Compacted { rule, removed: Removed { jobs, tombstones, lines, bytes } })

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use stint_consensus::Replica;
 use stint_core::{ActionOffer, Command, JobId, Level, Profile, Refusal, Reply, State, WorkerId};
-use stint_work::{Background, Call, Catalog, Compacted, Host, Reach, Want};
+use stint_work::{Call, Catalog, ClusterClient, Compacted, Host, NotificationContext, Want};
 
-use super::{Seat, compaction, downgrade, failed, questions};
+use super::{SessionHandle, compaction, downgrade, failed, queries};
 
-pub(super) struct Local(pub(super) Seat);
+pub(super) struct Local(pub(super) SessionHandle);
 
 impl Local {
     fn replica(&self) -> &Replica {
@@ -18,7 +18,7 @@ impl Local {
     }
 }
 
-impl Reach for Local {
+impl ClusterClient for Local {
     fn me(&self) -> WorkerId {
         self.replica().id()
     }
@@ -37,11 +37,11 @@ impl Reach for Local {
     }
 
     fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
-        Box::pin(async move { Ok(questions::catalog(self.replica(), self.me(), known, &after)) })
+        Box::pin(async move { Ok(queries::catalog(self.replica(), self.me(), known, &after)) })
     }
 
-    fn background(&self, job: JobId) -> Call<'_, Background> {
-        Box::pin(questions::background(self.replica(), self.me(), job))
+    fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext> {
+        Box::pin(queries::notification_context(self.replica(), self.me(), job))
     }
 
     fn compact(&self, job: JobId) -> Call<'_, Compacted> {
@@ -49,7 +49,7 @@ impl Reach for Local {
     }
 
     fn addresses(&self) -> Vec<String> {
-        questions::addresses(self.replica())
+        queries::addresses(self.replica())
     }
 
     fn host(&self) -> Option<&dyn Host> {

@@ -37,13 +37,13 @@ impl Races {
         self.ceded.remove(&job);
     }
 
-    pub(super) fn lapse(&mut self, now: Instant) {
+    pub(super) fn expire(&mut self, now: Instant) {
         for (_, (_, action)) in self.ceded.extract_if(.., |_, (until, _)| *until <= now) {
             self.lost.remove(&action);
         }
     }
 
-    pub(super) fn lapse_at(&self) -> Option<Instant> {
+    pub(super) fn expires_at(&self) -> Option<Instant> {
         self.ceded.values().map(|(until, _)| *until).min()
     }
 
@@ -67,13 +67,13 @@ mod tests {
         races.due(job(1), "scan", now);
         races.claimed(job(1));
         let now = now + CEDE_TIME;
-        races.lapse(now);
+        races.expire(now);
         races.due(job(2), "scan", now);
         races.due(job(3), "gc", now);
         assert_eq!(races.ceded().collect::<Vec<_>>(), [&job(2)]);
 
-        let now = races.lapse_at().unwrap();
-        races.lapse(now);
+        let now = races.expires_at().unwrap();
+        races.expire(now);
         races.due(job(4), "scan", now);
         assert_eq!(races.ceded().count(), 0);
     }

@@ -20,37 +20,40 @@ type Answer = Result<Result<Reply, Refusal>, Error>;
 pub(super) struct Renewals(mpsc::Sender<Renewal>);
 
 struct Renewal {
-    life: (WorkerId, Epoch),
+    worker_epoch: (WorkerId, Epoch),
     /// The latest time at which the batch must be proposed.
-    by: Instant,
+    deadline: Instant,
     answer: oneshot::Sender<Answer>,
 }
 
 impl Renewals {
     pub(super) fn start(replica: Replica, tasks: &mut JoinSet<()>) -> Self {
-        let (renewals, asked) = mpsc::channel(RENEWALS_MAX);
-        tasks.spawn(gather(replica, asked));
+        let (renewals, requests) = mpsc::channel(RENEWALS_MAX);
+        tasks.spawn(run_batcher(replica, requests));
         Self(renewals)
     }
 
     /// Renews a lease, and returns the same answer as a heartbeat would.
-    pub(super) async fn renew(&self, life: (WorkerId, Epoch), lease: Duration) -> Answer {
+    pub(super) async fn renew(&self, worker_epoch: (WorkerId, Epoch), lease: Duration) -> Answer {
         let (answer, answered) = oneshot::channel();
-        let by = Instant::now() + renewal_wait(lease);
-        self.0.send(Renewal { life, by, answer }).await.map_err(|_| Error::ReplicaStopped)?;
+        let deadline = Instant::now() + renewal_wait(lease);
+        self.0
+            .send(Renewal { worker_epoch, deadline, answer })
+            .await
+            .map_err(|_| Error::ReplicaStopped)?;
         answered.await.unwrap_or(Err(Error::ReplicaStopped))
     }
 }
 
 /// Proposes batches concurrently, so that one stuck at a dead leader does not delay the next.
-async fn gather(replica: Replica, mut asked: mpsc::Receiver<Renewal>) {
+async fn run_batcher(replica: Replica, mut requests: mpsc::Receiver<Renewal>) {
     let mut entries = JoinSet::new();
-    while let Some(first) = asked.recv().await {
-        let (mut by, mut all) = (first.by, vec![first]);
+    while let Some(first) = requests.recv().await {
+        let (mut deadline, mut all) = (first.deadline, vec![first]);
         while all.len() < RENEWALS_MAX
-            && let Ok(Some(next)) = timeout_at(by, asked.recv()).await
+            && let Ok(Some(next)) = timeout_at(deadline, requests.recv()).await
         {
-            by = by.min(next.by);
+            deadline = deadline.min(next.deadline);
             all.push(next);
         }
         while entries.try_join_next().is_some() {}
@@ -59,7 +62,7 @@ async fn gather(replica: Replica, mut asked: mpsc::Receiver<Renewal>) {
 }
 
 async fn propose(replica: Replica, all: Vec<Renewal>) {
-    let command = Command::Renew(all.iter().map(|renewal| renewal.life).collect());
+    let command = Command::Renew(all.iter().map(|renewal| renewal.worker_epoch).collect());
     let answers = match replica.propose(command).await {
         Ok(Ok(Reply::Renewed(each))) => {
             each.into_iter().map(|one| Ok(one.map(|()| Reply::Ok))).collect()

@@ -11,7 +11,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::session::{Caller, Session};
+use super::worker_stream::{Caller, WorkerStream};
 use super::{Dispatcher, admission};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::wire::{Identity, VERDICT};
@@ -31,7 +31,8 @@ impl Work for Service {
         let caller = self.caller(&request)?;
         let (hub, Caller { worker, token, .. }) = (&self.0.hub, caller);
         let invitation = admission::hash(&request.get_ref().invitation);
-        let refused = |why: Refusal| verdict(Status::invalid_argument(caller.refuse(hub, &why)));
+        let refused =
+            |reason: Refusal| verdict(Status::invalid_argument(caller.refuse(hub, &reason)));
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         // Check first, so that an invalid invitation puts nothing into the log.
         let now = hub.replica.now();
@@ -43,7 +44,7 @@ impl Work for Service {
         let answer = hub.replica.propose(command).await;
         answer.map_err(|error| Status::unavailable(error.to_string()))?.map_err(refused)?;
         hub.refusals.lock().forget(worker);
-        tracing::info!(%worker, from = caller.whence(), "a worker has joined");
+        tracing::info!(%worker, from = caller.source(), "a worker has joined");
         Ok(Response::new(pb::JoinResponse {}))
     }
 
@@ -58,10 +59,10 @@ impl Work for Service {
         // runs.
         hub.replica.barrier().await.map_err(|error| Status::unavailable(error.to_string()))?;
         if caller.is_known(hub) {
-            return Ok(Response::new(Session::serve(&self.0, caller, request.into_inner())));
+            return Ok(Response::new(WorkerStream::serve(&self.0, caller, request.into_inner())));
         }
-        let former = hub.replica.with_state(|state| state.check_not_former(caller.worker));
-        if let Err(Refusal::Machines(MachinesRefusal::Revoked(_))) = former {
+        let previous = hub.replica.with_state(|state| state.check_not_former(caller.worker));
+        if let Err(Refusal::Machines(MachinesRefusal::Revoked(_))) = previous {
             let last = pb::ToWorker { call: 0, kind: Some(to_worker::Kind::Revoked(true)) };
             return Ok(Response::new(Box::pin(stream::iter([Ok(last)]))));
         }
@@ -84,7 +85,8 @@ impl Service {
         } else {
             Err("the worker was invited by another cluster: check its addresses, or invite it to this one".to_owned())
         };
-        fits.map(|()| caller).map_err(|why| Status::failed_precondition(caller.refuse(hub, &why)))
+        fits.map(|()| caller)
+            .map_err(|reason| Status::failed_precondition(caller.refuse(hub, &reason)))
     }
 }
 

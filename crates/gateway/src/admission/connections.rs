@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use stint_measure::Count;
+use stint_measure::Counter;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -21,7 +21,7 @@ pub(crate) struct Connections {
     free: Arc<Semaphore>,
     by_address: Arc<Shares>,
     worker_permits: Arc<Semaphore>,
-    refused: Count,
+    refused: Counter,
     /// Throttles the warning about refused connections.
     refusal_log: LogThrottle,
     malformed_log: LogThrottle,
@@ -49,7 +49,7 @@ impl Connections {
             free: Arc::new(Semaphore::new(config.connections_max)),
             by_address: Arc::new(Shares::new(config.connections_max, per_client)),
             worker_permits: Arc::new(Semaphore::new(limits::WORKER_CONNECTIONS_MAX)),
-            refused: Count::default(),
+            refused: Counter::default(),
             refusal_log: LogThrottle::default(),
             malformed_log: LogThrottle::default(),
         }
@@ -70,7 +70,7 @@ impl Connections {
         match self.by_address.take(client.clone()) {
             Ok(share) => Ok(Connected { _share: Some(share), _permit: permit }),
             Err(taken) => {
-                self.refused.add_one();
+                self.refused.increment();
                 let why = too_many(&client, taken);
                 if self.refusal_log.is_due() {
                     tracing::warn!(

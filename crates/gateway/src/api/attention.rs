@@ -66,7 +66,7 @@ impl Api {
     /// Collects the current problems. Without a leader it reports only on the replicas, because the rest of
     /// the state may be stale.
     pub(crate) async fn attention(&self, caller: &Caller) -> Result<Attention, ApiError> {
-        let is_current = self.replica.status().silence.is_none()
+        let is_current = self.replica.status().outage.is_none()
             && match self.barrier().await {
                 Ok(()) => true,
                 Err(_) if self.replica.status().leader.is_none() => false,
@@ -88,7 +88,7 @@ impl Api {
     /// a retry.
     async fn forget_jobs_not_kept(&self, all: &mut Attention) -> Result<(), ApiError> {
         let jobs = all.items.values().flatten().map(|item| item.job).collect();
-        let standings = self.replica.standings(jobs).await.map_err(ApiError::of_read)?;
+        let standings = self.replica.job_statuses(jobs).await.map_err(ApiError::of_read)?;
         for (item, standing) in all.items.values_mut().flatten().zip(standings) {
             item.job.take_if(|_| standing.is_none_or(|status| status == Status::Deleted));
         }

@@ -153,7 +153,7 @@ impl Api {
         let _turn = self.turn_to_page(caller).await?;
         let ids = places.into_iter().filter_map(|at| Some((at, jobs.get(at)?.id))).collect();
         let jobs = Arc::clone(jobs);
-        let found = self.replica.look_at_jobs(ids, move |index, job| {
+        let found = self.replica.map_jobs(ids, move |index, job| {
             let new = jobs.get(index).expect("the index is within the batch");
             check_repeated(job, new).map(|()| index).map_err(|error| error.in_batch(index))
         });

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use stint_consensus::{Events, Happening};
+use stint_consensus::{EntryEvents, Events};
 use stint_core::{Cron, Event, TickRecord, Timestamp, Topic, Worker};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -187,7 +187,7 @@ impl WatchReader {
     }
 
     /// Queues messages for the matching events of a batch of complete entries.
-    fn add(&mut self, batch: &[Happening]) {
+    fn add(&mut self, batch: &[EntryEvents]) {
         let mut messages: Vec<Message> = Vec::new();
         for happening in batch {
             let matching = happening.events.iter().filter(|event| Topics::ALL.includes(event));

@@ -30,7 +30,7 @@ fn summarize<'a>(warnings: impl Iterator<Item = &'a String>) -> String {
 
 /// Describes the missing leader, if this replica has none.
 pub(crate) fn no_leader(status: &ClusterStatus) -> Option<String> {
-    match (&status.silence, status.leader) {
+    match (&status.outage, status.leader) {
         (Some(silence), _) => Some(silence.to_string()),
         (None, None) => Some("no leader is known".to_owned()),
         (None, Some(_)) => None,

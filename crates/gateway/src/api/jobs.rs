@@ -98,7 +98,7 @@ impl JobsReader {
         let Some(page) = &mut self.page else { return Ok(make(&[])) };
         let _turn = self.api.turn_to_page(&self.caller).await?;
         let replica = self.api.replica.clone();
-        let step = page.next_made(move |jobs| {
+        let step = page.next_mapped(move |jobs| {
             let views: Vec<_> = replica.with_state(|state| {
                 let mut waits = Waits::new(state);
                 let of =

@@ -172,7 +172,9 @@ fn standstill(ahead: Duration) -> String {
 }
 
 fn voters(status: &ClusterStatus) -> Option<String> {
-    stint_consensus::even_voters(status.members.iter().filter(|member| member.is_voter).count())
+    stint_consensus::even_voters_warning(
+        status.members.iter().filter(|member| member.is_voter).count(),
+    )
 }
 
 fn queues(state: &State) -> impl Iterator<Item = String> {

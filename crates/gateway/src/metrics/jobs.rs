@@ -6,7 +6,7 @@ use std::time::Duration;
 use stint_core::{
     AttemptEnd, Event, Fate, Job, SkipReason, State, Status, Ticked, Timestamp, WorkerId,
 };
-use stint_measure::Times;
+use stint_measure::LatencyHistogram;
 
 use crate::limits::METRICS_ACTIONS_MAX;
 use crate::reason;
@@ -38,9 +38,9 @@ pub(super) struct ActionMetrics {
     pub(super) runs: BTreeMap<&'static str, u64>,
     pub(super) lines: u64,
     /// The time from a job becoming due to its first claim.
-    pub(super) waits: Times,
+    pub(super) waits: LatencyHistogram,
     /// The time from the claim to the end of a run.
-    pub(super) run_times: Times,
+    pub(super) run_times: LatencyHistogram,
     pub(super) ticks: Ticks,
 }
 
@@ -57,8 +57,8 @@ impl Default for ActionMetrics {
             claimed: 0,
             runs: BTreeMap::new(),
             lines: 0,
-            waits: Times::default(),
-            run_times: Times::default(),
+            waits: LatencyHistogram::default(),
+            run_times: LatencyHistogram::default(),
             ticks: Ticks::default(),
         }
     }
@@ -71,7 +71,7 @@ pub(super) struct Ticks {
     /// Skipped ticks by reason.
     pub(super) skipped: BTreeMap<&'static str, u64>,
     /// The time from a tick to the creation of its job.
-    pub(super) lateness: Times,
+    pub(super) lateness: LatencyHistogram,
 }
 
 impl Jobs {

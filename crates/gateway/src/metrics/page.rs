@@ -26,7 +26,7 @@ pub(super) type Labels = Vec<(&'static str, String)>;
 enum Values {
     Plain(Vec<(Labels, f64)>),
     /// Histograms.
-    Times(Vec<(Labels, Distribution)>),
+    LatencyHistogram(Vec<(Labels, Distribution)>),
 }
 
 /// The families of one scrape.
@@ -65,7 +65,8 @@ impl Page {
         name: &'static str,
         times: impl IntoIterator<Item = (Labels, Distribution)>,
     ) {
-        self.0.push(Family { name, numbers: Values::Times(times.into_iter().collect()) });
+        self.0
+            .push(Family { name, numbers: Values::LatencyHistogram(times.into_iter().collect()) });
     }
 
     pub(super) fn text(self) -> String {
@@ -92,7 +93,7 @@ impl Family {
         let kind = match &self.numbers {
             Values::Plain(_) if is_counter => MetricType::Counter,
             Values::Plain(_) => MetricType::Gauge,
-            Values::Times(_) => MetricType::Histogram,
+            Values::LatencyHistogram(_) => MetricType::Histogram,
         };
         let mut family = encoder.encode_descriptor(self.name, help, None, kind)?;
         match &self.numbers {
@@ -106,7 +107,7 @@ impl Family {
                     }
                 }
             }
-            Values::Times(numbers) => {
+            Values::LatencyHistogram(numbers) => {
                 for (labels, times) in numbers {
                     let mut metric = family.encode_family(labels)?;
                     let buckets: Vec<_> =
@@ -122,13 +123,13 @@ impl Family {
 
 #[cfg(test)]
 mod tests {
-    use stint_measure::Times;
+    use stint_measure::LatencyHistogram;
 
     use super::*;
 
     #[test]
     fn encodes_the_prometheus_text_format() {
-        let times = Times::default();
+        let times = LatencyHistogram::default();
         times.record(std::time::Duration::from_micros(100));
         let labels = |value: &str| vec![("action", value.to_owned())];
         let mut page = Page::default();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stint_measure::{Count, Times};
+use stint_measure::{Counter, LatencyHistogram};
 
 use crate::operation::Operation;
 
@@ -53,9 +53,9 @@ const CODES: [&str; 17] = [
 /// The counters of one route.
 #[derive(Debug, Default)]
 struct RouteMetrics {
-    statuses: [Count; STATUSES.len()],
-    codes: [Count; CODES.len()],
-    times: Times,
+    statuses: [Counter; STATUSES.len()],
+    codes: [Counter; CODES.len()],
+    times: LatencyHistogram,
 }
 
 /// The counters of all routes.
@@ -82,7 +82,7 @@ impl Requests {
             Code::Grpc(code) => usize::try_from(i32::from(code)).ok().and_then(|n| of.codes.get(n)),
         };
         if let Some(count) = count {
-            count.add_one();
+            count.increment();
         }
         of.times.record(time);
     }

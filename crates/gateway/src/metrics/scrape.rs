@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use stint_consensus::{ClusterStatus, Measures};
+use stint_consensus::{ClusterStatus, RaftStats};
 use stint_core::{State, Timestamp, WORKER_REFUSED};
-use stint_measure::Times;
+use stint_measure::LatencyHistogram;
 
 use super::health::Healths;
 use super::jobs::{ActionMetrics, Jobs};
@@ -19,7 +19,7 @@ impl Metrics {
         let status = self.replica.status();
         let now = self.replica.now();
         let own_id = self.replica.id();
-        let measures = self.replica.measures();
+        let measures = self.replica.stats();
         let mut page = Page::default();
         raft(&mut page, &status, &measures);
         log(&mut page, &status, &measures);
@@ -53,7 +53,7 @@ impl Metrics {
 }
 
 /// Adds this replica's Raft state.
-fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
+fn raft(page: &mut Page, status: &ClusterStatus, measures: &RaftStats) {
     let flag = |is: bool| if is { 1.0 } else { 0.0 };
     // Only the leader reports on other members, to avoid duplicate series.
     let is_leader = status.leader == Some(status.id);
@@ -66,7 +66,7 @@ fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
         Some((member.id.to_string(), flag(is)))
     });
     let voters = status.members.iter().filter(|member| member.is_voter).count();
-    let silence = status.silence.map_or(0.0, |silence| silence.lasts.as_secs_f64());
+    let silence = status.outage.map_or(0.0, |silence| silence.duration.as_secs_f64());
     page.by("stint_build_info", "version", [(VERSION.to_owned(), 1.0)]);
     page.one("stint_raft_is_leader", flag(is_leader));
     page.one("stint_raft_has_leader", flag(status.leader.is_some()));
@@ -79,7 +79,7 @@ fn raft(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
 }
 
 /// Adds the metrics of the log and of proposals.
-fn log(page: &mut Page, status: &ClusterStatus, measures: &Measures) {
+fn log(page: &mut Page, status: &ClusterStatus, measures: &RaftStats) {
     page.one("stint_log_last_index", number(status.last_log_index));
     page.one("stint_log_committed_index", number(status.committed_index));
     page.one("stint_log_applied_index", number(status.applied_index));
@@ -145,7 +145,7 @@ fn counted(page: &mut Page, jobs: &Jobs) {
             })
         })
     };
-    let times = |of: fn(&ActionMetrics) -> &Times| {
+    let times = |of: fn(&ActionMetrics) -> &LatencyHistogram| {
         let all = all().map(move |(label, all)| (vec![label], of(all).read()));
         all.filter(|(_, times)| times.count > 0)
     };

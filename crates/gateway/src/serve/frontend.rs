@@ -149,7 +149,7 @@ impl Frontend {
         }
         if self.config.traces.is_on() && route != Route::Probe {
             let now = SystemTime::now();
-            self.config.traces.answered(&stint_trace::Request {
+            self.config.traces.record_request(&stint_trace::Request {
                 parent,
                 operation: route.name(),
                 id: id.to_str().unwrap_or_default(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use stint_gateway::Config;
-use stint_storage::{Disk, Tap};
+use stint_storage::{Disk, FileHook};
 
 use crate::harness::{TestCluster, until};
 
@@ -23,7 +23,7 @@ impl Breakable {
     }
 }
 
-impl Tap for Breakable {
+impl FileHook for Breakable {
     fn write(&self, _offset: u64, _data: &[u8]) -> io::Result<()> {
         self.check()
     }
@@ -36,7 +36,7 @@ impl Tap for Breakable {
         self.check()
     }
 
-    fn of(&self, _path: &Path) -> Option<Arc<dyn Tap>> {
+    fn of(&self, _path: &Path) -> Option<Arc<dyn FileHook>> {
         None
     }
 }
@@ -44,7 +44,7 @@ impl Tap for Breakable {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_failure_fails_readiness_and_reads() {
     let breakable = Breakable::default();
-    let disk = Disk { tap: Some(Arc::new(breakable.clone())), ..Disk::default() };
+    let disk = Disk { hook: Some(Arc::new(breakable.clone())), ..Disk::default() };
     let config = Config { is_open: true, ..Config::default() };
     let cluster = TestCluster::open_on(config, None, &disk).await;
     until("the replica to be ready", async || cluster.get("/readyz").await.status == 200).await;

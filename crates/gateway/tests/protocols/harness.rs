@@ -85,13 +85,13 @@ impl TestCluster {
             stint_consensus::Config {
                 id,
                 cluster,
-                founders: BTreeMap::from([(id, member)]),
+                initial_members: BTreeMap::from([(id, member)]),
                 peer_listener: peers.into(),
                 wall_clock: stint_consensus::WallClock::default(),
                 memory: stint_consensus::Memory::default(),
                 peer_tls: None,
                 timing: Timing::default(),
-                keep: stint_consensus::Keep::default(),
+                retention: stint_consensus::LogRetention::default(),
             },
             store,
         );

@@ -56,7 +56,7 @@ pub(super) async fn run(
             since = Instant::now();
             continue;
         };
-        let silence = replica.status().silence.map(|silence| silence.to_string());
+        let silence = replica.status().outage.map(|silence| silence.to_string());
         let why = silence.or_else(|| commit_error.borrow().clone());
         if is_down != why.is_some() {
             (is_down, since) = (why.is_some(), Instant::now());

@@ -54,7 +54,7 @@ pub(crate) async fn run(caller: &Caller, command: Command) -> anyhow::Result<Exi
 async fn warn_of_even_voters(caller: &Caller) {
     if let Ok(status) = caller.client.cluster_status().await {
         let voters = status.members.iter().filter(|member| member.is_voter).count();
-        if let Some(warning) = stint_consensus::even_voters(voters) {
+        if let Some(warning) = stint_consensus::even_voters_warning(voters) {
             print::note(&warning);
         }
     }

@@ -8,7 +8,7 @@ use anyhow::{anyhow, bail};
 use stint_core::{TokenId, WorkerId};
 use stint_dispatch::{Identity, Route};
 use stint_gateway::{Invitation, Secret};
-use stint_work::{Error, News};
+use stint_work::{Error, Update};
 
 use super::data_dir::{DataDir, Saved, Stage};
 use super::routing;
@@ -110,9 +110,9 @@ impl Enrollment<'_> {
         let Some(new) = available.filter(|name| *name != saved.invited_by) else { return Ok(()) };
         let route = routing::route(self.config, &saved.addresses);
         let mut link = stint_dispatch::connect(route, saved.identity.clone());
-        match link.news.recv().await {
-            Some(News::Stopped(Error::Revoked)) => saved.stage = Stage::Revoked,
-            Some(News::Stopped(_)) | None => {}
+        match link.updates.recv().await {
+            Some(Update::Stopped(Error::Revoked)) => saved.stage = Stage::Revoked,
+            Some(Update::Stopped(_)) | None => {}
             Some(_) => saved.invited_by = new,
         }
         dir.save(saved)

@@ -1,7 +1,7 @@
 //! Tests that a backup round-trips, and that any corruption is rejected.
 
 use super::{BackupEncoder, BackupReader, FORMAT, MAGIC};
-use crate::{Error, limits::BLOCK_BYTES_MAX, testing::Dice};
+use crate::{Error, limits::BLOCK_BYTES_MAX, testing::Rng};
 
 type Blocks = Vec<(u8, Vec<u8>)>;
 
@@ -24,8 +24,8 @@ fn read(bytes: &[u8]) -> Result<Blocks, Error> {
 }
 
 fn some() -> Blocks {
-    let mut dice = Dice::new(5);
-    (1..=5).map(|kind| (kind, dice.bytes(usize::from(kind) * 40))).collect()
+    let mut rng = Rng::new(5);
+    (1..=5).map(|kind| (kind, rng.bytes(usize::from(kind) * 40))).collect()
 }
 
 #[test]
@@ -37,32 +37,32 @@ fn blocks_round_trip() {
 
 #[test]
 fn truncation_at_any_byte_is_rejected() {
-    let whole = file(&some());
-    for len in 0..whole.len() {
-        let refused = read(&whole[..len]);
+    let intact = file(&some());
+    for len in 0..intact.len() {
+        let refused = read(&intact[..len]);
         assert!(matches!(refused, Err(Error::BadBackup { .. })), "{len}: {refused:?}");
     }
-    let mut longer = whole;
+    let mut longer = intact;
     longer.push(0);
     assert!(read(&longer).unwrap_err().to_string().contains("after the end"));
 }
 
 #[test]
 fn a_flipped_bit_is_detected_and_located() {
-    let whole = file(&some());
-    for place in 0..whole.len() {
-        let mut bytes = whole.clone();
-        bytes[place] ^= 1 << (place % 8);
+    let intact = file(&some());
+    for offset in 0..intact.len() {
+        let mut bytes = intact.clone();
+        bytes[offset] ^= 1 << (offset % 8);
         let refused = read(&bytes);
         let is_refused = matches!(refused, Err(Error::BadBackup { .. }));
-        assert!(is_refused, "{place}: {refused:?}");
+        assert!(is_refused, "{offset}: {refused:?}");
     }
     // The third block starts after the file header and two blocks.
     let third = 16 + 2 * 13 + 40 + 80;
-    let mut bytes = whole;
+    let mut bytes = intact;
     bytes[third + 20] ^= 4;
-    let words = read(&bytes).unwrap_err().to_string();
-    assert!(words.contains(&format!("block 2, at byte {third}")), "{words}");
+    let message = read(&bytes).unwrap_err().to_string();
+    assert!(message.contains(&format!("block 2, at byte {third}")), "{message}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::{
     ops::Range,
 };
 
-use crate::limits::STRETCH_BYTES_MAX;
+use crate::limits::EXTENT_BYTES_MAX;
 
 use super::{record::Record, sector::PAYLOAD_BYTES, window::Bounds};
 
@@ -18,7 +18,7 @@ pub(super) struct Contents {
     pub(super) segments: BTreeMap<u64, u64>,
     /// Whether the last segment is sealed, which means that a next one exists.
     pub(super) is_sealed: bool,
-    stretches: VecDeque<Stretch>,
+    extents: VecDeque<Extent>,
     /// Whether the last extent may be extended. After a truncation it may not, or it would hold an index
     /// twice.
     may_grow: bool,
@@ -26,33 +26,38 @@ pub(super) struct Contents {
 
 /// A run of adjacent entries in one segment, which is read as a unit.
 #[derive(Debug, Clone)]
-pub(super) struct Stretch {
+pub(super) struct Extent {
     first: u64,
     pub(super) last: u64,
     pub(super) segment: u64,
     /// The byte range within the segment's payload.
-    pub(super) place: Range<usize>,
+    pub(super) range: Range<usize>,
 }
 
 impl Contents {
     /// Applies the records that start at sector `at`. Fails with a reason if they are inconsistent.
-    pub(super) fn follow(&mut self, segment: u64, at: usize, records: &[u8]) -> Result<(), String> {
+    pub(super) fn apply_records(
+        &mut self,
+        segment: u64,
+        at: usize,
+        records: &[u8],
+    ) -> Result<(), String> {
         let records = Record::all(records, at * PAYLOAD_BYTES).ok_or("cannot decode a record")?;
-        for (record, place) in records {
+        for (record, range) in records {
             match record {
                 Record::Begin { bytes, span } => self.begin(segment, bytes, span)?,
-                Record::Entry(index, _) => self.push(index, segment, place)?,
+                Record::Entry(index, _) => self.push(index, segment, range)?,
                 Record::Truncate(index) => self.truncate_from(index),
                 Record::Purge(index, marker) => {
                     self.bounds.purge_to(index, marker);
-                    while self.stretches.pop_front_if(|stretch| stretch.last <= index).is_some() {}
+                    while self.extents.pop_front_if(|extent| extent.last <= index).is_some() {}
                 }
                 Record::Put(key, value) => drop(self.values.insert(key.to_owned(), value.to_vec())),
                 Record::Seal => self.is_sealed = true,
             }
         }
         if self.bounds.span.is_none() {
-            self.stretches.clear();
+            self.extents.clear();
         }
         Ok(())
     }
@@ -71,15 +76,15 @@ impl Contents {
         records
     }
 
-    pub(super) fn stretch_of(&self, index: u64) -> Option<Stretch> {
-        let at = self.stretches.partition_point(|stretch| stretch.last < index);
-        self.stretches.get(at).filter(|stretch| stretch.first <= index).cloned()
+    pub(super) fn extent_of(&self, index: u64) -> Option<Extent> {
+        let at = self.extents.partition_point(|extent| extent.last < index);
+        self.extents.get(at).filter(|extent| extent.first <= index).cloned()
     }
 
     /// Returns the oldest segment if it is no longer needed.
-    pub(super) fn spent(&self) -> Option<u64> {
+    pub(super) fn obsolete_segment(&self) -> Option<u64> {
         let (oldest, newest) = (self.segments.keys().next()?, self.segments.keys().next_back()?);
-        let needed = self.stretches.front().map_or(*newest, |stretch| stretch.segment);
+        let needed = self.extents.front().map_or(*newest, |extent| extent.segment);
         (*oldest < needed).then_some(*oldest)
     }
 
@@ -93,16 +98,16 @@ impl Contents {
         Ok(())
     }
 
-    fn push(&mut self, index: u64, segment: u64, place: Range<usize>) -> Result<(), String> {
+    fn push(&mut self, index: u64, segment: u64, range: Range<usize>) -> Result<(), String> {
         if let Some(next) = self.bounds.next().filter(|next| *next != index) {
             return Err(format!("found entry {index}, expected {next}"));
         }
         self.bounds.push(index);
-        match self.stretches.back_mut().filter(|last| self.may_grow && last.segment == segment) {
-            Some(stretch) if place.end - stretch.place.start <= STRETCH_BYTES_MAX => {
-                (stretch.last, stretch.place.end) = (index, place.end);
+        match self.extents.back_mut().filter(|last| self.may_grow && last.segment == segment) {
+            Some(extent) if range.end - extent.range.start <= EXTENT_BYTES_MAX => {
+                (extent.last, extent.range.end) = (index, range.end);
             }
-            _ => self.stretches.push_back(Stretch { first: index, last: index, segment, place }),
+            _ => self.extents.push_back(Extent { first: index, last: index, segment, range }),
         }
         self.may_grow = true;
         Ok(())
@@ -110,9 +115,9 @@ impl Contents {
 
     fn truncate_from(&mut self, index: u64) {
         self.bounds.truncate_from(index);
-        while self.stretches.pop_back_if(|stretch| stretch.first >= index).is_some() {}
-        if let Some(stretch) = self.stretches.back_mut() {
-            stretch.last = stretch.last.min(index - 1);
+        while self.extents.pop_back_if(|extent| extent.first >= index).is_some() {}
+        if let Some(extent) = self.extents.back_mut() {
+            extent.last = extent.last.min(index - 1);
         }
         self.may_grow = false;
     }

@@ -37,10 +37,10 @@ fn the_records_of_a_segment_are_followed_or_refused() {
         }
         for records in [bytes, &records] {
             let mut contents = Contents::default();
-            if contents.follow(1, 0, records).is_ok() {
+            if contents.apply_records(1, 0, records).is_ok() {
                 // The next segment starts with the same bounds and values.
                 let mut next = Contents::default();
-                next.follow(2, 0, &contents.head(512)).expect("a head is read back");
+                next.apply_records(2, 0, &contents.head(512)).expect("a head is read back");
                 assert_eq!(next.values, contents.values);
                 assert_eq!(next.bounds.purged, contents.bounds.purged);
                 let _next_index = contents.bounds.next();

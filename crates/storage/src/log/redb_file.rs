@@ -74,12 +74,12 @@ impl RedbFile {
         self.each(|index, entry| {
             Record::Entry(index, entry).put(&mut records);
             if records.len() >= COPY_STEP_BYTES {
-                segments.commit(&records, Reserve::Spared)?;
+                segments.commit(&records, Reserve::Preserve)?;
                 records.clear();
             }
             Ok(())
         })?;
-        segments.commit(&records, Reserve::Spared)?;
+        segments.commit(&records, Reserve::Preserve)?;
         self.compare(&Segments::open(path, None)?)
     }
 
@@ -113,11 +113,11 @@ impl RedbFile {
 
     fn compare(&self, segments: &Segments) -> Result<(), Error> {
         let differs = || segments.fail("the converted log differs from the original".into());
-        let is_alike = {
+        let is_equal = {
             let contents = segments.contents();
             contents.bounds == self.bounds && contents.values == self.values
         };
-        if !is_alike {
+        if !is_equal {
             return Err(differs());
         }
         let mut theirs = Vec::new().into_iter();
@@ -130,7 +130,7 @@ impl RedbFile {
     }
 
     /// Visits all entries in order, and fails at the first missing or corrupt one.
-    fn each(&self, mut see: impl FnMut(u64, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
+    fn each(&self, mut visit: impl FnMut(u64, &[u8]) -> Result<(), Error>) -> Result<(), Error> {
         let Some((first, last)) = self.bounds.span else { return Ok(()) };
         self.database.read(|txn| {
             let table = txn.open_table(ENTRIES)?;
@@ -139,7 +139,7 @@ impl RedbFile {
                 let found = stored.next().transpose()?.filter(|(key, _)| key.value() == index);
                 let (_, sealed) = found.ok_or(Error::Hole { index })?;
                 let entry = unseal(&index.to_be_bytes(), sealed.value());
-                see(index, entry.ok_or(Error::Corrupt { index })?)?;
+                visit(index, entry.ok_or(Error::Corrupt { index })?)?;
             }
             Ok(())
         })

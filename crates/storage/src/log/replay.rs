@@ -6,57 +6,58 @@
 
 use crate::{
     Error,
-    directory::{beside, remove_file},
+    directory::{remove_file, with_suffix},
 };
 
 use super::{
     contents::Contents,
     sector::{self, BLANK, PAYLOAD_BYTES, Sector},
-    segment::{Folder, Segment},
+    segment::{Segment, SegmentDir},
     segments::Tail,
 };
 
 /// Replays all segments. Returns their contents and the position of the next commit.
-pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
-    let numbers = folder.numbers()?;
+pub(super) fn replay(segment_dir: &SegmentDir) -> Result<(Contents, Tail), Error> {
+    let numbers = segment_dir.numbers()?;
     // A power cut can bring back recently removed segments, so use only the last consecutive run.
     let Some(&[oldest, .., newest] | &[oldest @ newest]) =
         numbers.chunk_by(|one, next| one + 1 == *next).next_back()
     else {
         return Err(Error::Damaged {
-            path: folder.path.clone(),
+            path: segment_dir.path.clone(),
             detail: "the log has no segments".into(),
         });
     };
     let mut contents = Contents::default();
     let mut number = oldest;
     let mut tail = loop {
-        let segment = folder.segment(number)?;
+        let segment = segment_dir.segment(number)?;
         if number + 1 >= newest {
-            segment.settle()?;
+            segment.sync_and_evict()?;
         }
-        let (tail, _) = follow(segment, &mut contents)?;
+        let (tail, _) = replay_segment(segment, &mut contents)?;
         if !contents.is_sealed {
             break tail;
         }
         number += 1;
     };
-    if contents.bounds.span.is_some_and(|(first, _)| contents.stretch_of(first).is_none()) {
-        return Err(Error::Missing { path: folder.path_of(oldest.saturating_sub(1)) });
+    if contents.bounds.span.is_some_and(|(first, _)| contents.extent_of(first).is_none()) {
+        return Err(Error::Missing { path: segment_dir.path_of(oldest.saturating_sub(1)) });
     }
     if number < newest {
         // A segment is created before its predecessor is sealed, and is used only after that.
-        let (next, commits) = follow(folder.segment(newest)?, &mut Contents::default())?;
-        if number + 1 < newest || commits > 1 || next.soiled > 0 {
+        let (next, commits) =
+            replay_segment(segment_dir.segment(newest)?, &mut Contents::default())?;
+        if number + 1 < newest || commits > 1 || next.torn > 0 {
             return Err(tail.segment.damaged("the end of the segment is missing"));
         }
     }
-    remove_file(&beside(&folder.path_of(number + 1), "new"))?;
+    remove_file(&with_suffix(&segment_dir.path_of(number + 1), "new"))?;
     for unused in numbers.into_iter().filter(|other| !(oldest..=number).contains(other)) {
-        remove_file(&folder.path_of(unused))?;
-        folder.sync()?;
+        remove_file(&segment_dir.path_of(unused))?;
+        segment_dir.sync()?;
     }
-    if tail.soiled > 0 {
+    if tail.torn > 0 {
         tracing::warn!(
             path = %tail.segment.path.display(),
             byte = sector::offset(tail.next),
@@ -68,7 +69,7 @@ pub(super) fn replay(folder: &Folder) -> Result<(Contents, Tail), Error> {
 }
 
 /// Applies the complete commits of a segment. Returns where they end and how many there are.
-fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Error> {
+fn replay_segment(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Error> {
     let bytes = segment.bytes()?;
     let count = usize::try_from(bytes).map_err(|_| segment.damaged("the segment is too large"))?
         / sector::BYTES;
@@ -98,14 +99,16 @@ fn follow(segment: Segment, contents: &mut Contents) -> Result<(Tail, usize), Er
         }
     }
     records.truncate(next * PAYLOAD_BYTES);
-    contents.follow(segment.number, 0, &records).map_err(|why| segment.damaged(why))?;
+    contents
+        .apply_records(segment.number, 0, &records)
+        .map_err(|reason| segment.damaged(reason))?;
     match contents.segments.get(&segment.number) {
-        Some(made) if *made == bytes => {}
-        Some(made) => {
-            return Err(segment.damaged(format!("the size is {bytes} bytes, expected {made}")));
+        Some(declared) if *declared == bytes => {}
+        Some(declared) => {
+            return Err(segment.damaged(format!("the size is {bytes} bytes, expected {declared}")));
         }
         None => return Err(segment.damaged("the segment header is missing")),
     }
-    let soiled = sectors().skip(next).rposition(|found| found != [BLANK; sector::BYTES]);
-    Ok((Tail { segment, count, next, soiled: soiled.map_or(0, |last| last + 1) }, commits))
+    let torn = sectors().skip(next).rposition(|found| found != [BLANK; sector::BYTES]);
+    Ok((Tail { segment, count, next, torn: torn.map_or(0, |last| last + 1) }, commits))
 }

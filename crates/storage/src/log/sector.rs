@@ -40,10 +40,10 @@ pub(super) enum Sector<'a> {
 impl<'a> Sector<'a> {
     /// Classifies the bytes of sector `at` in a segment.
     pub(super) fn of(segment: u64, at: usize, bytes: &'a [u8]) -> Self {
-        Self::sound(segment, at, bytes).unwrap_or(Self::Damaged)
+        Self::parse(segment, at, bytes).unwrap_or(Self::Damaged)
     }
 
-    fn sound(segment: u64, at: usize, bytes: &'a [u8]) -> Option<Self> {
+    fn parse(segment: u64, at: usize, bytes: &'a [u8]) -> Option<Self> {
         let (front, rest) = bytes.split_first_chunk::<4>()?;
         let (inner, back) = rest.split_last_chunk::<4>()?;
         if inner == [BLANK; BYTES - 8] {
@@ -107,9 +107,9 @@ mod tests {
 
     #[test]
     fn flipped_bits_are_corruption_but_torn_writes_are_not() {
-        for filling in [0, BLANK, WRITTEN] {
-            let whole = of_commit(3, 7, &[filling; PAYLOAD_BYTES]);
-            let payload = &[filling; PAYLOAD_BYTES];
+        for fill in [0, BLANK, WRITTEN] {
+            let whole = of_commit(3, 7, &[fill; PAYLOAD_BYTES]);
+            let payload = &[fill; PAYLOAD_BYTES];
             assert_eq!(Sector::of(3, 7, &whole), Sector::Written { commit: 7..8, payload });
             assert_eq!(Sector::of(3, 8, &whole), Sector::Damaged);
             assert_eq!(Sector::of(4, 7, &whole), Sector::Damaged);

@@ -16,22 +16,22 @@ use rustix::{
 };
 
 use crate::{
-    Error, Tap,
+    Error, FileHook,
     database::StorageBackend as _,
-    directory::{beside, io_error, names, remove_file},
+    directory::{io_error, names, remove_file, with_suffix},
     disk::{DiskFile, Health},
     error::is_full,
-    limits::{FILL_SECTORS, OPEN_PAUSE, OPEN_TRIES},
+    limits::{FILL_SECTORS, OPEN_RETRY_DELAY, OPEN_TRIES},
     reserve,
 };
 
 use super::sector::{self, BLANK};
 
 /// The directory that holds the segments, inside the data directory.
-pub(super) struct Folder {
+pub(super) struct SegmentDir {
     pub(super) path: PathBuf,
     file: File,
-    tap: Option<Arc<dyn Tap>>,
+    hook: Option<Arc<dyn FileHook>>,
 }
 
 /// An open segment.
@@ -41,9 +41,9 @@ pub(super) struct Segment {
     file: DiskFile,
 }
 
-impl Folder {
-    pub(super) fn open(path: &Path, tap: Option<Arc<dyn Tap>>) -> Result<Self, Error> {
-        Ok(Self { path: path.to_owned(), file: patiently(path, || File::open(path))?, tap })
+impl SegmentDir {
+    pub(super) fn open(path: &Path, hook: Option<Arc<dyn FileHook>>) -> Result<Self, Error> {
+        Ok(Self { path: path.to_owned(), file: open_with_retry(path, || File::open(path))?, hook })
     }
 
     pub(super) fn path_of(&self, number: u64) -> PathBuf {
@@ -65,21 +65,21 @@ impl Folder {
     /// Durably creates a segment of `count` sectors that starts with the records in `head`.
     pub(super) fn create(&self, number: u64, count: usize, head: &[u8]) -> Result<Segment, Error> {
         let path = self.path_of(number);
-        let new = beside(&path, "new");
+        let new = with_suffix(&path, "new");
         remove_file(&new)?;
-        reserve::make_room(self.data_dir());
+        reserve::release_if_needed(self.data_dir());
         let segment = self.file_of(number, new.clone(), true)?;
         let filled = segment
             .write(0, head)
             .and_then(|()| segment.blank(sector::needed_for(head)..count))
             // No acknowledged data is at stake yet, so a full disk during this sync is not fatal.
-            .and_then(|()| segment.file.sync_data().map_err(|error| refused(&new, &error)));
+            .and_then(|()| segment.file.sync_data().map_err(|error| write_error(&new, &error)));
         if let Err(error) = filled {
             // If this fails too, the next attempt or the next start removes the file.
             drop(remove_file(&new));
             return Err(error);
         }
-        fs::rename(&new, &path).map_err(|error| refused(&new, &error))?;
+        fs::rename(&new, &path).map_err(|error| write_error(&new, &error))?;
         self.sync()?;
         Ok(Segment { path, ..segment })
     }
@@ -94,11 +94,12 @@ impl Folder {
 
     fn file_of(&self, number: u64, path: PathBuf, is_new: bool) -> Result<Segment, Error> {
         let open = || File::options().create_new(is_new).read(true).write(true).open(&path);
-        let file = patiently(&path, open)?;
-        let tap = self.tap.as_ref().map(|tap| tap.of(&path).unwrap_or_else(|| Arc::clone(tap)));
+        let file = open_with_retry(&path, open)?;
+        let hook =
+            self.hook.as_ref().map(|hook| hook.of(&path).unwrap_or_else(|| Arc::clone(hook)));
         // Disable readahead, which would fill the page cache in large units (see `FILL_SECTORS`).
-        let _only_advice = fadvise(&file, 0, None, Advice::Random);
-        let file = DiskFile::new((self.data_dir(), file), Health::default(), tap);
+        let _advisory = fadvise(&file, 0, None, Advice::Random);
+        let file = DiskFile::new(self.data_dir(), file, Health::default(), hook);
         Ok(Segment { number, path, file })
     }
 }
@@ -140,10 +141,10 @@ impl Segment {
 
     /// Syncs the file and drops its cached pages, so that the next read shows what is on disk. The page cache
     /// may hold a killed process's unsynced writes, and even writes that the disk rejected.
-    pub(super) fn settle(&self) -> Result<(), Error> {
+    pub(super) fn sync_and_evict(&self) -> Result<(), Error> {
         self.sync()?;
-        let file = patiently(&self.path, || File::open(&self.path))?;
-        let _only_advice = fadvise(&file, 0, None, Advice::DontNeed);
+        let file = open_with_retry(&self.path, || File::open(&self.path))?;
+        let _advisory = fadvise(&file, 0, None, Advice::DontNeed);
         Ok(())
     }
 
@@ -153,19 +154,21 @@ impl Segment {
 
     fn put(&self, at: usize, sectors: &[u8]) -> Result<(), Error> {
         let written = self.file.write(sector::offset(at), sectors);
-        written.map_err(|error| refused(&self.path, &error))
+        written.map_err(|error| write_error(&self.path, &error))
     }
 }
 
 /// Opens a file, and retries while the process is out of file descriptors. Callers see that as a hung disk.
-fn patiently(path: &Path, open: impl Fn() -> io::Result<File>) -> Result<File, Error> {
-    let is_crowded = |error: &io::Error| {
+fn open_with_retry(path: &Path, open: impl Fn() -> io::Result<File>) -> Result<File, Error> {
+    let is_out_of_fds = |error: &io::Error| {
         matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
     };
     let mut tries = 1..OPEN_TRIES;
     loop {
         match open() {
-            Err(error) if is_crowded(&error) && tries.next().is_some() => thread::sleep(OPEN_PAUSE),
+            Err(error) if is_out_of_fds(&error) && tries.next().is_some() => {
+                thread::sleep(OPEN_RETRY_DELAY);
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(Error::Missing { path: path.to_owned() });
             }
@@ -174,7 +177,7 @@ fn patiently(path: &Path, open: impl Fn() -> io::Result<File>) -> Result<File, E
     }
 }
 
-fn refused(path: &Path, error: &io::Error) -> Error {
+fn write_error(path: &Path, error: &io::Error) -> Error {
     if is_full(error) { Error::DiskFull { path: path.to_owned() } } else { failed(path, error) }
 }
 

@@ -12,22 +12,22 @@ use std::{
 use stint_failpoint::failpoint;
 
 use crate::{
-    Error, Tap,
-    directory::{check_reserve, create_dir, held, remove_file},
+    Error, FileHook,
+    directory::{check_free_space, create_dir, lock_mutex, remove_file},
     limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN},
 };
 
 use super::{
-    contents::{Contents, Stretch},
+    contents::{Contents, Extent},
     record::Record,
     replay::replay,
     sector::{self, PAYLOAD_BYTES, Sector},
-    segment::{Folder, Segment},
+    segment::{Segment, SegmentDir},
 };
 
 /// All segments of a log.
 pub(super) struct Segments {
-    folder: Folder,
+    segment_dir: SegmentDir,
     /// Never locked during disk I/O.
     contents: Mutex<Contents>,
     tail: Mutex<Tail>,
@@ -43,15 +43,15 @@ pub(super) struct Tail {
     /// The sector at which the next commit starts.
     pub(super) next: usize,
     /// The number of sectors from `next` on that may hold parts of a torn write.
-    pub(super) soiled: usize,
+    pub(super) torn: usize,
 }
 
 /// Whether a commit may use the disk space reserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reserve {
-    Spared,
+    Preserve,
     /// For votes, and for operations that free space.
-    Used,
+    Allow,
 }
 
 impl Segments {
@@ -60,21 +60,26 @@ impl Segments {
         create_dir(path)?;
         let count = SEGMENT_BYTES_MIN / sector::BYTES;
         let head = Contents::default().head(sector::offset(count));
-        Folder::open(path, None)?.create(1, count, &head).map(drop)
+        SegmentDir::open(path, None)?.create(1, count, &head).map(drop)
     }
 
-    pub(super) fn open(path: &Path, tap: Option<Arc<dyn Tap>>) -> Result<Self, Error> {
-        let folder = Folder::open(path, tap)?;
-        let (contents, tail) = replay(&folder)?;
-        Ok(Self { folder, contents: contents.into(), tail: tail.into(), failure: OnceLock::new() })
+    pub(super) fn open(path: &Path, hook: Option<Arc<dyn FileHook>>) -> Result<Self, Error> {
+        let segment_dir = SegmentDir::open(path, hook)?;
+        let (contents, tail) = replay(&segment_dir)?;
+        Ok(Self {
+            segment_dir,
+            contents: contents.into(),
+            tail: tail.into(),
+            failure: OnceLock::new(),
+        })
     }
 
     pub(super) fn path(&self) -> &Path {
-        &self.folder.path
+        &self.segment_dir.path
     }
 
     pub(super) fn contents(&self) -> MutexGuard<'_, Contents> {
-        held(&self.contents)
+        lock_mutex(&self.contents)
     }
 
     /// Commits records atomically and durably. Every error except a full disk is permanent.
@@ -83,7 +88,7 @@ impl Segments {
         if records.is_empty() {
             return Ok(());
         }
-        match self.add(&mut held(&self.tail), records, reserve).map_err(with_cause) {
+        match self.add(&mut lock_mutex(&self.tail), records, reserve).map_err(with_cause) {
             done @ (Ok(()) | Err(Error::DiskFull { .. })) => done,
             Err(error) => Err(self.failure.get_or_init(|| error).clone()),
         }
@@ -100,7 +105,7 @@ impl Segments {
         self.check()?;
         let (mut entries, mut bytes, mut next) = (Vec::new(), 0, from);
         while next < to && (bytes < bytes_max || entries.is_empty()) {
-            let found = match self.read_stretch(next, to) {
+            let found = match self.read_extent(next, to) {
                 Ok(found) => found,
                 Err(error) if entries.is_empty() => return Err(error),
                 Err(_) => break,
@@ -120,11 +125,11 @@ impl Segments {
     /// Removes one obsolete segment, if there is one. Returns whether more remain.
     pub(super) fn sweep(&self) -> Result<bool, Error> {
         failpoint!("storage::log::sweep")?;
-        let Some(number) = self.contents().spent() else { return Ok(false) };
-        remove_file(&self.folder.path_of(number))?;
+        let Some(number) = self.contents().obsolete_segment() else { return Ok(false) };
+        remove_file(&self.segment_dir.path_of(number))?;
         let mut contents = self.contents();
         contents.segments.remove(&number);
-        Ok(contents.spent().is_some())
+        Ok(contents.obsolete_segment().is_some())
     }
 
     /// Returns the stored error if the log has failed.
@@ -145,33 +150,37 @@ impl Segments {
             self.roll(tail, needed, reserve)?;
         }
         let at = tail.write(records)?;
-        self.contents().follow(tail.segment.number, at, records).map_err(|why| self.fail(why))
+        self.contents()
+            .apply_records(tail.segment.number, at, records)
+            .map_err(|reason| self.fail(reason))
     }
 
     /// Seals the last segment, and starts a new one with at least `needed` free sectors.
     fn roll(&self, tail: &mut Tail, needed: usize, reserve: Reserve) -> Result<(), Error> {
-        let bytes = match check_reserve(self.path()) {
+        let bytes = match check_free_space(self.path()) {
             Ok(()) => (2 * tail.count * sector::BYTES).min(SEGMENT_BYTES_MAX),
-            Err(Error::DiskFull { .. }) if reserve == Reserve::Used => SEGMENT_BYTES_MIN,
+            Err(Error::DiskFull { .. }) if reserve == Reserve::Allow => SEGMENT_BYTES_MIN,
             Err(error) => return Err(error),
         };
         let next = sector::needed_for(&self.contents().head(0));
         let count = (bytes / sector::BYTES).max(next + needed);
         let head = self.contents().head(sector::offset(count));
-        let segment = self.folder.create(tail.segment.number + 1, count, &head)?;
+        let segment = self.segment_dir.create(tail.segment.number + 1, count, &head)?;
         let mut seal = Vec::new();
         Record::Seal.put(&mut seal);
         tail.write(&seal)?;
-        *tail = Tail { segment, count, next, soiled: 0 };
-        self.contents().follow(tail.segment.number, 0, &head).map_err(|why| self.fail(why))
+        *tail = Tail { segment, count, next, torn: 0 };
+        self.contents()
+            .apply_records(tail.segment.number, 0, &head)
+            .map_err(|reason| self.fail(reason))
     }
 
     /// Reads entry `from`, and the following entries before `to` in the same extent.
-    fn read_stretch(&self, from: u64, to: u64) -> Result<Vec<(u64, Vec<u8>)>, Error> {
-        let stretch = self.contents().stretch_of(from);
-        let Stretch { last, segment, place, .. } = stretch.ok_or(Error::Hole { index: from })?;
-        let segment = self.folder.segment(segment).map_err(with_cause)?;
-        let sectors = place.start / PAYLOAD_BYTES..place.end.div_ceil(PAYLOAD_BYTES);
+    fn read_extent(&self, from: u64, to: u64) -> Result<Vec<(u64, Vec<u8>)>, Error> {
+        let extent = self.contents().extent_of(from);
+        let Extent { last, segment, range, .. } = extent.ok_or(Error::Hole { index: from })?;
+        let segment = self.segment_dir.segment(segment).map_err(with_cause)?;
+        let sectors = range.start / PAYLOAD_BYTES..range.end.div_ceil(PAYLOAD_BYTES);
         let found = segment.read(sectors.clone())?;
         let mut bytes = Vec::with_capacity(found.len());
         for (at, found) in sectors.zip(found.chunks(sector::BYTES)) {
@@ -181,9 +190,9 @@ impl Segments {
             };
             bytes.extend_from_slice(payload);
         }
-        let skip = place.start % PAYLOAD_BYTES;
+        let skip = range.start % PAYLOAD_BYTES;
         let records =
-            bytes.get(skip..skip + place.len()).and_then(|all| Record::all(all, place.start));
+            bytes.get(skip..skip + range.len()).and_then(|all| Record::all(all, range.start));
         let (mut entries, mut next) = (Vec::new(), from);
         for (record, _) in records.unwrap_or_default() {
             if let Record::Entry(index, entry) = record
@@ -202,10 +211,10 @@ impl Tail {
     /// Durably erases the remains of a torn write, which could combine with the next commit and look
     /// complete.
     pub(super) fn clean(&mut self) -> Result<(), Error> {
-        if self.soiled > 0 {
-            self.segment.blank(self.next..self.next + self.soiled)?;
+        if self.torn > 0 {
+            self.segment.blank(self.next..self.next + self.torn)?;
             self.segment.sync()?;
-            self.soiled = 0;
+            self.torn = 0;
         }
         Ok(())
     }
@@ -214,10 +223,10 @@ impl Tail {
     fn write(&mut self, records: &[u8]) -> Result<usize, Error> {
         let (at, count) = (self.next, sector::needed_for(records));
         assert!(at + count <= self.count, "{count} sectors at {at} of {}", self.count);
-        self.soiled = count;
+        self.torn = count;
         self.segment.write(at, records)?;
         self.segment.sync()?;
-        (self.next, self.soiled) = (at + count, 0);
+        (self.next, self.torn) = (at + count, 0);
         Ok(at)
     }
 }

@@ -14,18 +14,18 @@ use std::{
 use crate::{
     Durable, Error, Log,
     directory::names,
-    testing::{Dice, Scratch},
+    testing::{Rng, TestDir},
 };
 
-fn fresh() -> (Scratch, Log) {
-    let place = Scratch::new();
-    Log::create(&place.file("log")).unwrap();
-    let log = open(&place);
-    (place, log)
+fn fresh() -> (TestDir, Log) {
+    let temp = TestDir::new();
+    Log::create(&temp.file("log")).unwrap();
+    let log = open(&temp);
+    (temp, log)
 }
 
-fn open(place: &Scratch) -> Log {
-    Log::open(&place.file("log"), Arc::clone(&place.lock), None).unwrap()
+fn open(temp: &TestDir) -> Log {
+    Log::open(&temp.file("log"), Arc::clone(&temp.lock), None).unwrap()
 }
 
 /// The contents of a log's files, by name.
@@ -36,17 +36,17 @@ fn files(dir: &Path) -> Files {
     names(dir).unwrap().into_iter().filter_map(read).collect()
 }
 
-fn place_with(files: &Files) -> Scratch {
-    let place = Scratch::new();
-    fs::create_dir(place.file("log")).unwrap();
+fn dir_with(files: &Files) -> TestDir {
+    let temp = TestDir::new();
+    fs::create_dir(temp.file("log")).unwrap();
     for (name, bytes) in files {
-        fs::write(place.file("log").join(name), bytes).unwrap();
+        fs::write(temp.file("log").join(name), bytes).unwrap();
     }
-    place
+    temp
 }
 
 fn entry(index: u64) -> Vec<u8> {
-    Dice::new(index).bytes(usize::try_from(index % 200).unwrap())
+    Rng::new(index).bytes(usize::try_from(index % 200).unwrap())
 }
 
 fn append(log: &Log, indexes: impl Iterator<Item = u64>) -> Result<(), Error> {
@@ -62,12 +62,12 @@ fn indexes(log: &Log, from: u64, to: u64) -> Vec<u64> {
 
 #[test]
 fn appended_entries_survive_reopening() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     assert_eq!((log.first_index(), log.last_index(), log.purged()), (None, None, None));
     append(&log, 0..1000).unwrap();
     drop(log);
 
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!((log.first_index(), log.last_index()), (Some(0), Some(999)));
     let expected: Vec<(u64, Vec<u8>)> = (0..1000).map(|index| (index, entry(index))).collect();
     assert_eq!(log.read(0, 1000, usize::MAX).unwrap(), expected);
@@ -75,7 +75,7 @@ fn appended_entries_survive_reopening() {
 
 #[test]
 fn queued_entries_are_read_before_they_are_durable() {
-    let (_place, log) = fresh();
+    let (_temp, log) = fresh();
     for start in (0..2000).step_by(100) {
         let entries = (start..start + 100).map(|index| (index, entry(index))).collect();
         log.append(entries, |result| result.unwrap());
@@ -86,7 +86,7 @@ fn queued_entries_are_read_before_they_are_durable() {
 
 #[test]
 fn completions_run_in_append_order() {
-    let (_place, log) = fresh();
+    let (_temp, log) = fresh();
     let (sender, receiver) = mpsc::channel();
     for index in 0..500 {
         let sender = sender.clone();
@@ -101,7 +101,7 @@ fn completions_run_in_append_order() {
 
 #[test]
 fn a_read_respects_the_byte_limit_but_returns_one_entry() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     let entries = (1..=10).map(|index| (index, vec![7; 100])).collect();
     log.append(entries, |result| result.unwrap());
     log.truncate_from(11).unwrap();
@@ -110,15 +110,15 @@ fn a_read_respects_the_byte_limit_but_returns_one_entry() {
     };
     assert_eq!(lens(&log), [1, 1, 1, 2, 6], "from memory");
     drop(log);
-    assert_eq!(lens(&open(&place)), [1, 1, 1, 2, 6], "from the disk");
+    assert_eq!(lens(&open(&temp)), [1, 1, 1, 2, 6], "from the disk");
 }
 
 #[test]
 fn a_read_spans_disk_and_memory() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     append(&log, 0..100).unwrap();
     drop(log);
-    let log = open(&place);
+    let log = open(&temp);
     append(&log, 100..200).unwrap();
     assert_eq!(indexes(&log, 50, 150), (50..150).collect::<Vec<_>>());
     assert_eq!(indexes(&log, 150, 1000), (150..200).collect::<Vec<_>>());
@@ -127,7 +127,7 @@ fn a_read_spans_disk_and_memory() {
 
 #[test]
 fn a_non_contiguous_append_is_rejected() {
-    let (_place, log) = fresh();
+    let (_temp, log) = fresh();
     append(&log, 5..10).unwrap();
     for wrong in [9, 11, 0] {
         let refused = append(&log, wrong..=wrong).unwrap_err();
@@ -146,7 +146,7 @@ fn a_non_contiguous_append_is_rejected() {
 
 #[test]
 fn an_oversized_entry_is_rejected() {
-    let (_place, log) = fresh();
+    let (_temp, log) = fresh();
     let (sender, receiver) = mpsc::channel();
     let entry = vec![0; crate::ENTRY_BYTES_MAX + 1];
     log.append(vec![(0, entry)], move |result| sender.send(result).unwrap());
@@ -156,7 +156,7 @@ fn an_oversized_entry_is_rejected() {
 
 #[test]
 fn truncated_indexes_can_be_written_again() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     append(&log, 0..100).unwrap();
     for _ in 0..2 {
         log.truncate_from(40).unwrap();
@@ -165,7 +165,7 @@ fn truncated_indexes_can_be_written_again() {
     assert_eq!(indexes(&log, 30, 100), (30..40).collect::<Vec<_>>());
     log.append(vec![(40, b"another".to_vec())], |result| result.unwrap());
     drop(log);
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!(log.read(39, 99, usize::MAX).unwrap(), [(39, entry(39)), (40, b"another".to_vec())]);
     log.truncate_from(0).unwrap();
     assert_eq!((log.first_index(), log.last_index()), (None, None));
@@ -173,7 +173,7 @@ fn truncated_indexes_can_be_written_again() {
 
 #[test]
 fn a_purge_keeps_its_marker_and_later_entries() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     append(&log, 0..10_000).unwrap();
     for _ in 0..2 {
         log.purge_to(8_999, b"marker").unwrap();
@@ -186,28 +186,28 @@ fn a_purge_keeps_its_marker_and_later_entries() {
     assert!(matches!(log.truncate_from(8_999), Err(Error::Purged { upto: 8_999 })));
     drop(log);
 
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!(log.purged(), Some((8_999, b"marker".to_vec())));
     assert_eq!(indexes(&log, 9_000, 20_000), (9_000..10_000).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_purge_past_the_end_sets_the_next_index() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     append(&log, 0..10).unwrap();
     log.purge_to(99, b"snapshot").unwrap();
     assert_eq!((log.first_index(), log.last_index()), (None, None));
     let refused = append(&log, 10..11).unwrap_err();
     assert!(matches!(refused, Error::NotContiguous { expected: 100, found: 10 }), "{refused}");
     drop(log);
-    let log = open(&place);
+    let log = open(&temp);
     append(&log, 100..103).unwrap();
     assert_eq!((log.first_index(), log.last_index()), (Some(100), Some(102)));
 }
 
 #[test]
 fn named_values_keep_their_last_write() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     assert_eq!(log.get("vote").unwrap(), None);
     log.put("vote", b"1", Durable::Now).unwrap();
     log.put("vote", b"2", Durable::Now).unwrap();
@@ -216,24 +216,24 @@ fn named_values_keep_their_last_write() {
     assert_eq!(log.get("committed").unwrap().unwrap(), b"7", "visible before it is durable");
     log.put("committed", b"8", Durable::Later).unwrap();
     drop(log);
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!(log.get("vote").unwrap().unwrap(), b"2");
     assert_eq!(log.get("committed").unwrap().unwrap(), b"8", "written when the log is closed");
 }
 
 #[test]
 fn the_log_stays_open_until_the_last_clone_drops() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     let clone = log.clone();
     drop(log);
     append(&clone, 0..10).unwrap();
     drop(clone);
-    assert_eq!(open(&place).last_index(), Some(9));
+    assert_eq!(open(&temp).last_index(), Some(9));
 }
 
 #[test]
 fn a_completion_may_append_and_drop_the_last_handle() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     let (sender, receiver) = mpsc::channel();
     let second = log.clone();
     log.append(vec![(0, entry(0))], move |result| {
@@ -244,27 +244,27 @@ fn a_completion_may_append_and_drop_the_last_handle() {
     receiver.recv().unwrap().unwrap();
     // The writer thread closes the log, and it must not be reopened before that.
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-    while Arc::strong_count(&place.lock) > 1 {
+    while Arc::strong_count(&temp.lock) > 1 {
         assert!(std::time::Instant::now() < deadline, "the log was not closed");
         std::thread::yield_now();
     }
-    assert_eq!(open(&place).last_index(), Some(1));
+    assert_eq!(open(&temp).last_index(), Some(1));
 }
 
 #[test]
 fn an_unused_log_is_blank() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     drop(log);
-    assert!(Log::is_blank(&place.file("log")).unwrap());
-    let log = open(&place);
+    assert!(Log::is_blank(&temp.file("log")).unwrap());
+    let log = open(&temp);
     log.put("vote", b"1", Durable::Now).unwrap();
     drop(log);
-    assert!(!Log::is_blank(&place.file("log")).unwrap());
+    assert!(!Log::is_blank(&temp.file("log")).unwrap());
 }
 
 #[test]
 fn purging_frees_segments_during_concurrent_reads() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     let large = |index: u64| (index, vec![index.to_le_bytes()[0]; 100_000]);
     log.put("vote", b"7", Durable::Now).unwrap();
     for start in (0..300).step_by(50) {
@@ -283,8 +283,8 @@ fn purging_frees_segments_during_concurrent_reads() {
         }
     });
     drop(log);
-    let log = open(&place);
-    let left: usize = files(&place.file("log")).values().map(Vec::len).sum();
+    let log = open(&temp);
+    let left: usize = files(&temp.file("log")).values().map(Vec::len).sum();
     assert!(left < 10_000_000, "{left}");
     assert_eq!(log.purged(), Some((289, b"marker".to_vec())));
     assert_eq!(log.get("vote").unwrap().unwrap(), b"7");
@@ -293,14 +293,14 @@ fn purging_frees_segments_during_concurrent_reads() {
 
 #[test]
 fn segments_match_the_golden_file() {
-    let (place, log) = fresh();
+    let (temp, log) = fresh();
     append(&log, 1..5).unwrap();
     log.truncate_from(4).unwrap();
     log.purge_to(1, b"marker").unwrap();
     log.put("vote", b"7", Durable::Now).unwrap();
     log.append(vec![(4, vec![7; 100_000])], |result| result.unwrap());
     drop(log);
-    let files = files(&place.file("log"));
+    let files = files(&temp.file("log"));
     let line = |sector: &[u8]| sector.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();
     let sectors = files["0000000001.seg"].chunks(512).take(7);
     let sectors = sectors.chain(files["0000000002.seg"].chunks(512).take(2));

@@ -50,7 +50,7 @@ impl Bounds {
 /// The visible bounds of the log, including queued changes, and its durable bounds.
 #[derive(Debug)]
 pub(super) struct Window {
-    seen: Bounds,
+    visible: Bounds,
     stored: Bounds,
     /// The newest entries, contiguous up to the last visible one. Includes every entry that is not yet
     /// durable.
@@ -63,20 +63,20 @@ pub(super) struct Window {
 
 impl Window {
     pub(super) fn new(stored: Bounds) -> Self {
-        let seen = stored.clone();
-        Self { seen, stored, recent: VecDeque::new(), recent_bytes: 0, version: 0 }
+        let visible = stored.clone();
+        Self { visible, stored, recent: VecDeque::new(), recent_bytes: 0, version: 0 }
     }
 
     pub(super) fn first(&self) -> Option<u64> {
-        self.seen.span.map(|(first, _)| first)
+        self.visible.span.map(|(first, _)| first)
     }
 
     pub(super) fn last(&self) -> Option<u64> {
-        self.seen.span.map(|(_, last)| last)
+        self.visible.span.map(|(_, last)| last)
     }
 
     pub(super) fn purged(&self) -> Option<&(u64, Vec<u8>)> {
-        self.seen.purged.as_ref()
+        self.visible.purged.as_ref()
     }
 
     pub(super) fn version(&self) -> u64 {
@@ -89,7 +89,7 @@ impl Window {
 
     /// Makes queued entries visible.
     pub(super) fn push(&mut self, entries: &[Entry]) -> Result<(), Error> {
-        let mut next = self.seen.next();
+        let mut next = self.visible.next();
         for (index, _) in entries {
             let expected = next.unwrap_or(*index);
             if *index != expected {
@@ -98,7 +98,7 @@ impl Window {
             next = Some(index.saturating_add(1));
         }
         for (index, entry) in entries {
-            self.seen.push(*index);
+            self.visible.push(*index);
             self.recent_bytes += entry.len();
             self.recent.push_back((*index, Arc::clone(entry)));
         }
@@ -110,7 +110,7 @@ impl Window {
             return Err(Error::Purged { upto: *upto });
         }
         self.version += 1;
-        self.seen.truncate_from(index);
+        self.visible.truncate_from(index);
         while let Some((_, entry)) = self.recent.pop_back_if(|(at, _)| *at >= index) {
             self.recent_bytes -= entry.len();
         }
@@ -119,7 +119,7 @@ impl Window {
 
     /// Purges up to `index`, and returns whether anything changed.
     pub(super) fn purge_to(&mut self, index: u64, marker: &[u8]) -> bool {
-        let changes = self.seen.purge_to(index, marker);
+        let changes = self.visible.purge_to(index, marker);
         if changes {
             self.version += 1;
             while let Some((_, entry)) = self.recent.pop_front_if(|(at, _)| *at <= index) {

@@ -12,19 +12,19 @@ use std::{
 };
 
 use stint_failpoint::failpoint;
-use stint_measure::{Distribution, Times};
+use stint_measure::{Distribution, LatencyHistogram};
 
 use crate::{
     Error,
     database::panic_text,
-    directory::{DirLock, held},
+    directory::{DirLock, lock_mutex},
     limits::{GROUP_BYTES_MAX, QUEUE_BYTES_MAX},
 };
 
 use super::{
     record::Record,
+    scheduler::{Scheduler, WritePermit},
     segments::{Reserve, Segments},
-    turn::{Pace, Turn},
     window::{Entry, Window},
 };
 
@@ -50,7 +50,7 @@ impl Task {
 }
 
 /// A queued change and its completion callback.
-pub(super) struct Work {
+pub(super) struct Request {
     pub(super) task: Task,
     pub(super) done: Done,
 }
@@ -65,20 +65,20 @@ pub(super) struct Shared {
     shrunk: Condvar,
     writer: OnceLock<ThreadId>,
     /// The external write scheduler, if there is no writer thread.
-    pace: Option<Arc<dyn Pace>>,
+    scheduler: Option<Arc<dyn Scheduler>>,
     /// Whether the scheduler has an unused write permit.
-    has_turn: AtomicBool,
+    has_permit: AtomicBool,
     /// The latency of commits that contained queued changes, including the sync.
-    commits: Times,
+    commits: LatencyHistogram,
     _lock: Arc<DirLock>,
 }
 
 struct Queue {
     window: Window,
-    works: VecDeque<Work>,
+    requests: VecDeque<Request>,
     bytes: usize,
     /// Deferred values that are written with the next commit.
-    later: BTreeMap<&'static str, Vec<u8>>,
+    deferred: BTreeMap<&'static str, Vec<u8>>,
     /// Whether obsolete segments may be left to remove.
     needs_sweep: bool,
     /// The error of the last commit, if it failed.
@@ -90,20 +90,24 @@ struct Queue {
 
 /// The changes in one group commit.
 struct Group {
-    works: Vec<Work>,
-    later: BTreeMap<&'static str, Vec<u8>>,
+    requests: Vec<Request>,
+    deferred: BTreeMap<&'static str, Vec<u8>>,
     needs_sweep: bool,
 }
 
 impl Shared {
-    pub(super) fn new(segments: Segments, lock: Arc<DirLock>, pace: Option<Arc<dyn Pace>>) -> Self {
+    pub(super) fn new(
+        segments: Segments,
+        lock: Arc<DirLock>,
+        scheduler: Option<Arc<dyn Scheduler>>,
+    ) -> Self {
         let window = Window::new(segments.contents().bounds.clone());
         let queue = Queue {
-            needs_sweep: segments.contents().spent().is_some(),
+            needs_sweep: segments.contents().obsolete_segment().is_some(),
             window,
-            works: VecDeque::new(),
+            requests: VecDeque::new(),
             bytes: 0,
-            later: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             refusal: None,
             is_closing: false,
             is_asleep: false,
@@ -114,25 +118,25 @@ impl Shared {
             grown: Condvar::new(),
             shrunk: Condvar::new(),
             writer: OnceLock::new(),
-            pace,
-            has_turn: AtomicBool::new(false),
-            commits: Times::default(),
+            scheduler,
+            has_permit: AtomicBool::new(false),
+            commits: LatencyHistogram::default(),
             _lock: lock,
         }
     }
 
     /// Makes a change visible to readers, and queues it.
-    pub(super) fn queue(self: &Arc<Self>, work: Work) {
-        let bytes = work.task.bytes();
-        if held(&self.queue).bytes > QUEUE_BYTES_MAX {
-            self.write_if_paced();
+    pub(super) fn queue(self: &Arc<Self>, request: Request) {
+        let bytes = request.task.bytes();
+        if lock_mutex(&self.queue).bytes > QUEUE_BYTES_MAX {
+            self.write_if_scheduled();
         }
-        let mut queue = held(&self.queue);
+        let mut queue = lock_mutex(&self.queue);
         // A `done` callback that appends runs on the writer thread, and must not wait for it.
         while queue.bytes > QUEUE_BYTES_MAX && self.writer.get() != Some(&thread::current().id()) {
             queue = self.shrunk.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
-        let shown = match &work.task {
+        let accepted = match &request.task {
             Task::Append(entries) => queue.window.push(entries),
             Task::Truncate(index) => queue.window.truncate_from(*index),
             Task::Purge(index, marker) => {
@@ -140,39 +144,39 @@ impl Shared {
                 Ok(())
             }
             Task::Put(key, _) => {
-                queue.later.remove(key);
+                queue.deferred.remove(key);
                 Ok(())
             }
         };
-        if let Err(error) = shown {
+        if let Err(error) = accepted {
             drop(queue);
-            return (work.done)(Err(error));
+            return (request.done)(Err(error));
         }
         queue.bytes += bytes;
-        queue.works.push_back(work);
+        queue.requests.push_back(request);
         let is_asleep = std::mem::take(&mut queue.is_asleep);
         drop(queue);
-        if is_asleep || self.pace.is_some() {
+        if is_asleep || self.scheduler.is_some() {
             self.wake();
         }
     }
 
     pub(super) fn queued_bytes(&self) -> usize {
-        held(&self.queue).bytes
+        lock_mutex(&self.queue).bytes
     }
 
     pub(super) fn put_later(&self, key: &'static str, value: &[u8]) -> Result<(), Error> {
-        let mut queue = held(&self.queue);
+        let mut queue = lock_mutex(&self.queue);
         // The value may refer to an entry of the failed commit.
         if let Some(refusal) = &queue.refusal {
             return Err(refusal.clone());
         }
-        queue.later.insert(key, value.to_vec());
+        queue.deferred.insert(key, value.to_vec());
         Ok(())
     }
 
     pub(super) fn get(&self, key: &str) -> Result<Option<Vec<u8>>, Error> {
-        if let Some(value) = held(&self.queue).later.get(key) {
+        if let Some(value) = lock_mutex(&self.queue).deferred.get(key) {
             return Ok(Some(value.clone()));
         }
         self.segments.check()?;
@@ -180,7 +184,7 @@ impl Shared {
     }
 
     pub(super) fn window(&self) -> impl std::ops::Deref<Target = Window> + '_ {
-        WindowGuard(held(&self.queue))
+        WindowGuard(lock_mutex(&self.queue))
     }
 
     pub(super) fn read(
@@ -190,7 +194,7 @@ impl Shared {
         bytes_max: usize,
     ) -> Result<Vec<(u64, Vec<u8>)>, Error> {
         loop {
-            let queue = held(&self.queue);
+            let queue = lock_mutex(&self.queue);
             let window = &queue.window;
             if let Some((upto, _)) = window.purged().filter(|(upto, _)| *upto >= from) {
                 return Err(Error::Purged { upto: *upto });
@@ -229,11 +233,11 @@ impl Shared {
     }
 
     pub(super) fn close(&self) {
-        held(&self.queue).is_closing = true;
+        lock_mutex(&self.queue).is_closing = true;
         self.grown.notify_one();
     }
 
-    pub(super) fn writer_is_gone(&self) -> Error {
+    pub(super) fn writer_stopped(&self) -> Error {
         Error::Failed {
             path: self.segments.path().to_owned(),
             detail: "the log writer has stopped".into(),
@@ -242,22 +246,22 @@ impl Shared {
 
     /// Notifies the writer thread or the scheduler that there is work.
     fn wake(self: &Arc<Self>) {
-        let Some(pace) = &self.pace else { return self.grown.notify_one() };
-        let is_told = self.has_turn.swap(true, Ordering::AcqRel);
-        if !is_told {
-            pace.queued(Turn::new(self));
+        let Some(scheduler) = &self.scheduler else { return self.grown.notify_one() };
+        let had_permit = self.has_permit.swap(true, Ordering::AcqRel);
+        if !had_permit {
+            scheduler.queued(WritePermit::new(self));
         }
     }
 
     /// Writes one group on behalf of the scheduler.
-    pub(super) fn take_turn(self: &Arc<Self>) {
-        self.has_turn.store(false, Ordering::Release);
-        if let Some(group) = self.take_group(held(&self.queue)) {
+    pub(super) fn write_one_group(self: &Arc<Self>) {
+        self.has_permit.store(false, Ordering::Release);
+        if let Some(group) = self.take_group(lock_mutex(&self.queue)) {
             self.write_group(group);
         }
         let has_more = {
-            let queue = held(&self.queue);
-            !queue.works.is_empty() || queue.needs_sweep
+            let queue = lock_mutex(&self.queue);
+            !queue.requests.is_empty() || queue.needs_sweep
         };
         if has_more {
             self.wake();
@@ -265,13 +269,13 @@ impl Shared {
     }
 
     /// Writes the whole queue on the calling thread, if there is no writer thread.
-    pub(super) fn write_if_paced(&self) {
-        if self.pace.is_none() {
+    pub(super) fn write_if_scheduled(&self) {
+        if self.scheduler.is_none() {
             return;
         }
         loop {
-            let queue = held(&self.queue);
-            if queue.works.is_empty() && !queue.is_closing {
+            let queue = lock_mutex(&self.queue);
+            if queue.requests.is_empty() && !queue.is_closing {
                 return;
             }
             let Some(group) = self.take_group(queue) else { return };
@@ -288,17 +292,17 @@ impl Shared {
     }
 
     fn write_group(&self, group: Group) {
-        let Group { mut works, later, mut needs_sweep } = group;
-        if !works.is_empty() || !later.is_empty() {
-            let began = Instant::now();
-            let result = self.commit(&works, &later);
-            if result.is_ok() && !works.is_empty() {
-                self.commits.note(began.elapsed());
+        let Group { mut requests, deferred, mut needs_sweep } = group;
+        if !requests.is_empty() || !deferred.is_empty() {
+            let started = Instant::now();
+            let result = self.commit(&requests, &deferred);
+            if result.is_ok() && !requests.is_empty() {
+                self.commits.record(started.elapsed());
             }
-            needs_sweep |= works.iter().any(|work| matches!(work.task, Task::Purge(..)));
-            self.settle(&mut works, later, result.clone().err());
-            for work in works {
-                answer(work.done, result.clone());
+            needs_sweep |= requests.iter().any(|request| matches!(request.task, Task::Purge(..)));
+            self.finish_group(&mut requests, deferred, result.clone().err());
+            for request in requests {
+                complete(request.done, result.clone());
             }
         }
         if needs_sweep {
@@ -308,14 +312,14 @@ impl Shared {
                 tracing::warn!(%error, "cannot remove an obsolete log segment");
                 false
             });
-            held(&self.queue).needs_sweep = has_more;
+            lock_mutex(&self.queue).needs_sweep = has_more;
         }
     }
 
     /// Waits for the next group. Returns `None` once the log is closed and fully written.
     fn next_group(&self) -> Option<Group> {
-        let mut queue = held(&self.queue);
-        while queue.works.is_empty() && !queue.is_closing && !queue.needs_sweep {
+        let mut queue = lock_mutex(&self.queue);
+        while queue.requests.is_empty() && !queue.is_closing && !queue.needs_sweep {
             queue.is_asleep = true;
             queue = self.grown.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
@@ -324,40 +328,45 @@ impl Shared {
 
     /// Removes the next group from the queue.
     fn take_group(&self, mut queue: MutexGuard<'_, Queue>) -> Option<Group> {
-        if queue.works.is_empty() && queue.is_closing && queue.later.is_empty() {
+        if queue.requests.is_empty() && queue.is_closing && queue.deferred.is_empty() {
             return None;
         }
-        let mut works = Vec::new();
+        let mut requests = Vec::new();
         let mut bytes = 0;
-        while let Some(work) = queue.works.front() {
-            bytes += work.task.bytes();
-            if bytes > GROUP_BYTES_MAX && !works.is_empty() {
+        while let Some(request) = queue.requests.front() {
+            bytes += request.task.bytes();
+            if bytes > GROUP_BYTES_MAX && !requests.is_empty() {
                 break;
             }
-            works.extend(queue.works.pop_front());
+            requests.extend(queue.requests.pop_front());
         }
-        let taken = works.iter().map(|work| work.task.bytes()).sum::<usize>();
+        let taken = requests.iter().map(|request| request.task.bytes()).sum::<usize>();
         if queue.bytes > QUEUE_BYTES_MAX {
             self.shrunk.notify_all();
         }
         queue.bytes = queue.bytes.saturating_sub(taken);
         // Deferred values stay behind in two cases. An idle sweep must not cost a sync. And if entries remain
         // queued, a value may refer to one of them.
-        let is_idle = works.is_empty() && !queue.is_closing;
-        let is_all = queue.works.is_empty();
-        let later = if is_idle || !is_all { BTreeMap::new() } else { queue.later.clone() };
-        Some(Group { works, later, needs_sweep: queue.needs_sweep })
+        let is_idle = requests.is_empty() && !queue.is_closing;
+        let is_drained = queue.requests.is_empty();
+        let deferred =
+            if is_idle || !is_drained { BTreeMap::new() } else { queue.deferred.clone() };
+        Some(Group { requests, deferred, needs_sweep: queue.needs_sweep })
     }
 
     /// Commits a group atomically.
-    fn commit(&self, works: &[Work], later: &BTreeMap<&'static str, Vec<u8>>) -> Result<(), Error> {
-        let fail = |why: stint_failpoint::Injected| self.segments.fail(why.to_string());
+    fn commit(
+        &self,
+        requests: &[Request],
+        deferred: &BTreeMap<&'static str, Vec<u8>>,
+    ) -> Result<(), Error> {
+        let fail = |reason: stint_failpoint::Injected| self.segments.fail(reason.to_string());
         failpoint!("storage::log::group").map_err(fail)?;
-        let (mut records, mut reserve) = (Vec::new(), Reserve::Used);
-        for work in works {
-            match &work.task {
+        let (mut records, mut reserve) = (Vec::new(), Reserve::Allow);
+        for request in requests {
+            match &request.task {
                 Task::Append(entries) => {
-                    reserve = Reserve::Spared;
+                    reserve = Reserve::Preserve;
                     for (index, entry) in entries {
                         Record::Entry(*index, entry).put(&mut records);
                     }
@@ -371,7 +380,7 @@ impl Shared {
             }
         }
         // Deferred values come last, because they are newer than queued writes to the same key.
-        for (key, value) in later {
+        for (key, value) in deferred {
             Record::Put(key, value).put(&mut records);
         }
         self.segments.commit(&records, reserve)?;
@@ -380,27 +389,27 @@ impl Shared {
 
     /// Updates the queue after a commit. A failure also fails everything still queued, since those changes
     /// assumed that this commit would succeed.
-    fn settle(
+    fn finish_group(
         &self,
-        works: &mut Vec<Work>,
-        later: BTreeMap<&'static str, Vec<u8>>,
+        requests: &mut Vec<Request>,
+        deferred: BTreeMap<&'static str, Vec<u8>>,
         refusal: Option<Error>,
     ) {
         let stored = self.segments.contents().bounds.clone();
-        let mut queue = held(&self.queue);
+        let mut queue = lock_mutex(&self.queue);
         if refusal.is_none() {
             queue.window.store(stored);
-            for (key, value) in later {
+            for (key, value) in deferred {
                 // Keep the value if a newer one was set during the commit.
-                if queue.later.get(key) == Some(&value) {
-                    queue.later.remove(key);
+                if queue.deferred.get(key) == Some(&value) {
+                    queue.deferred.remove(key);
                 }
             }
         } else {
-            works.extend(queue.works.drain(..));
+            requests.extend(queue.requests.drain(..));
             queue.bytes = 0;
             // Deferred values may refer to the failed entries.
-            queue.later.clear();
+            queue.deferred.clear();
             let stored = queue.window.stored().clone();
             queue.window.reset(stored);
             self.shrunk.notify_all();
@@ -422,7 +431,7 @@ fn extend(entries: &mut Vec<(u64, Vec<u8>)>, recent: Vec<Entry>, from: u64, byte
     }
 }
 
-fn answer(done: Done, result: Result<(), Error>) {
+fn complete(done: Done, result: Result<(), Error>) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| done(result))) {
         tracing::error!(panic = panic_text(panic.as_ref()), "a log completion callback panicked");
     }

@@ -16,11 +16,13 @@ use std::{
 
 use crate::{
     Error,
-    directory::{held, io_error, names, remove_dir, remove_file, rename, sync_dir, write_file},
+    directory::{
+        io_error, lock_mutex, names, remove_dir, remove_file, rename, sync_dir, write_file,
+    },
 };
 
-use super::mark::Mark;
-use super::period::{Harm, Period};
+use super::manifest::Manifest;
+use super::period::{Period, PeriodError};
 
 /// A period that has lost output.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,7 +32,7 @@ pub struct Loss {
     /// The cause of the loss.
     pub reason: String,
     /// The directory of the quarantined files, if there are any.
-    pub set_aside: Option<PathBuf>,
+    pub quarantine_dir: Option<PathBuf>,
 }
 
 /// The state recorded by the files in both directories.
@@ -38,7 +40,7 @@ pub(super) struct Ledger {
     /// The directory of the databases.
     data: PathBuf,
     /// The directory of the manifests and loss records.
-    marks: PathBuf,
+    manifests: PathBuf,
     /// The generation of each period that has been rewritten.
     generations: Mutex<BTreeMap<u32, u32>>,
     losses: Mutex<BTreeMap<u32, Loss>>,
@@ -48,11 +50,11 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Cleans up after interrupted operations, and loads the outstanding losses.
-    pub(super) fn open(data: &Path, marks: &Path) -> Result<Self, Error> {
-        let (data, marks) = (data.to_owned(), marks.to_owned());
+    pub(super) fn open(data: &Path, manifests: &Path) -> Result<Self, Error> {
+        let (data, manifests) = (data.to_owned(), manifests.to_owned());
         let ledger = Self {
             data,
-            marks,
+            manifests,
             generations: Mutex::default(),
             losses: Mutex::default(),
             to_salvage: Mutex::default(),
@@ -60,27 +62,27 @@ impl Ledger {
         ledger.find_generations()?;
         for (number, kind, path) in numbered(&ledger.data)? {
             // Leftovers are from an interrupted removal, or from a creation that never acknowledged a write.
-            let is_left_over = match generation_of(&kind) {
-                Some(_) => !ledger.mark(number).is_file() || path != ledger.period_dir(number),
+            let is_leftover = match generation_of(&kind) {
+                Some(_) => !ledger.manifest(number).is_file() || path != ledger.period_dir(number),
                 None => kind == "dropped",
             };
-            if is_left_over {
+            if is_leftover {
                 remove_dir(&path)?;
             }
         }
-        for (number, kind, path) in numbered(&ledger.marks)? {
+        for (number, kind, path) in numbered(&ledger.manifests)? {
             if kind == "next" {
                 remove_file(&path)?;
             }
             if kind == "lost" {
                 let reason = std::fs::read_to_string(&path)
                     .map_err(|error| io_error("read", &path, error))?;
-                ledger.remember(number, &reason);
+                ledger.cache_loss(number, &reason);
             }
         }
         for number in ledger.periods()? {
             if !ledger.period_dir(number).is_dir() {
-                ledger.set_aside(number, "its directory is missing")?;
+                ledger.quarantine(number, "its directory is missing")?;
             }
         }
         Ok(ledger)
@@ -92,7 +94,7 @@ impl Ledger {
     }
 
     pub(super) fn period_dir(&self, number: u32) -> PathBuf {
-        let generation = held(&self.generations).get(&number).copied().unwrap_or(0);
+        let generation = lock_mutex(&self.generations).get(&number).copied().unwrap_or(0);
         self.generation_dir(number, generation)
     }
 
@@ -105,12 +107,12 @@ impl Ledger {
 
     /// Reads the active generation of each period.
     fn find_generations(&self) -> Result<(), Error> {
-        let mut generations = held(&self.generations);
-        for (number, kind, path) in numbered(&self.marks)? {
+        let mut generations = lock_mutex(&self.generations);
+        for (number, kind, path) in numbered(&self.manifests)? {
             if kind != "synced" {
                 continue;
             }
-            if let Some(generation) = Mark::generation(&path)? {
+            if let Some(generation) = Manifest::generation(&path)? {
                 generations.insert(number, generation);
                 continue;
             }
@@ -126,34 +128,34 @@ impl Ledger {
     /// Creates an empty, inactive next generation of a period.
     pub(super) fn create_next(&self, period: &Period) -> Result<Period, Error> {
         let (number, generation) = (period.number(), period.generation() + 1);
-        self.discard_next((number, period.generation()))?;
+        self.discard_next(number, period.generation())?;
         let dir = self.generation_dir(number, generation);
-        Period::create((number, generation), &dir, &self.next_mark(number))
+        Period::create(number, generation, &dir, &self.next_manifest(number))
     }
 
     /// Atomically activates the next generation by renaming its manifest. The old directory is left in place.
-    pub(super) fn put_in_force(&self, successor: &Period) -> Result<(), Error> {
+    pub(super) fn activate(&self, successor: &Period) -> Result<(), Error> {
         let number = successor.number();
-        rename(&self.next_mark(number), &self.mark(number))?;
-        held(&self.generations).insert(number, successor.generation());
+        rename(&self.next_manifest(number), &self.manifest(number))?;
+        lock_mutex(&self.generations).insert(number, successor.generation());
         Ok(())
     }
 
     /// Removes any files of the generation after the given one.
-    pub(super) fn discard_next(&self, (number, generation): (u32, u32)) -> Result<(), Error> {
-        remove_file(&self.next_mark(number))?;
-        self.remove_generation((number, generation + 1))
+    pub(super) fn discard_next(&self, number: u32, generation: u32) -> Result<(), Error> {
+        remove_file(&self.next_manifest(number))?;
+        self.remove_generation(number, generation + 1)
     }
 
     /// Removes the directory of an inactive generation.
-    pub(super) fn remove_generation(&self, (number, generation): (u32, u32)) -> Result<(), Error> {
+    pub(super) fn remove_generation(&self, number: u32, generation: u32) -> Result<(), Error> {
         remove_dir(&self.generation_dir(number, generation))
     }
 
     /// Returns the existing periods in order.
     pub(super) fn periods(&self) -> Result<Vec<u32>, Error> {
-        let marks = numbered(&self.marks)?.into_iter();
-        let mut numbers = marks
+        let manifests = numbered(&self.manifests)?.into_iter();
+        let mut numbers = manifests
             .filter_map(|(number, kind, _)| (kind == "synced").then_some(number))
             .collect::<Vec<_>>();
         numbers.sort_unstable();
@@ -167,30 +169,42 @@ impl Ledger {
         number: u32,
         may_create: bool,
     ) -> Result<Option<Period>, Error> {
-        let (dir, mark) = (self.period_dir(number), self.mark(number));
-        if mark.is_file() {
-            match Period::open(number, &dir, &mark)? {
+        let (dir, manifest) = (self.period_dir(number), self.manifest(number));
+        if manifest.is_file() {
+            match Period::open(number, &dir, &manifest)? {
                 Ok(period) => return Ok(Some(period)),
-                Err(Harm::Damaged(reason)) => self.set_aside(number, &reason)?,
-                Err(Harm::Full) => return Err(Error::DiskFull { path: dir }),
-                Err(Harm::Replaced) => unreachable!("a newly opened period has no successor"),
-                Err(Harm::Broken(detail)) => return Err(Error::Failed { path: dir, detail }),
+                Err(PeriodError::Damaged(reason)) => self.quarantine(number, &reason)?,
+                Err(PeriodError::Full) => return Err(Error::DiskFull { path: dir }),
+                Err(PeriodError::Replaced) => {
+                    unreachable!("a newly opened period has no successor");
+                }
+                Err(PeriodError::Broken(detail)) => {
+                    return Err(Error::Failed { path: dir, detail });
+                }
             }
         }
-        let is_salvage = held(&self.to_salvage).remove(&number);
+        let is_salvage = lock_mutex(&self.to_salvage).remove(&number);
         if !may_create && !is_salvage {
             return Ok(None);
         }
         remove_dir(&dir)?;
-        let generation = held(&self.generations).get(&number).copied().unwrap_or(0);
-        let period = Period::create((number, generation), &dir, &mark)?;
+        let generation = lock_mutex(&self.generations).get(&number).copied().unwrap_or(0);
+        let period = Period::create(number, generation, &dir, &manifest)?;
         if is_salvage {
-            match period.salvage(&self.aside(number)) {
+            match period.salvage(&self.quarantine_dir(number)) {
                 Ok(pieces) => {
-                    tracing::warn!(period = number, pieces, "salvaged output from a corrupt period")
+                    tracing::warn!(
+                        period = number,
+                        pieces,
+                        "salvaged output from a corrupt period"
+                    );
                 }
-                Err(harm) => {
-                    tracing::warn!(period = number, ?harm, "cannot salvage the rest of a period")
+                Err(failure) => {
+                    tracing::warn!(
+                        period = number,
+                        ?failure,
+                        "cannot salvage the rest of a period"
+                    );
                 }
             }
         }
@@ -199,79 +213,80 @@ impl Ledger {
 
     /// Records a loss, and quarantines the period's files. After a crash between these steps the period is
     /// found corrupt again, and its loss is already recorded.
-    pub(super) fn set_aside(&self, number: u32, reason: &str) -> Result<(), Error> {
-        self.note(number, reason)?;
-        let (dir, aside) = (self.period_dir(number), self.aside(number));
+    pub(super) fn quarantine(&self, number: u32, reason: &str) -> Result<(), Error> {
+        self.record_loss(number, reason)?;
+        let (dir, quarantine_dir) = (self.period_dir(number), self.quarantine_dir(number));
         if dir.is_dir() {
-            remove_dir(&aside)?;
-            rename(&dir, &aside)?;
-            held(&self.to_salvage).insert(number);
+            remove_dir(&quarantine_dir)?;
+            rename(&dir, &quarantine_dir)?;
+            lock_mutex(&self.to_salvage).insert(number);
         }
-        remove_file(&self.mark(number))?;
-        sync_dir(&self.marks)?;
-        self.remember(number, reason);
+        remove_file(&self.manifest(number))?;
+        sync_dir(&self.manifests)?;
+        self.cache_loss(number, reason);
         Ok(())
     }
 
     /// Durably records that a period has lost output.
-    pub(super) fn note(&self, number: u32, reason: &str) -> Result<(), Error> {
+    pub(super) fn record_loss(&self, number: u32, reason: &str) -> Result<(), Error> {
         tracing::warn!(period = number, reason, "job output was lost");
-        self.remember(number, reason);
-        write_file(&self.marks.join(format!("{number}.lost")), reason.as_bytes())
+        self.cache_loss(number, reason);
+        write_file(&self.manifests.join(format!("{number}.lost")), reason.as_bytes())
     }
 
     pub(super) fn losses(&self) -> Vec<Loss> {
-        held(&self.losses).values().cloned().collect()
+        lock_mutex(&self.losses).values().cloned().collect()
     }
 
-    pub(super) fn forget(&self, number: u32) -> Result<(), Error> {
-        held(&self.to_salvage).remove(&number);
-        remove_dir(&self.aside(number))?;
-        remove_file(&self.marks.join(format!("{number}.lost")))?;
-        sync_dir(&self.marks)?;
-        held(&self.losses).remove(&number);
+    pub(super) fn clear_loss(&self, number: u32) -> Result<(), Error> {
+        lock_mutex(&self.to_salvage).remove(&number);
+        remove_dir(&self.quarantine_dir(number))?;
+        remove_file(&self.manifests.join(format!("{number}.lost")))?;
+        sync_dir(&self.manifests)?;
+        lock_mutex(&self.losses).remove(&number);
         Ok(())
     }
 
     /// Deactivates a period. The manifest is removed first, so that files left by a crash are not reported as
     /// a loss.
     pub(super) fn retire(&self, number: u32) -> Result<(), Error> {
-        remove_file(&self.mark(number))?;
-        sync_dir(&self.marks)?;
+        remove_file(&self.manifest(number))?;
+        sync_dir(&self.manifests)?;
         let dropped = self.dropped(number);
         remove_dir(&dropped)?;
         if self.period_dir(number).is_dir() {
             rename(&self.period_dir(number), &dropped)?;
         }
-        held(&self.generations).remove(&number);
+        lock_mutex(&self.generations).remove(&number);
         Ok(())
     }
 
     /// Removes the remaining files of a deactivated period.
     pub(super) fn remove(&self, number: u32) -> Result<(), Error> {
         remove_dir(&self.dropped(number))?;
-        self.forget(number)
+        self.clear_loss(number)
     }
 
     fn dropped(&self, number: u32) -> PathBuf {
         self.data.join(format!("{number}.dropped"))
     }
 
-    fn next_mark(&self, number: u32) -> PathBuf {
-        self.marks.join(format!("{number}.next"))
+    fn next_manifest(&self, number: u32) -> PathBuf {
+        self.manifests.join(format!("{number}.next"))
     }
 
-    fn remember(&self, number: u32, reason: &str) {
-        let set_aside = Some(self.aside(number)).filter(|aside| aside.is_dir());
-        let loss = Loss { period: number, reason: reason.into(), set_aside };
-        held(&self.losses).insert(number, loss);
+    fn cache_loss(&self, number: u32, reason: &str) {
+        let quarantine =
+            Some(self.quarantine_dir(number)).filter(|quarantine_dir| quarantine_dir.is_dir());
+        let loss = Loss { period: number, reason: reason.into(), quarantine_dir: quarantine };
+        lock_mutex(&self.losses).insert(number, loss);
     }
 
-    fn mark(&self, number: u32) -> PathBuf {
-        self.marks.join(format!("{number}.synced"))
+    fn manifest(&self, number: u32) -> PathBuf {
+        self.manifests.join(format!("{number}.synced"))
     }
 
-    fn aside(&self, number: u32) -> PathBuf {
+    fn quarantine_dir(&self, number: u32) -> PathBuf {
         self.data.join(format!("{number}.damaged"))
     }
 }

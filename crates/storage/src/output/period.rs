@@ -8,7 +8,7 @@
 //! - An external manifest tallies the pieces that each sync covered, and they are verified after a crash.
 //! - Every call into sled catches panics.
 
-mod anew;
+mod rewrite;
 mod sled_file;
 
 use std::{
@@ -24,18 +24,18 @@ use stint_failpoint::failpoint;
 
 use crate::{
     Error,
-    directory::{create_dir, held, io_error, names, remove_file, sync_dir},
+    directory::{create_dir, io_error, lock_mutex, names, remove_file, sync_dir},
     limits::{OUTPUT_UNSYNCED_BYTES_MAX, OUTPUT_UNSYNCED_DELETES_MAX},
 };
 
 use super::{
-    mark::{Mark, Synced, Tally},
+    manifest::{Digest, Manifest, Synced},
     piece::{Assembly, Batch, Piece, cut, key, parse},
 };
 
-use self::sled_file::{Db, caught, is_unfinished_snapshot, one_by_one};
+use self::sled_file::{Db, catch_panic, is_unfinished_snapshot, range_lazily};
 
-pub(super) use self::sled_file::Harm;
+pub(super) use self::sled_file::PeriodError;
 #[cfg(test)]
 pub(super) use self::sled_file::lose_piece;
 
@@ -50,7 +50,7 @@ pub(super) struct Period {
     db: Option<Db>,
     /// A second handle to sled's file, used to sync it.
     file: File,
-    mark: Mark,
+    manifest: Manifest,
     progress: Mutex<Progress>,
     has_unsynced: AtomicBool,
 }
@@ -60,7 +60,7 @@ struct Progress {
     /// The number of the last sync.
     synced: u64,
     /// The tally of all pieces, including unsynced ones.
-    tally: Tally,
+    contents: Digest,
     bytes: usize,
     deletes: usize,
     /// The next generation during a rewrite. Every write is mirrored to it.
@@ -72,24 +72,25 @@ struct Progress {
 impl Period {
     /// Creates a database in a new directory, and its manifest.
     pub(super) fn create(
-        (number, generation): (u32, u32),
+        number: u32,
+        generation: u32,
         dir: &Path,
-        mark: &Path,
+        manifest: &Path,
     ) -> Result<Self, Error> {
         create_dir(dir)?;
         let made = sled_file::open(dir).and_then(|db| {
-            caught(|| {
+            catch_panic(|| {
                 db.insert(SYNCED, &1_u64.to_le_bytes())?;
                 db.flush()?;
                 Ok(db)
             })
         });
-        let db = made.map_err(|harm| match harm {
-            Harm::Full => Error::DiskFull { path: dir.to_owned() },
-            Harm::Damaged(detail) | Harm::Broken(detail) => {
+        let db = made.map_err(|failure| match failure {
+            PeriodError::Full => Error::DiskFull { path: dir.to_owned() },
+            PeriodError::Damaged(detail) | PeriodError::Broken(detail) => {
                 Error::Failed { path: dir.to_owned(), detail }
             }
-            Harm::Replaced => unreachable!("a new database has no successor"),
+            PeriodError::Replaced => unreachable!("a new database has no successor"),
         })?;
         for name in names(dir)? {
             let path = dir.join(name);
@@ -98,46 +99,57 @@ impl Period {
                 .map_err(|error| io_error("sync", &path, error))?;
         }
         sync_dir(dir)?;
-        let synced = Synced { number: 1, tally: Tally::default(), is_closed: false, generation };
-        let mark = Mark::create(mark, synced)?;
-        Self::around(number, dir, mark, db, synced)
+        let synced =
+            Synced { number: 1, contents: Digest::default(), is_closed: false, generation };
+        let manifest = Manifest::create(manifest, synced)?;
+        Self::from_parts(number, dir, manifest, db, synced)
     }
 
     /// Opens an existing database, and verifies it against its manifest.
-    pub(super) fn open(number: u32, dir: &Path, mark: &Path) -> Result<Result<Self, Harm>, Error> {
-        let (mark, synced) = Mark::open(mark)?;
+    pub(super) fn open(
+        number: u32,
+        dir: &Path,
+        manifest: &Path,
+    ) -> Result<Result<Self, PeriodError>, Error> {
+        let (manifest, synced) = Manifest::open(manifest)?;
         let Some(synced) = synced else {
-            return Ok(Err(Harm::Damaged("its manifest is corrupt".into())));
+            return Ok(Err(PeriodError::Damaged("its manifest is corrupt".into())));
         };
         if !dir.join("db").is_file() {
-            return Ok(Err(Harm::Damaged("its files are missing".into())));
+            return Ok(Err(PeriodError::Damaged("its files are missing".into())));
         }
         for name in names(dir)?.iter().filter(|name| is_unfinished_snapshot(name)) {
             tracing::warn!(period = number, name, "removed an unfinished sled snapshot");
             remove_file(&dir.join(name))?;
         }
         // Clear the closed flag first, because sled writes as soon as it opens.
-        let opened = mark
+        let opened = manifest
             .write(Synced { is_closed: false, ..synced })
             .and_then(|()| sled_file::open(dir))
             .and_then(|db| Ok((check(&db, synced)?, db)));
         match opened {
             Ok((found, db)) => {
-                let period = Self::around(number, dir, mark, db, found)?;
+                let period = Self::from_parts(number, dir, manifest, db, found)?;
                 // Pieces written after the last sync may have survived a crash, and are not durable yet.
-                period.has_unsynced.store(found.tally != synced.tally, Ordering::Release);
+                period.has_unsynced.store(found.contents != synced.contents, Ordering::Release);
                 Ok(Ok(period))
             }
-            Err(harm) => Ok(Err(harm)),
+            Err(failure) => Ok(Err(failure)),
         }
     }
 
-    fn around(number: u32, dir: &Path, mark: Mark, db: Db, synced: Synced) -> Result<Self, Error> {
+    fn from_parts(
+        number: u32,
+        dir: &Path,
+        manifest: Manifest,
+        db: Db,
+        synced: Synced,
+    ) -> Result<Self, Error> {
         let path = dir.join("db");
         let file = File::open(&path).map_err(|error| io_error("open", &path, error))?;
         let progress = Progress {
             synced: synced.number,
-            tally: synced.tally,
+            contents: synced.contents,
             bytes: 0,
             deletes: 0,
             successor: None,
@@ -148,7 +160,7 @@ impl Period {
             generation: synced.generation,
             db: Some(db),
             file,
-            mark,
+            manifest,
             progress: Mutex::new(progress),
             has_unsynced: AtomicBool::new(false),
         })
@@ -169,24 +181,24 @@ impl Period {
         first_line: u64,
         line_count: u32,
         batch: &[u8],
-    ) -> Result<(), Harm> {
+    ) -> Result<(), PeriodError> {
         let mut progress = self.writable()?;
         for piece in cut(first_line, line_count, batch) {
             self.put(&mut progress, &key(job, first_line, piece.number), piece)?;
         }
-        progress.hand_on(|successor| successor.append(job, first_line, line_count, batch));
+        progress.mirror(|successor| successor.append(job, first_line, line_count, batch));
         Ok(())
     }
 
     /// Copies all readable pieces from a quarantined database, and returns their number.
-    pub(super) fn salvage(&self, aside: &Path) -> Result<u64, Harm> {
-        let db = sled_file::open(aside)?;
-        let mut progress = held(&self.progress);
+    pub(super) fn salvage(&self, quarantine_dir: &Path) -> Result<u64, PeriodError> {
+        let db = sled_file::open(quarantine_dir)?;
+        let mut progress = lock_mutex(&self.progress);
         let mut count = 0;
         let mut last = Vec::new();
         let mut entries = db.iter();
         // The database is corrupt, so stop at the first error or when the iteration loops.
-        while let Ok(Some((key, value))) = caught(|| Ok(entries.next().transpose()?))
+        while let Ok(Some((key, value))) = catch_panic(|| Ok(entries.next().transpose()?))
             && key.as_ref() > last.as_slice()
         {
             last = key.to_vec();
@@ -199,23 +211,26 @@ impl Period {
         Ok(count)
     }
 
-    fn writable(&self) -> Result<MutexGuard<'_, Progress>, Harm> {
-        let progress = held(&self.progress);
-        if progress.is_replaced { Err(Harm::Replaced) } else { Ok(progress) }
+    fn writable(&self) -> Result<MutexGuard<'_, Progress>, PeriodError> {
+        let progress = lock_mutex(&self.progress);
+        if progress.is_replaced { Err(PeriodError::Replaced) } else { Ok(progress) }
     }
 
-    fn put(&self, progress: &mut Progress, key: &[u8], piece: Piece) -> Result<(), Harm> {
-        let stored = self.caught(|db| Ok(db.get(key)?))?;
-        if stored.and_then(|value| parse(key, &value)).is_some_and(|stored| stored.says(&piece)) {
+    fn put(&self, progress: &mut Progress, key: &[u8], piece: Piece) -> Result<(), PeriodError> {
+        let stored = self.catch_panic(|db| Ok(db.get(key)?))?;
+        if stored
+            .and_then(|value| parse(key, &value))
+            .is_some_and(|stored| stored.has_same_content(&piece))
+        {
             return Ok(());
         }
         let value = Piece { sync: progress.synced + 1, ..piece }.value(key);
         self.has_unsynced.store(true, Ordering::Release);
         progress.bytes += key.len() + value.len();
-        if let Some(former) = self.caught(|db| Ok(db.insert(key, value.as_slice())?))? {
-            progress.tally.remove(key, &former);
+        if let Some(previous) = self.catch_panic(|db| Ok(db.insert(key, value.as_slice())?))? {
+            progress.contents.remove(key, &previous);
         }
-        progress.tally.add(key, &value);
+        progress.contents.add(key, &value);
         if progress.bytes >= OUTPUT_UNSYNCED_BYTES_MAX {
             self.sync_all(progress)?;
         }
@@ -227,20 +242,20 @@ impl Period {
         job: &[u8; 16],
         from_line: u64,
         bytes_max: usize,
-    ) -> Result<Vec<Batch>, Harm> {
-        self.caught(|db| {
-            let behind = key(job, from_line, u16::MAX);
-            let Some(found) = db.range(key(job, 0, 0)..=behind).next_back() else {
+    ) -> Result<Vec<Batch>, PeriodError> {
+        self.catch_panic(|db| {
+            let upper = key(job, from_line, u16::MAX);
+            let Some(found) = db.range(key(job, 0, 0)..=upper).next_back() else {
                 return Ok(Vec::new());
             };
             let (found, value) = found?;
-            let first_line = sound(&found, &value)?.first_line;
+            let first_line = parse_checked(&found, &value)?.first_line;
             let mut batches: Vec<Batch> = Vec::new();
             let mut bytes = 0;
             let mut assembly = Assembly::default();
-            for entry in one_by_one(db, key(job, first_line, 0), key(job, u64::MAX, u16::MAX)) {
+            for entry in range_lazily(db, key(job, first_line, 0), key(job, u64::MAX, u16::MAX)) {
                 let (key, value) = entry?;
-                let Ok(whole) = assembly.add(&sound(&key, &value)?) else { break };
+                let Ok(whole) = assembly.add(&parse_checked(&key, &value)?) else { break };
                 let Some(batch) = whole else { continue };
                 let follows = match batches.last() {
                     Some(last) => end_of(last) == batch.first_line,
@@ -257,37 +272,41 @@ impl Period {
         })
     }
 
-    pub(super) fn next_line(&self, job: &[u8; 16], from_line: u64) -> Result<Option<u64>, Harm> {
-        self.caught(|db| {
+    pub(super) fn next_line(
+        &self,
+        job: &[u8; 16],
+        from_line: u64,
+    ) -> Result<Option<u64>, PeriodError> {
+        self.catch_panic(|db| {
             let found = db.range(key(job, from_line, 0)..=key(job, u64::MAX, u16::MAX)).next();
             let Some(found) = found else { return Ok(None) };
             let (key, value) = found?;
-            Ok(Some(sound(&key, &value)?.first_line))
+            Ok(Some(parse_checked(&key, &value)?.first_line))
         })
     }
 
     /// Removes all pieces of these jobs, and syncs.
-    pub(super) fn delete(&self, jobs: &[[u8; 16]]) -> Result<(), Harm> {
+    pub(super) fn delete(&self, jobs: &[[u8; 16]]) -> Result<(), PeriodError> {
         let mut progress = self.writable()?;
         for job in jobs {
             self.delete_one(&mut progress, job)?;
         }
-        progress.hand_on(|successor| successor.delete(jobs));
+        progress.mirror(|successor| successor.delete(jobs));
         // After a crash, unsynced deletions would look like lost output.
         if progress.deletes > 0 { self.sync_all(&mut progress) } else { Ok(()) }
     }
 
-    fn delete_one(&self, progress: &mut Progress, job: &[u8; 16]) -> Result<(), Harm> {
+    fn delete_one(&self, progress: &mut Progress, job: &[u8; 16]) -> Result<(), PeriodError> {
         loop {
-            let found = self.caught(|db| {
+            let found = self.catch_panic(|db| {
                 let keys = db.scan_prefix(job).keys().take(OUTPUT_UNSYNCED_DELETES_MAX);
                 Ok(keys.collect::<Result<Vec<_>, _>>()?)
             })?;
             for key in &found {
                 self.has_unsynced.store(true, Ordering::Release);
                 progress.deletes += 1;
-                if let Some(former) = self.caught(|db| Ok(db.remove(key)?))? {
-                    progress.tally.remove(key, &former);
+                if let Some(previous) = self.catch_panic(|db| Ok(db.remove(key)?))? {
+                    progress.contents.remove(key, &previous);
                 }
                 if progress.deletes >= OUTPUT_UNSYNCED_DELETES_MAX {
                     self.sync_all(progress)?;
@@ -299,57 +318,62 @@ impl Period {
         }
     }
 
-    pub(super) fn sync(&self) -> Result<(), Harm> {
-        let mut progress = held(&self.progress);
+    pub(super) fn sync(&self) -> Result<(), PeriodError> {
+        let mut progress = lock_mutex(&self.progress);
         if self.has_unsynced() { self.sync_all(&mut progress) } else { Ok(()) }
     }
 
-    fn sync_all(&self, progress: &mut Progress) -> Result<(), Harm> {
-        failpoint!("storage::output::sync").map_err(|why| Harm::Broken(why.to_string()))?;
+    fn sync_all(&self, progress: &mut Progress) -> Result<(), PeriodError> {
+        failpoint!("storage::output::sync")
+            .map_err(|reason| PeriodError::Broken(reason.to_string()))?;
         let number = progress.synced + 1;
-        self.caught(|db| {
+        self.catch_panic(|db| {
             db.insert(SYNCED, &number.to_le_bytes())?;
             db.flush()?;
             Ok(())
         })?;
-        self.file.sync_data().map_err(|error| Harm::Broken(format!("sync: {error}")))?;
-        failpoint!("storage::output::synced").map_err(|why| Harm::Broken(why.to_string()))?;
-        self.mark.write(self.synced(progress, number, false))?;
+        self.file.sync_data().map_err(|error| PeriodError::Broken(format!("sync: {error}")))?;
+        failpoint!("storage::output::synced")
+            .map_err(|reason| PeriodError::Broken(reason.to_string()))?;
+        self.manifest.write(self.synced(progress, number, false))?;
         (progress.synced, progress.bytes, progress.deletes) = (number, 0, 0);
         self.has_unsynced.store(false, Ordering::Release);
         Ok(())
     }
 
     fn synced(&self, progress: &Progress, number: u64, is_closed: bool) -> Synced {
-        Synced { number, tally: progress.tally, is_closed, generation: self.generation }
+        Synced { number, contents: progress.contents, is_closed, generation: self.generation }
     }
 
-    fn caught<T>(&self, work: impl FnOnce(&Db) -> Result<T, Harm>) -> Result<T, Harm> {
+    fn catch_panic<T>(
+        &self,
+        work: impl FnOnce(&Db) -> Result<T, PeriodError>,
+    ) -> Result<T, PeriodError> {
         let db = self.db.as_ref().expect("the database is open until drop");
-        caught(|| work(db))
+        catch_panic(|| work(db))
     }
 
-    fn close(&mut self) -> Result<(), Harm> {
+    fn close(&mut self) -> Result<(), PeriodError> {
         self.sync()?;
         let db = self.db.take();
-        caught(|| {
+        catch_panic(|| {
             drop(db);
             Ok(())
         })?;
-        self.file.sync_data().map_err(|error| Harm::Broken(format!("sync: {error}")))?;
-        let progress = held(&self.progress);
-        self.mark.write(self.synced(&progress, progress.synced, true))
+        self.file.sync_data().map_err(|error| PeriodError::Broken(format!("sync: {error}")))?;
+        let progress = lock_mutex(&self.progress);
+        self.manifest.write(self.synced(&progress, progress.synced, true))
     }
 }
 
 impl Drop for Period {
     fn drop(&mut self) {
         // A quarantined period cannot be closed cleanly. Any other is verified when it is next opened.
-        if let Err(harm) = self.close() {
-            tracing::warn!(period = self.number, ?harm, "output was not closed cleanly");
+        if let Err(failure) = self.close() {
+            tracing::warn!(period = self.number, ?failure, "output was not closed cleanly");
         }
         let db = self.db.take();
-        let _dropped = caught(|| {
+        let _dropped = catch_panic(|| {
             drop(db);
             Ok(())
         });
@@ -357,47 +381,52 @@ impl Drop for Period {
 }
 
 /// Verifies that a database has every piece that the last sync covered. It may also have later pieces.
-fn check(db: &Db, synced: Synced) -> Result<Synced, Harm> {
-    caught(|| {
+fn check(db: &Db, synced: Synced) -> Result<Synced, PeriodError> {
+    catch_panic(|| {
         let number = db.get(SYNCED)?.and_then(|bytes| bytes.as_ref().try_into().ok());
         let mut number = number.map_or(0, u64::from_le_bytes);
         if number < synced.number {
             let expected = synced.number;
-            return Err(Harm::Damaged(format!("it is at sync {number}, expected {expected}")));
+            return Err(PeriodError::Damaged(format!(
+                "it is at sync {number}, expected {expected}"
+            )));
         }
         if synced.is_closed {
             return Ok(synced);
         }
-        let (mut covered, mut tally) = (Tally::default(), Tally::default());
+        let (mut covered, mut contents) = (Digest::default(), Digest::default());
         let mut last = Vec::new();
         for entry in db.iter() {
             let (key, value) = entry?;
             if key.as_ref() <= last.as_slice() {
-                return Err(Harm::Damaged("its keys are out of order".into()));
+                return Err(PeriodError::Damaged("its keys are out of order".into()));
             }
             last = key.to_vec();
             if key == SYNCED {
                 continue;
             }
-            let piece = sound(&key, &value)?;
+            let piece = parse_checked(&key, &value)?;
             number = number.max(piece.sync);
-            tally.add(&key, &value);
+            contents.add(&key, &value);
             if piece.sync <= synced.number {
                 covered.add(&key, &value);
             }
         }
-        if covered != synced.tally {
-            let (found, expected) = (covered, synced.tally);
-            return Err(Harm::Damaged(format!("its pieces are {found:?}, expected {expected:?}")));
+        if covered != synced.contents {
+            let (found, expected) = (covered, synced.contents);
+            return Err(PeriodError::Damaged(format!(
+                "its pieces are {found:?}, expected {expected:?}"
+            )));
         }
         // The number of a sync that never reached the manifest can be reused if no piece carries it.
-        let number = if tally == covered { synced.number } else { number };
-        Ok(Synced { number, tally, is_closed: false, generation: synced.generation })
+        let number = if contents == covered { synced.number } else { number };
+        Ok(Synced { number, contents, is_closed: false, generation: synced.generation })
     })
 }
 
-fn sound(key: &[u8], value: &[u8]) -> Result<Piece, Harm> {
-    parse(key, value).ok_or_else(|| Harm::Damaged("a piece does not match its checksum".into()))
+fn parse_checked(key: &[u8], value: &[u8]) -> Result<Piece, PeriodError> {
+    parse(key, value)
+        .ok_or_else(|| PeriodError::Damaged("a piece does not match its checksum".into()))
 }
 
 fn end_of(batch: &Batch) -> u64 {

@@ -60,7 +60,7 @@ pub(super) fn cut(first_line: u64, line_count: u32, batch: &[u8]) -> Vec<Piece> 
 
 impl Piece {
     /// Returns whether two pieces are equal apart from their sync numbers.
-    pub(super) fn says(&self, other: &Self) -> bool {
+    pub(super) fn has_same_content(&self, other: &Self) -> bool {
         (self.line_count, self.pieces, &self.bytes)
             == (other.line_count, other.pieces, &other.bytes)
     }

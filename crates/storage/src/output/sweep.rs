@@ -4,11 +4,11 @@ use std::{sync::Arc, thread, time::Instant};
 
 use stint_failpoint::failpoint;
 
-use super::{Absent, Output, period::Harm, period::Period};
+use super::{Absent, Output, period::Period, period::PeriodError};
 use crate::{
-    Error, Gone,
-    directory::check_reserve,
-    limits::{SWEEP_ANEW_PART, SWEEP_JOBS},
+    Error, Removed,
+    directory::check_free_space,
+    limits::{SWEEP_JOBS, SWEEP_REWRITE_DIVISOR},
 };
 
 /// The outcome of sweeping a period.
@@ -17,83 +17,85 @@ pub enum Swept {
     /// The output of this many jobs, possibly zero, was deleted in place.
     Deleted(u64),
     /// The period was rewritten, and now holds the output of this many jobs.
-    Anew(u64),
+    Rewritten(u64),
     /// The period does not exist, or was removed.
-    Gone,
+    Removed,
     /// The period was corrupt or the caller stopped the sweep. It must be swept again.
     Interrupted,
 }
 
 /// A callback that returns which jobs to keep, or `None` to stop.
-type Keeps<'a> = dyn Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error> + 'a;
+type IsKept<'a> = dyn Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error> + 'a;
 
 /// The result of replacing a period: its successor is active, or it was removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Owner {
-    Successors,
-    Nobodys,
+enum Replacement {
+    Successor,
+    Dropped,
 }
 
 /// The number of kept and removed jobs in a period.
 #[derive(Debug, Default)]
 struct Survey {
     kept: u64,
-    gone: u64,
+    removed: u64,
 }
 
 impl Output {
-    /// Deletes the output of all jobs in period `seen` that `keeps` rejects. An empty period is removed if
-    /// `may_end` is set, which means that no new job will write to it. Stops early if `keeps` returns `None`.
+    /// Deletes the output of all jobs in the period of `counts` that `filter` rejects. An empty period is removed if
+    /// `may_drop` is set, which means that no new job will write to it. Stops early if `filter` returns `None`.
     /// Concurrent appends wait a few milliseconds at most.
     pub fn sweep(
         &self,
-        seen: Gone,
-        may_end: bool,
-        keeps: impl Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error>,
+        counts: Removed,
+        may_drop: bool,
+        filter: impl Fn(&[[u8; 16]]) -> Result<Option<Vec<bool>>, Error>,
     ) -> Result<Swept, Error> {
-        let Some(period) = self.period(seen.period, Absent::Skip)? else { return Ok(Swept::Gone) };
+        let Some(period) = self.period(counts.period, Absent::Skip)? else {
+            return Ok(Swept::Removed);
+        };
         failpoint!("storage::output::sweep")?;
-        let Some(survey) = self.survey(&period, &keeps)? else { return Ok(Swept::Interrupted) };
-        let gone = survey.gone.max(seen.unswept) + seen.swept;
-        if gone > 0 && gone >= survey.kept / SWEEP_ANEW_PART {
-            return self.write_anew(period, may_end, &keeps);
+        let Some(survey) = self.survey(&period, &filter)? else { return Ok(Swept::Interrupted) };
+        let removed = survey.removed.max(counts.unswept) + counts.swept;
+        if removed > 0 && removed >= survey.kept / SWEEP_REWRITE_DIVISOR {
+            return self.rewrite(period, may_drop, &filter);
         }
-        if survey.gone > 0 {
-            self.delete_gone(&period, &keeps)?;
+        if survey.removed > 0 {
+            self.delete_removed(&period, &filter)?;
         }
-        Ok(Swept::Deleted(survey.gone))
+        Ok(Swept::Deleted(survey.removed))
     }
 
-    fn survey(&self, period: &Arc<Period>, keeps: &Keeps<'_>) -> Result<Option<Survey>, Error> {
+    fn survey(&self, period: &Arc<Period>, filter: &IsKept<'_>) -> Result<Option<Survey>, Error> {
         let mut survey = Survey::default();
-        let whole = self.for_all(period, keeps, |_, kept, gone| {
+        let is_complete = self.for_each_batch(period, filter, |_, kept, removed| {
             survey.kept += count(kept);
-            survey.gone += count(gone);
+            survey.removed += count(removed);
             Ok(true)
         })?;
-        Ok(whole.then_some(survey))
+        Ok(is_complete.then_some(survey))
     }
 
-    fn delete_gone(&self, period: &Arc<Period>, keeps: &Keeps<'_>) -> Result<(), Error> {
-        self.for_all(period, keeps, |period, _, gone| {
-            period.delete(gone)?;
+    fn delete_removed(&self, period: &Arc<Period>, filter: &IsKept<'_>) -> Result<(), Error> {
+        self.for_each_batch(period, filter, |period, _, removed| {
+            period.delete(removed)?;
             Ok(true)
         })?;
         Ok(())
     }
 
-    fn write_anew(
+    fn rewrite(
         &self,
         period: Arc<Period>,
-        may_end: bool,
-        keeps: &Keeps<'_>,
+        may_drop: bool,
+        filter: &IsKept<'_>,
     ) -> Result<Swept, Error> {
         let ledger = &self.inner.ledger;
-        check_reserve(ledger.data())?;
+        check_free_space(ledger.data())?;
         let successor = Arc::new(ledger.create_next(&period)?);
         let mut kept = 0;
-        let copied = match period.begin_anew(&successor) {
-            Ok(()) => self.for_all(&period, keeps, |period, jobs, _| {
+        let copied = match period.begin_rewrite(&successor) {
+            Ok(()) => self.for_each_batch(&period, filter, |period, jobs, _| {
                 kept += count(jobs);
                 for job in jobs {
                     if !period.copy(job)? {
@@ -102,48 +104,48 @@ impl Output {
                 }
                 Ok(true)
             }),
-            Err(harm) => self.suffer(&period, harm).map(|()| false),
+            Err(failure) => self.handle_failure(&period, failure).map(|()| false),
         };
         let copied = failpoint!("storage::output::anew").map_err(Error::from).and(copied);
         let replaced = match copied {
-            Ok(true) => self.replace(&period, &successor, may_end),
+            Ok(true) => self.replace(&period, &successor, may_drop),
             other => other.map(|_| None),
         };
-        period.stay();
+        period.cancel_rewrite();
         drop(successor);
-        let former = (period.number(), period.generation());
+        let (number, generation) = (period.number(), period.generation());
         // Close the files before removing them, unless a reader still holds the period.
         drop(period);
         match replaced {
-            Ok(Some(Owner::Successors)) => {
-                ledger.remove_generation(former)?;
-                Ok(Swept::Anew(kept))
+            Ok(Some(Replacement::Successor)) => {
+                ledger.remove_generation(number, generation)?;
+                Ok(Swept::Rewritten(kept))
             }
-            Ok(Some(Owner::Nobodys)) => {
-                ledger.discard_next(former)?;
-                ledger.remove(former.0)?;
-                Ok(Swept::Gone)
+            Ok(Some(Replacement::Dropped)) => {
+                ledger.discard_next(number, generation)?;
+                ledger.remove(number)?;
+                Ok(Swept::Removed)
             }
             Ok(None) => {
-                ledger.discard_next(former)?;
+                ledger.discard_next(number, generation)?;
                 Ok(Swept::Interrupted)
             }
             Err(error) => {
                 // If this fails, the next start removes the files.
-                drop(ledger.discard_next(former));
+                drop(ledger.discard_next(number, generation));
                 Err(error)
             }
         }
     }
 
-    /// Replaces the period with its successor, or removes it if it is empty and `may_end` is set. Returns
+    /// Replaces the period with its successor, or removes it if it is empty and `may_drop` is set. Returns
     /// `None` if the replacement was not possible.
     fn replace(
         &self,
         period: &Arc<Period>,
         successor: &Arc<Period>,
-        may_end: bool,
-    ) -> Result<Option<Owner>, Error> {
+        may_drop: bool,
+    ) -> Result<Option<Replacement>, Error> {
         // Sync most of the data now, before writers are blocked.
         if successor.sync().is_err() {
             return Ok(None);
@@ -154,56 +156,56 @@ impl Output {
         };
         let ledger = &self.inner.ledger;
         let replaced = period.replace(|is_empty| {
-            if is_empty && may_end {
+            if is_empty && may_drop {
                 ledger.retire(period.number())?;
-                return Ok(Owner::Nobodys);
+                return Ok(Replacement::Dropped);
             }
-            ledger.put_in_force(successor)?;
-            Ok(Owner::Successors)
+            ledger.activate(successor)?;
+            Ok(Replacement::Successor)
         });
         match replaced {
-            Ok(Some(place)) => {
-                let place = place?;
+            Ok(Some(replacement)) => {
+                let replacement = replacement?;
                 open.periods.remove(at);
-                if place == Owner::Successors {
+                if replacement == Replacement::Successor {
                     open.periods.push(Arc::clone(successor));
                 }
-                Ok(Some(place))
+                Ok(Some(replacement))
             }
             Ok(None) => Ok(None),
-            Err(harm) => {
+            Err(failure) => {
                 drop(open);
-                self.suffer(period, harm).map(|()| None)
+                self.handle_failure(period, failure).map(|()| None)
             }
         }
     }
 
     /// Visits a period's jobs in steps, and passes the kept and removed ones to `work`. Returns `false` if a
     /// callback stopped the scan or the period failed.
-    fn for_all(
+    fn for_each_batch(
         &self,
         period: &Arc<Period>,
-        keeps: &Keeps<'_>,
-        mut work: impl FnMut(&Period, &[[u8; 16]], &[[u8; 16]]) -> Result<bool, Harm>,
+        filter: &IsKept<'_>,
+        mut work: impl FnMut(&Period, &[[u8; 16]], &[[u8; 16]]) -> Result<bool, PeriodError>,
     ) -> Result<bool, Error> {
         let mut after = None;
         loop {
             let start = Instant::now();
             let jobs = match period.jobs(after, SWEEP_JOBS) {
                 Ok(jobs) => jobs,
-                Err(harm) => return self.suffer(period, harm).map(|()| false),
+                Err(failure) => return self.handle_failure(period, failure).map(|()| false),
             };
             let Some(last) = jobs.last() else { return Ok(true) };
             after = Some(*last);
-            let Some(kept) = keeps(&jobs)? else { return Ok(false) };
-            let (mut stay, mut go) = (Vec::new(), Vec::new());
+            let Some(kept) = filter(&jobs)? else { return Ok(false) };
+            let (mut live, mut dead) = (Vec::new(), Vec::new());
             for (job, is_kept) in jobs.iter().zip(kept) {
-                if is_kept { stay.push(*job) } else { go.push(*job) }
+                if is_kept { live.push(*job) } else { dead.push(*job) }
             }
-            match work(period, &stay, &go) {
+            match work(period, &live, &dead) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
-                Err(harm) => return self.suffer(period, harm).map(|()| false),
+                Err(failure) => return self.handle_failure(period, failure).map(|()| false),
             }
             // Sleep as long as the step took, to leave disk and CPU time for other work.
             thread::sleep(start.elapsed());

@@ -8,27 +8,27 @@ use std::{sync::Arc, thread};
 use crate::{
     Batch, Error, Output,
     limits::{BATCH_BYTES_MAX, PERIODS_OPEN_MAX},
-    testing::{Dice, Scratch},
+    testing::{Rng, TestDir},
 };
 
 const JOB: [u8; 16] = [7; 16];
 const OTHER: [u8; 16] = [8; 16];
 const DAY: u32 = 20_000;
 
-fn fresh() -> (Scratch, Output) {
-    let place = Scratch::new();
-    Output::create(place.dir.path()).unwrap();
-    let output = open(&place);
-    (place, output)
+fn fresh() -> (TestDir, Output) {
+    let temp = TestDir::new();
+    Output::create(temp.dir.path()).unwrap();
+    let output = open(&temp);
+    (temp, output)
 }
 
-fn open(place: &Scratch) -> Output {
-    Output::open(place.dir.path(), Arc::clone(&place.lock)).unwrap()
+fn open(temp: &TestDir) -> Output {
+    Output::open(temp.dir.path(), Arc::clone(&temp.lock)).unwrap()
 }
 
 fn lines(first_line: u64, line_count: u32) -> Vec<u8> {
     let count = usize::try_from(line_count).unwrap();
-    Dice::new(first_line).bytes(count * 50)
+    Rng::new(first_line).bytes(count * 50)
 }
 
 fn append(output: &Output, job: &[u8; 16], first_line: u64, line_count: u32) {
@@ -41,7 +41,7 @@ fn batch(first_line: u64, line_count: u32) -> Batch {
 
 #[test]
 fn a_read_starts_at_the_batch_that_contains_the_line() {
-    let (place, mut output) = fresh();
+    let (temp, mut output) = fresh();
     for first in (0..100).step_by(10) {
         append(&output, &JOB, first, 10);
         append(&output, &JOB, first, 10);
@@ -58,7 +58,7 @@ fn a_read_starts_at_the_batch_that_contains_the_line() {
         assert_eq!(output.read(DAY, &[9; 16], 0, 1).unwrap(), []);
         assert_eq!(output.read(DAY + 1, &JOB, 0, 1).unwrap(), []);
         drop(output);
-        output = open(&place);
+        output = open(&temp);
     }
     assert_eq!(output.periods().unwrap(), [DAY], "reading creates no period");
     assert_eq!(output.losses(), []);
@@ -66,7 +66,7 @@ fn a_read_starts_at_the_batch_that_contains_the_line() {
 
 #[test]
 fn a_read_respects_the_byte_limit_but_returns_one_batch() {
-    let (_place, output) = fresh();
+    let (_temp, output) = fresh();
     for first in (0..50).step_by(10) {
         append(&output, &JOB, first, 10);
     }
@@ -77,7 +77,7 @@ fn a_read_respects_the_byte_limit_but_returns_one_batch() {
 
 #[test]
 fn a_read_stops_at_a_gap() {
-    let (_place, output) = fresh();
+    let (_temp, output) = fresh();
     for first in [0, 10, 30, 40] {
         append(&output, &JOB, first, 10);
     }
@@ -88,9 +88,9 @@ fn a_read_stops_at_a_gap() {
 
 #[test]
 fn batches_up_to_the_size_limit_round_trip() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     let sizes = [0, 1, 32 * 1024, 32 * 1024 + 1, 200_000, BATCH_BYTES_MAX];
-    let batches: Vec<Vec<u8>> = sizes.iter().map(|size| Dice::new(5).bytes(*size)).collect();
+    let batches: Vec<Vec<u8>> = sizes.iter().map(|size| Rng::new(5).bytes(*size)).collect();
     for (line, batch) in (0..).zip(&batches) {
         output.append(DAY, &JOB, line, 1, batch).unwrap();
     }
@@ -98,13 +98,13 @@ fn batches_up_to_the_size_limit_round_trip() {
     assert!(matches!(refused, Error::TooLarge { .. }), "{refused}");
     output.sync().unwrap();
     drop(output);
-    let read = open(&place).read(DAY, &JOB, 0, usize::MAX).unwrap();
+    let read = open(&temp).read(DAY, &JOB, 0, usize::MAX).unwrap();
     assert!(read.into_iter().map(|batch| batch.bytes).collect::<Vec<_>>() == batches);
 }
 
 #[test]
 fn deleting_a_job_keeps_other_jobs_output() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     for line in 0..1200 {
         output.append(DAY, &JOB, line, 1, b"line").unwrap();
     }
@@ -115,20 +115,20 @@ fn deleting_a_job_keeps_other_jobs_output() {
     }
     output.delete(DAY + 1, &JOB).unwrap();
     drop(output);
-    let output = open(&place);
+    let output = open(&temp);
     assert_eq!(output.read(DAY, &JOB, 700, 1).unwrap(), []);
     assert_eq!(output.read(DAY, &OTHER, 0, 1).unwrap(), [batch(0, 10)]);
 }
 
 #[test]
 fn a_dropped_period_is_deleted_and_can_be_recreated() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     append(&output, &JOB, 0, 10);
     for _ in 0..2 {
         output.drop_period(DAY).unwrap();
         assert_eq!(output.periods().unwrap(), []);
         assert_eq!(output.read(DAY, &JOB, 0, 1).unwrap(), []);
-        assert!(!place.file("output/20000").exists());
+        assert!(!temp.file("output/20000").exists());
     }
     append(&output, &JOB, 10, 10);
     assert_eq!(output.read(DAY, &JOB, 10, 1).unwrap(), [batch(10, 10)]);
@@ -137,14 +137,14 @@ fn a_dropped_period_is_deleted_and_can_be_recreated() {
 
 #[test]
 fn the_number_of_open_periods_is_bounded() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     let days = 0..u32::try_from(PERIODS_OPEN_MAX).unwrap() * 2;
     for day in days.clone().chain(days.clone()) {
         output.append(day, &JOB, 0, 1, &day.to_le_bytes()).unwrap();
     }
     assert!(output.opened().unwrap().periods.len() <= PERIODS_OPEN_MAX);
     drop(output);
-    let output = open(&place);
+    let output = open(&temp);
     for day in days {
         assert_eq!(output.read(day, &JOB, 0, 1).unwrap()[0].bytes, day.to_le_bytes());
     }
@@ -153,7 +153,7 @@ fn the_number_of_open_periods_is_bounded() {
 
 #[test]
 fn concurrent_threads_can_share_periods() {
-    let (_place, output) = fresh();
+    let (_temp, output) = fresh();
     thread::scope(|scope| {
         for number in 0..4_u8 {
             let output = &output;

@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::Scratch};
+use crate::{BackupEncoder, BackupReader, Error, StateStore, checked::seal, testing::TestDir};
 
 /// The store that receives all snapshots. It is shared because creating one costs a sync.
-static RECEIVER: LazyLock<(Scratch, StateStore)> = LazyLock::new(|| {
-    let place = Scratch::new();
-    StateStore::create(&place.file("state.redb")).unwrap();
-    let state = StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None);
-    (place, state.unwrap())
+static RECEIVER: LazyLock<(TestDir, StateStore)> = LazyLock::new(|| {
+    let temp = TestDir::new();
+    StateStore::create(&temp.file("state.redb")).unwrap();
+    let state = StateStore::open(&temp.file("state.redb"), Arc::clone(&temp.lock), None);
+    (temp, state.unwrap())
 });
 
 #[test]

@@ -19,7 +19,7 @@ use super::{AUDITED, CHUNK, END, FRAME_HEAD_BYTES, HEAD, RECORD, Tally, VERSION}
 pub struct SnapshotReader {
     pinned: Pinned,
     source: Source,
-    at: At,
+    stage: Stage,
     tally: Tally,
     /// Encoded bytes that are not yet in a frame.
     buffer: Vec<u8>,
@@ -35,13 +35,13 @@ enum Source {
 }
 
 /// The next item to encode.
-enum At {
+enum Stage {
     Head,
     Chunk(u32),
     Records { after: Option<[u8; 16]> },
     Audit { after: Option<u64> },
     End,
-    Over,
+    Done,
 }
 
 impl SnapshotReader {
@@ -61,7 +61,7 @@ impl SnapshotReader {
 
     fn of(pinned: Pinned, source: Source) -> Self {
         let (tally, buffer) = (Tally::default(), Vec::new());
-        Self { pinned, source, at: At::Head, tally, buffer, frames: 0 }
+        Self { pinned, source, stage: Stage::Head, tally, buffer, frames: 0 }
     }
 
     /// Returns the header of the snapshot's checkpoint.
@@ -82,7 +82,7 @@ impl SnapshotReader {
     pub fn next_frame(&mut self) -> Result<Option<Vec<u8>>, Error> {
         failpoint!("storage::snapshot::read")?;
         let payload_max = FRAME_BYTES_MAX - FRAME_HEAD_BYTES;
-        while self.buffer.len() < payload_max && !matches!(self.at, At::Over) {
+        while self.buffer.len() < payload_max && !matches!(self.stage, Stage::Done) {
             self.fill()?;
         }
         if self.buffer.is_empty() {
@@ -97,23 +97,23 @@ impl SnapshotReader {
     }
 
     fn fill(&mut self) -> Result<(), Error> {
-        self.at = match self.at {
-            At::Head => {
+        self.stage = match self.stage {
+            Stage::Head => {
                 let mut head = VERSION.to_le_bytes().to_vec();
                 let CheckpointHeader { index, header } = self.checkpoint();
                 head.extend_from_slice(&index.to_le_bytes());
                 head.extend_from_slice(header);
                 self.put(HEAD, &head);
-                At::Chunk(0)
+                Stage::Chunk(0)
             }
-            At::Chunk(number) => match self.next_chunk(number)? {
+            Stage::Chunk(number) => match self.next_chunk(number)? {
                 Some(chunk) => {
                     self.put(CHUNK, &chunk);
-                    At::Chunk(number + 1)
+                    Stage::Chunk(number + 1)
                 }
-                None => At::Records { after: None },
+                None => Stage::Records { after: None },
             },
-            At::Records { after } => {
+            Stage::Records { after } => {
                 let records = self.pinned.read(|txn| page(txn, after, FRAME_BYTES_MAX))?;
                 for record in &records {
                     let mut item = record.id.to_vec();
@@ -121,25 +121,25 @@ impl SnapshotReader {
                     self.put(RECORD, &item);
                 }
                 match records.last() {
-                    Some(last) => At::Records { after: Some(last.id) },
-                    None => At::Audit { after: None },
+                    Some(last) => Stage::Records { after: Some(last.id) },
+                    None => Stage::Audit { after: None },
                 }
             }
-            At::Audit { after } => {
+            Stage::Audit { after } => {
                 let page = self.pinned.read(|txn| audit_page(txn, after, FRAME_BYTES_MAX))?;
                 for audited in &page {
                     let mut item = audited.index.to_le_bytes().to_vec();
                     item.extend_from_slice(&audited.body);
                     self.put(AUDITED, &item);
                 }
-                page.last().map_or(At::End, |last| At::Audit { after: Some(last.index) })
+                page.last().map_or(Stage::End, |last| Stage::Audit { after: Some(last.index) })
             }
-            At::End => {
+            Stage::End => {
                 let end = self.tally.encode();
                 self.put(END, &end);
-                At::Over
+                Stage::Done
             }
-            At::Over => At::Over,
+            Stage::Done => Stage::Done,
         };
         Ok(())
     }

@@ -4,18 +4,18 @@ use std::{fs, sync::Arc};
 
 use crate::{
     Audited, Counts, Error, FRAME_BYTES_MAX, Filter, Received, Record, SnapshotWriter, StateStore,
-    testing::{Dice, Scratch},
+    testing::{Rng, TestDir},
 };
 
-fn fresh() -> (Scratch, StateStore) {
-    let place = Scratch::new();
-    StateStore::create(&place.file("state.redb")).unwrap();
-    let state = open(&place);
-    (place, state)
+fn fresh() -> (TestDir, StateStore) {
+    let temp = TestDir::new();
+    StateStore::create(&temp.file("state.redb")).unwrap();
+    let state = open(&temp);
+    (temp, state)
 }
 
-fn open(place: &Scratch) -> StateStore {
-    let state = StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None).unwrap();
+fn open(temp: &TestDir) -> StateStore {
+    let state = StateStore::open(&temp.file("state.redb"), Arc::clone(&temp.lock), None).unwrap();
     state.count_by(|body| body.first().map_or(0, |first| first % 5)).unwrap();
     state
 }
@@ -72,29 +72,29 @@ fn chunks(state: &StateStore) -> Vec<Vec<u8>> {
     chunks
 }
 
-fn names(place: &Scratch) -> Vec<String> {
-    let names = crate::directory::names(place.dir.path()).unwrap();
+fn names(temp: &TestDir) -> Vec<String> {
+    let names = crate::directory::names(temp.dir.path()).unwrap();
     names.into_iter().filter(|name| name != "LOCK").collect()
 }
 
 /// Returns a store with a small snapshot of several frames, and those frames.
-fn small() -> (Scratch, StateStore, Vec<Vec<u8>>) {
-    let (place, state) = fresh();
+fn small() -> (TestDir, StateStore, Vec<Vec<u8>>) {
+    let (temp, state) = fresh();
     state.put_records(&[record(1, vec![1; 300_000]), record(2, vec![2; 300_000])]).unwrap();
     state.write_checkpoint(9, b"header", [vec![3; 100_000], vec![]].into_iter()).unwrap();
     let frames = frames(&state);
-    (place, state, frames)
+    (temp, state, frames)
 }
 
 #[test]
 fn the_audit_log_round_trips() {
-    let (_place, sender) = fresh();
+    let (_temp, sender) = fresh();
     let audited = |index: u64| Audited { index, body: vec![index.to_le_bytes()[0]; 300] };
     let all: Vec<_> = (1..5_000).map(|n| audited(n * 3)).collect();
     sender.put_batch(&[record(1, vec![1; 10])], &all).unwrap();
     sender.write_checkpoint(9, b"header", [vec![3; 100]].into_iter()).unwrap();
 
-    let (_place, receiver) = fresh();
+    let (_temp, receiver) = fresh();
     receiver.put_batch(&[], &[audited(1)]).unwrap();
     receiver.install(receive(&receiver, &frames(&sender)).unwrap()).unwrap();
 
@@ -107,12 +107,12 @@ fn the_audit_log_round_trips() {
 #[test]
 fn thousands_of_records_round_trip() {
     const RECORDS: u64 = 20_000;
-    let (_place, sender) = fresh();
+    let (_temp, sender) = fresh();
     fill(&sender, RECORDS);
     let parts: Vec<Vec<u8>> = (0..20).map(|number| vec![number; 70_000]).collect();
     sender.write_checkpoint(77, b"header", parts.clone().into_iter()).unwrap();
 
-    let (place, receiver) = fresh();
+    let (temp, receiver) = fresh();
     receiver.put_records(&[record(RECORDS + 5, b"replaced".to_vec())]).unwrap();
     let mut reader = sender.snapshot().unwrap().unwrap();
     let mut writer = receiver.receive().unwrap();
@@ -129,12 +129,12 @@ fn thousands_of_records_round_trip() {
     assert_eq!((arrived.checkpoint().index, &*arrived.checkpoint().header), (77, &b"header"[..]));
     assert!(receiver.checkpoint().unwrap().is_none(), "nothing changes before the installation");
     receiver.install(arrived).unwrap();
-    assert_eq!(names(&place), ["state.redb"]);
+    assert_eq!(names(&temp), ["state.redb"]);
 
     sender.remove_records(&[record(RECORDS + 9, vec![]).id]).unwrap();
     let arrived_counts = counts(&receiver);
     drop(receiver);
-    let receiver = open(&place);
+    let receiver = open(&temp);
     assert_eq!(chunks(&receiver), parts);
     assert_eq!(receiver.count().unwrap(), sender.count().unwrap());
     assert_eq!(arrived_counts, counts(&sender));
@@ -156,14 +156,14 @@ fn thousands_of_records_round_trip() {
 
 #[test]
 fn without_a_checkpoint_there_is_no_snapshot() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     state.put_records(&[record(1, vec![])]).unwrap();
     assert!(state.snapshot().unwrap().is_none());
 }
 
 #[test]
 fn a_received_snapshot_can_be_sent_again() {
-    let (_place, _state, first) = small();
+    let (_temp, _state, first) = small();
     let (_other, receiver) = fresh();
     receiver.install(receive(&receiver, &first).unwrap()).unwrap();
     assert_eq!(frames(&receiver), first);
@@ -173,7 +173,7 @@ fn a_received_snapshot_can_be_sent_again() {
 
 #[test]
 fn an_install_does_not_affect_open_readers() {
-    let (_place, _state, other) = small();
+    let (_temp, _state, other) = small();
     let (_receiver_place, receiver) = fresh();
     fill(&receiver, 20_000);
     receiver.write_checkpoint(1, b"old", std::iter::empty()).unwrap();
@@ -190,20 +190,20 @@ fn an_install_does_not_affect_open_readers() {
 #[test]
 fn a_corrupt_or_incomplete_stream_changes_nothing() {
     let (_sender, _state, frames) = small();
-    let (place, receiver) = fresh();
+    let (temp, receiver) = fresh();
     receiver.write_checkpoint(1, b"old", [vec![1]].into_iter()).unwrap();
     let refuse = |frames: &[Vec<u8>], what: &str| {
         let error = receive(&receiver, frames).map(drop).unwrap_err();
         assert!(matches!(error, Error::BadSnapshot { .. }), "{what}: {error}");
         assert_eq!(receiver.checkpoint().unwrap().unwrap().header, b"old", "{what}");
-        assert_eq!(names(&place), ["state.redb"], "{what}");
+        assert_eq!(names(&temp), ["state.redb"], "{what}");
     };
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     for _ in 0..30 {
         let mut damaged = frames.clone();
-        let frame = dice.index(damaged.len());
-        let at = dice.index(damaged[frame].len());
-        damaged[frame][at] ^= 1 << dice.below(8);
+        let frame = rng.index(damaged.len());
+        let at = rng.index(damaged[frame].len());
+        damaged[frame][at] ^= 1 << rng.below(8);
         // The frame checksum must catch this before any of it is decoded, not only the final checksum.
         let mut writer = receiver.receive().unwrap();
         let taken = damaged.iter().take_while(|frame| writer.write_frame(frame).is_ok()).count();
@@ -224,7 +224,7 @@ fn a_corrupt_or_incomplete_stream_changes_nothing() {
 
 #[test]
 fn invalid_items_with_valid_checksums_are_rejected() {
-    let (_place, receiver) = fresh();
+    let (_temp, receiver) = fresh();
     let item = |kind: u8, content: &[u8]| {
         let mut item = vec![kind];
         crate::checked::put_bytes(&mut item, content);
@@ -261,21 +261,21 @@ fn invalid_items_with_valid_checksums_are_rejected() {
 #[test]
 fn uninstalled_snapshots_are_removed() {
     let (_sender, _state, frames) = small();
-    let (place, receiver) = fresh();
+    let (temp, receiver) = fresh();
     let arrived = receive(&receiver, &frames).unwrap();
-    assert_eq!(names(&place).len(), 2);
+    assert_eq!(names(&temp).len(), 2);
     drop(arrived);
-    assert_eq!(names(&place), ["state.redb"]);
+    assert_eq!(names(&temp), ["state.redb"]);
     drop(receiver);
-    fs::write(place.file("incoming-3.redb"), b"left by a kill").unwrap();
-    let state = open(&place);
-    assert_eq!(names(&place), ["state.redb"]);
+    fs::write(temp.file("incoming-3.redb"), b"left by a kill").unwrap();
+    let state = open(&temp);
+    assert_eq!(names(&temp), ["state.redb"]);
     assert!(state.checkpoint().unwrap().is_none());
 }
 
 #[test]
 fn the_stream_matches_the_golden_file() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     state.put_records(&[record(1, b"body".to_vec())]).unwrap();
     state.write_checkpoint(9, b"head", [b"chunk".to_vec()].into_iter()).unwrap();
     let frames = frames(&state);

@@ -8,7 +8,7 @@ use crate::{
     Audited, CheckpointHeader, Error, Record,
     checked::{Fields, unseal},
     database::{Commit, Database},
-    directory::{check_reserve, remove_file},
+    directory::{check_free_space, remove_file},
     limits::{
         AUDIT_BYTES_MAX, CHUNK_BYTES_MAX, FRAME_BYTES_MAX, HEADER_BYTES_MAX, RECEIVE_STEP_BYTES,
         RECORD_BYTES_MAX,
@@ -62,12 +62,12 @@ impl Incoming {
         Self { database: Some(database) }
     }
 
-    /// Renames the file with `move_it`, and returns the open database.
+    /// Renames the file with `rename`, and returns the open database.
     pub(crate) fn take(
         mut self,
-        move_it: impl FnOnce(&Path) -> Result<(), Error>,
+        rename: impl FnOnce(&Path) -> Result<(), Error>,
     ) -> Result<Database, Error> {
-        move_it(self.database().path())?;
+        rename(self.database().path())?;
         Ok(self.database.take().expect("the database was just used"))
     }
 
@@ -156,13 +156,13 @@ impl SnapshotWriter {
     /// Like [`Self::finish`], but replaces the received checkpoint header.
     pub fn finish_as(
         mut self,
-        other: impl FnOnce(CheckpointHeader) -> Result<CheckpointHeader, Error>,
+        map_header: impl FnOnce(CheckpointHeader) -> Result<CheckpointHeader, Error>,
     ) -> Result<Received, Error> {
         if self.is_broken {
             return Err(bad("an earlier frame was refused"));
         }
         let header = self.header.take().filter(|_| self.is_ended && self.buffer.is_empty());
-        let header = other(header.ok_or_else(|| bad("the stream is truncated"))?)?;
+        let header = map_header(header.ok_or_else(|| bad("the stream is truncated"))?)?;
         self.flush()?;
         failpoint!("storage::snapshot::finish")?;
         self.incoming.database().write(Commit::Checkpoint, |txn| {
@@ -184,9 +184,9 @@ impl SnapshotWriter {
         self.buffer.extend_from_slice(fields.rest());
         let buffer = std::mem::take(&mut self.buffer);
         let mut rest = buffer.as_slice();
-        while let Some((item, behind)) = split_item(rest)? {
+        while let Some((item, remainder)) = split_item(rest)? {
             self.take_item(item)?;
-            rest = behind;
+            rest = remainder;
         }
         self.buffer = rest.to_vec();
         Ok(())
@@ -213,7 +213,7 @@ impl SnapshotWriter {
 
     fn take_chunk(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let database = self.incoming.database();
-        check_reserve(database.path())?;
+        check_free_space(database.path())?;
         let number = self.tally.chunks;
         database.write(Commit::Lazy, |txn| Slot::FIRST.put_chunk(txn, number, chunk))
     }
@@ -253,7 +253,7 @@ impl SnapshotWriter {
 
     fn flush(&mut self) -> Result<(), Error> {
         let database = self.incoming.database();
-        check_reserve(database.path())?;
+        check_free_space(database.path())?;
         let records = std::mem::take(&mut self.records);
         let audited = std::mem::take(&mut self.audited);
         let kind = self.kind;

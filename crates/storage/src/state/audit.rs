@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn records_are_idempotent_and_read_newest_first() {
-        let (_place, state) = fresh();
+        let (_temp, state) = fresh();
         assert_eq!(state.audit(None, 5).unwrap(), []);
         let all = [audited(3), audited(7), audited(8)];
         state.put_batch(&[], &all).unwrap();
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_oldest_records_are_trimmed_in_steps() {
-        let (_place, state) = fresh();
+        let (_temp, state) = fresh();
         let end = AUDIT_RECORDS_MAX + AUDIT_STEP;
         let all: Vec<_> = (0..end - 1).map(audited).collect();
         state.put_batch(&[], &all).unwrap();

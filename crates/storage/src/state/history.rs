@@ -11,9 +11,9 @@ use crate::{
     },
 };
 
-use super::census::{self, Census, Counts, Kind, Stamp};
+use super::counts::{self, Counts, Kind, KindCounter, Stamp};
+use super::garbage::Garbage;
 use super::record::{Ended, Filter, Index, Key, Record};
-use super::room::Account;
 
 /// Maps an ID to its record, with a checksum that covers the ID.
 pub(super) const RECORDS: TableDefinition<'_, [u8; 16], &[u8]> = TableDefinition::new("records");
@@ -31,8 +31,8 @@ const TOMBSTONES: IndexDefinition = TableDefinition::new("tombstones by end");
 /// All history tables, open in one write transaction.
 pub(crate) struct Tables<'txn> {
     txn: &'txn WriteTransaction,
-    account: Account,
-    census: Census,
+    garbage: Garbage,
+    counter: KindCounter,
     records: Table<'txn, [u8; 16], &'static [u8]>,
     by_time: Table<'txn, &'static [u8], ()>,
     by_action: Table<'txn, &'static [u8], ()>,
@@ -47,8 +47,8 @@ impl<'txn> Tables<'txn> {
     pub(crate) fn open(txn: &'txn WriteTransaction, kind: Option<Kind>) -> Result<Self, Fault> {
         Ok(Self {
             txn,
-            account: Account::default(),
-            census: Census::by(kind),
+            garbage: Garbage::default(),
+            counter: KindCounter::by(kind),
             records: txn.open_table(RECORDS)?,
             by_time: txn.open_table(BY_TIME)?,
             by_action: txn.open_table(BY_ACTION)?,
@@ -63,8 +63,8 @@ impl<'txn> Tables<'txn> {
         let sealed = seal(&record.id, &record.encode());
         let old = self.records.insert(record.id, sealed.as_slice())?;
         let old = old.map(|old| decode(record.id, old.value())).transpose()?;
-        self.account.put(old.as_ref(), record);
-        self.census.put(old.as_ref(), record);
+        self.garbage.put(old.as_ref(), record);
+        self.counter.put(old.as_ref(), record);
         let keys = record.keys();
         let old_keys = old.map(|old| old.keys()).unwrap_or_default();
         for (index, key) in old_keys.iter().filter(|key| !keys.contains(key)) {
@@ -79,8 +79,8 @@ impl<'txn> Tables<'txn> {
     pub(super) fn remove(&mut self, id: &[u8; 16]) -> Result<(), Fault> {
         let old = self.records.remove(id)?;
         let Some(old) = old.map(|old| decode(*id, old.value())).transpose()? else { return Ok(()) };
-        self.account.remove(&old);
-        self.census.remove(&old);
+        self.garbage.remove(&old);
+        self.counter.remove(&old);
         for (index, key) in old.keys() {
             self.index(index).remove(key.as_slice())?;
         }
@@ -89,19 +89,19 @@ impl<'txn> Tables<'txn> {
 
     /// Stores this transaction's changes to the record counts and to the reclaimable space.
     pub(super) fn finish(mut self) -> Result<(), Fault> {
-        std::mem::take(&mut self.account).settle(self.txn)?;
+        std::mem::take(&mut self.garbage).commit(self.txn)?;
         self.finish_copy()
     }
 
     /// Stores only the record counts. Use this for a new file, which has no reclaimable space.
     pub(crate) fn finish_copy(self) -> Result<(), Fault> {
         let stamp = stamp(&self.by_end, &self.records)?;
-        self.census.settle(self.txn, stamp)
+        self.counter.commit(self.txn, stamp)
     }
 
     /// Initializes the counts of an empty file.
     pub(super) fn begin(self) -> Result<(), Fault> {
-        census::begin(self.txn, stamp(&self.by_end, &self.records)?, &Counts::new())
+        counts::begin(self.txn, stamp(&self.by_end, &self.records)?, &Counts::new())
     }
 
     /// Initializes the counts by scanning all records.
@@ -114,11 +114,11 @@ impl<'txn> Tables<'txn> {
                 *counts.entry(kind(&record.body)).or_default() += 1;
             }
         }
-        census::begin(self.txn, stamp(&self.by_end, &self.records)?, &counts)
+        counts::begin(self.txn, stamp(&self.by_end, &self.records)?, &counts)
     }
 
     /// Builds the end time indexes, which files of the first format lack.
-    pub(super) fn index_ends(&mut self) -> Result<(), Fault> {
+    pub(super) fn build_end_index(&mut self) -> Result<(), Fault> {
         let mut ends = Vec::new();
         for entry in self.records.iter()? {
             let (id, sealed) = entry?;
@@ -162,7 +162,7 @@ fn stamp(
 
 /// Returns the record counts by kind, or `None` if there are none or they are stale.
 pub(super) fn counted(txn: &ReadTransaction) -> Result<Option<Counts>, Fault> {
-    let Some((then, counts)) = census::counted(txn)? else { return Ok(None) };
+    let Some((then, counts)) = counts::counted(txn)? else { return Ok(None) };
     let now = stamp(&txn.open_table(BY_END)?, &txn.open_table(RECORDS)?)?;
     let is_whole = counts.values().sum::<u64>() == count(txn)?;
     Ok((then == now && is_whole).then_some(counts))
@@ -174,7 +174,7 @@ pub(super) fn counted_without(
     ids: &[[u8; 16]],
     kind: Kind,
 ) -> Result<Option<Counts>, Fault> {
-    let Some((_, mut counts)) = census::counted(txn)? else { return Ok(None) };
+    let Some((_, mut counts)) = counts::counted(txn)? else { return Ok(None) };
     let table = txn.open_table(RECORDS)?;
     for id in ids {
         let sealed = table.get(id)?;
@@ -265,7 +265,7 @@ pub(super) fn list(
 }
 
 /// Returns whether the file predates the end time indexes.
-pub(super) fn lacks_ends(txn: &ReadTransaction) -> Result<bool, Fault> {
+pub(super) fn lacks_end_index(txn: &ReadTransaction) -> Result<bool, Fault> {
     match txn.open_table(BY_END) {
         Ok(_) => Ok(false),
         Err(TableError::TableDoesNotExist(_)) => Ok(true),

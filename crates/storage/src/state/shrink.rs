@@ -13,13 +13,14 @@ use std::{
 use crate::{
     Error, Record, StateStore,
     database::{Commit, Database},
-    directory::{check_reserve, held},
+    directory::{check_free_space, lock_mutex},
     limits::SHRINK_STEP_BYTES,
     snapshot::Incoming,
 };
 
 use super::{
-    INCOMING, Slot, Tables, audit, audit_page, checkpoint, create, history, page, put_audit, room,
+    INCOMING, Slot, Tables, audit, audit_page, checkpoint, create, garbage, history, page,
+    put_audit,
 };
 
 /// A rewrite in progress.
@@ -46,17 +47,17 @@ impl StateStore {
     /// Returns the number of records including tombstones, and the number of removed records whose space is
     /// free inside the file.
     pub fn slack(&self) -> Result<(u64, u64), Error> {
-        self.database().read(|txn| Ok((history::all(txn)?, room::slack(txn)?)))
+        self.database().read(|txn| Ok((history::all(txn)?, garbage::slack(txn)?)))
     }
 
     /// Rewrites the file at its minimum size. Returns `false` if a snapshot replaced it first or the callback
     /// stopped the rewrite. Writers wait a few milliseconds per step, and for the final sync. Both files use
     /// disk space until then.
-    pub fn shrink(&self, goes_on: impl Fn() -> bool) -> Result<bool, Error> {
-        check_reserve(&self.inner.path)?;
+    pub fn shrink(&self, should_continue: impl Fn() -> bool) -> Result<bool, Error> {
+        check_free_space(&self.inner.path)?;
         let number = self.inner.incoming.fetch_add(1, Ordering::Relaxed);
         let path = self.inner.path.with_file_name(format!("{INCOMING}{number}.redb"));
-        let new = Incoming::new(create(&path, self.inner.tap.clone())?);
+        let new = Incoming::new(create(&path, self.inner.hook.clone())?);
         let old = {
             let mut writer = self.writer();
             writer.touched = Some(BTreeSet::new());
@@ -64,16 +65,16 @@ impl StateStore {
         };
         let mut copy =
             Copy { store: self, _watch: Watch(self), old, new, copied: None, audit_copied: None };
-        if copy.copy_most(goes_on)? { copy.put_in_force() } else { Ok(false) }
+        if copy.copy_bulk(should_continue)? { copy.activate() } else { Ok(false) }
     }
 }
 
 impl Copy<'_> {
     /// Copies data until little remains. Returns `false` if the callback stopped the rewrite.
-    fn copy_most(&mut self, goes_on: impl Fn() -> bool) -> Result<bool, Error> {
-        while goes_on() {
+    fn copy_bulk(&mut self, should_continue: impl Fn() -> bool) -> Result<bool, Error> {
+        while should_continue() {
             let start = Instant::now();
-            check_reserve(&self.store.inner.path)?;
+            check_free_space(&self.store.inner.path)?;
             let has_more = self.copy_records()?;
             self.copy_touched(self.take_touched())?;
             if !self.copy_audit()? && !has_more {
@@ -85,9 +86,9 @@ impl Copy<'_> {
         Ok(false)
     }
 
-    fn put_in_force(mut self) -> Result<bool, Error> {
+    fn activate(mut self) -> Result<bool, Error> {
         let store = self.store;
-        let _alone = held(&store.inner.checkpoint);
+        let _exclusive = lock_mutex(&store.inner.checkpoint);
         if !Arc::ptr_eq(&store.database(), &self.old) {
             return Ok(false);
         }
@@ -95,7 +96,7 @@ impl Copy<'_> {
         let chunks = current.as_ref().map_or(0, |current| current.chunks);
         for number in 0..chunks {
             let Some(current) = &current else { break };
-            check_reserve(&store.inner.path)?;
+            check_free_space(&store.inner.path)?;
             let chunk = self.old.read(|txn| checkpoint::chunk(txn, current, number))?;
             let new = self.new.database();
             new.write(Commit::Durable, |txn| Slot::FIRST.put_chunk(txn, number, &chunk))?;
@@ -104,11 +105,11 @@ impl Copy<'_> {
         while self.copy_records()? {}
         self.copy_touched(writer.touched.take().unwrap_or_default())?;
         while self.copy_audit()? {}
-        let gone = self.old.read(room::gone)?;
+        let removed = self.old.read(garbage::removed_by_period)?;
         self.old.read(|old| {
             let finish = self.new.database().write(Commit::Checkpoint, |txn| {
                 audit::trim_as(txn, old)?;
-                room::carry_over(&gone, txn)?;
+                garbage::carry_over(&removed, txn)?;
                 match &current {
                     Some(stored) => {
                         let header = &stored.header;

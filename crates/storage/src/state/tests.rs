@@ -8,25 +8,25 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     Counts, Ended, Filter, Key, Oldest, Record, StateStore,
-    testing::{Dice, Scratch},
+    testing::{Rng, TestDir},
 };
 
-pub(super) fn fresh() -> (Scratch, StateStore) {
-    let place = Scratch::new();
-    StateStore::create(&place.file("state.redb")).unwrap();
-    let state = open(&place);
-    (place, state)
+pub(super) fn fresh() -> (TestDir, StateStore) {
+    let temp = TestDir::new();
+    StateStore::create(&temp.file("state.redb")).unwrap();
+    let state = open(&temp);
+    (temp, state)
 }
 
-pub(super) fn open(place: &Scratch) -> StateStore {
-    let state = opened(place);
+pub(super) fn open(temp: &TestDir) -> StateStore {
+    let state = opened(temp);
     state.count_by(kind).unwrap();
     state
 }
 
 /// Opens the store without counting, like an older version.
-pub(super) fn opened(place: &Scratch) -> StateStore {
-    StateStore::open(&place.file("state.redb"), Arc::clone(&place.lock), None).unwrap()
+pub(super) fn opened(temp: &TestDir) -> StateStore {
+    StateStore::open(&temp.file("state.redb"), Arc::clone(&temp.lock), None).unwrap()
 }
 
 /// Returns the counts without the given records, or `None` if counting is not enabled.
@@ -122,18 +122,18 @@ fn key(record: &Record) -> Key {
 const ACTIONS: [&str; 5] = ["", "a", "ab", "b\0", "b"];
 const WORKERS: [u64; 3] = [0, 7, u64::MAX];
 
-pub(super) fn any_record(dice: &mut Dice) -> Record {
-    let worker = WORKERS.get(dice.index(4)).copied();
-    let len = dice.index(500);
+pub(super) fn any_record(rng: &mut Rng) -> Record {
+    let worker = WORKERS.get(rng.index(4)).copied();
+    let len = rng.index(500);
     Record {
-        id: id(dice.below(IDS)),
-        scheduled_at: [dice.below(5), 1_700_000_000_000, u64::MAX][dice.index(3)],
-        action: ACTIONS[dice.index(5)].into(),
+        id: id(rng.below(IDS)),
+        scheduled_at: [rng.below(5), 1_700_000_000_000, u64::MAX][rng.index(3)],
+        action: ACTIONS[rng.index(5)].into(),
         worker,
-        ended_at: dice.below(9),
-        output: [None, Some(20_000), Some(20_001)][dice.index(3)],
-        listed: dice.below(5) > 0,
-        body: dice.bytes(len),
+        ended_at: rng.below(9),
+        output: [None, Some(20_000), Some(20_001)][rng.index(3)],
+        listed: rng.below(5) > 0,
+        body: rng.bytes(len),
     }
 }
 
@@ -149,23 +149,23 @@ fn filters() -> Vec<Filter> {
 #[test]
 fn history_matches_a_simple_model() {
     for seed in 1..=5 {
-        let mut dice = Dice::new(seed);
-        let (place, mut state) = fresh();
+        let mut rng = Rng::new(seed);
+        let (temp, mut state) = fresh();
         let mut model = Model::default();
         for step in 0..60 {
-            if dice.below(4) == 0 {
-                let ids: Vec<[u8; 16]> = (0..3).map(|_| id(dice.below(IDS))).collect();
+            if rng.below(4) == 0 {
+                let ids: Vec<[u8; 16]> = (0..3).map(|_| id(rng.below(IDS))).collect();
                 state.remove_records(&ids).unwrap();
                 model.remove(&ids);
             } else {
-                let count = dice.index(6);
-                let records: Vec<Record> = (0..count).map(|_| any_record(&mut dice)).collect();
+                let count = rng.index(6);
+                let records: Vec<Record> = (0..count).map(|_| any_record(&mut rng)).collect();
                 // Writes are idempotent.
                 state.put_records(&records).unwrap();
                 state.put_records(&records).unwrap();
                 model.put(&records);
             }
-            if dice.below(10) == 0 {
+            if rng.below(10) == 0 {
                 assert!(state.shrink(|| true).unwrap());
             }
             assert!(model.is_in(&state), "seed {seed}, step {step}");
@@ -173,7 +173,7 @@ fn history_matches_a_simple_model() {
         }
         drop(state);
         // The counts are persisted with the records.
-        state = opened(&place);
+        state = opened(&temp);
         let counted = state.database().read(super::history::counted).unwrap();
         assert_eq!(counted, Some(model.counts(&[])), "seed {seed}, after a clean close");
         assert!(model.is_in(&state), "seed {seed}, after a clean close");
@@ -182,23 +182,23 @@ fn history_matches_a_simple_model() {
 
 #[test]
 fn stale_counts_are_recounted() {
-    let (place, state) = fresh();
-    let mut dice = Dice::new(4);
+    let (temp, state) = fresh();
+    let mut rng = Rng::new(4);
     let mut model = Model::default();
-    let mut some = |count: usize| (0..count).map(|_| any_record(&mut dice)).collect::<Vec<_>>();
+    let mut some = |count: usize| (0..count).map(|_| any_record(&mut rng)).collect::<Vec<_>>();
     let records = some(40);
     state.put_records(&records).unwrap();
     model.put(&records);
     drop(state);
 
-    let state = opened(&place);
+    let state = opened(&temp);
     let records = some(20);
     state.put_records(&records).unwrap();
     model.put(&records);
     assert_eq!(counts(&state, &[]), None, "counting is disabled");
     drop(state);
 
-    let state = open(&place);
+    let state = open(&temp);
     assert_eq!(counts(&state, &[]), Some(model.counts(&[])));
     let records = some(20);
     state.put_records(&records).unwrap();
@@ -206,24 +206,24 @@ fn stale_counts_are_recounted() {
     assert!(model.is_in(&state));
 
     // Simulate an older version, which leaves stale counts behind.
-    let former = state.database().read(super::census::counted).unwrap();
-    let (stamp, then) = former.expect("stored counts");
-    let last = Record { ended_at: 99, listed: true, ..any_record(&mut Dice::new(5)) };
+    let previous = state.database().read(super::counts::counted).unwrap();
+    let (stamp, then) = previous.expect("stored counts");
+    let last = Record { ended_at: 99, listed: true, ..any_record(&mut Rng::new(5)) };
     state.put_records(std::slice::from_ref(&last)).unwrap();
     model.put(&[last]);
-    let forge = |txn: &_| super::census::begin(txn, stamp, &then);
+    let forge = |txn: &_| super::counts::begin(txn, stamp, &then);
     state.database().write(crate::database::Commit::Durable, forge).unwrap();
     drop(state);
-    let state = open(&place);
+    let state = open(&temp);
     assert_eq!(counts(&state, &[]), Some(model.counts(&[])));
 }
 
 #[test]
 fn pages_follow_each_other_without_gap_or_overlap() {
-    let (_place, state) = fresh();
-    let mut dice = Dice::new(1);
+    let (_temp, state) = fresh();
+    let mut rng = Rng::new(1);
     let mut model = Model::default();
-    let records: Vec<Record> = (0..200).map(|_| any_record(&mut dice)).collect();
+    let records: Vec<Record> = (0..200).map(|_| any_record(&mut rng)).collect();
     state.put_records(&records).unwrap();
     model.put(&records);
     for filter in filters() {
@@ -251,8 +251,8 @@ fn pages_follow_each_other_without_gap_or_overlap() {
 
 #[test]
 fn a_tombstone_is_found_only_by_id() {
-    let (_place, state) = fresh();
-    let mut record = any_record(&mut Dice::new(3));
+    let (_temp, state) = fresh();
+    let mut record = any_record(&mut Rng::new(3));
     record.listed = true;
     state.put_records(std::slice::from_ref(&record)).unwrap();
     assert_eq!(state.list(&Filter::default(), None, 9).unwrap(), [key(&record)]);
@@ -270,7 +270,7 @@ fn a_tombstone_is_found_only_by_id() {
 
 #[test]
 fn the_last_checkpoint_written_is_the_one_read() {
-    let (place, mut state) = fresh();
+    let (temp, mut state) = fresh();
     assert_eq!(state.checkpoint().unwrap(), None);
     assert_eq!(read(&state), None);
     for (index, count) in [(10, 3), (20, 0), (30, 40), (40, 1)] {
@@ -280,18 +280,18 @@ fn the_last_checkpoint_written_is_the_one_read() {
             assert_eq!(read(&state), Some((index, b"header".to_vec(), chunks)));
         }
         drop(state);
-        state = open(&place);
+        state = open(&temp);
         assert_eq!(state.checkpoint().unwrap().unwrap().index, index);
     }
 }
 
 /// A caller's error type for reading a checkpoint.
 #[derive(Debug)]
-enum Mine {
+enum CallbackError {
     Enough,
     Storage,
 }
-impl From<crate::Error> for Mine {
+impl From<crate::Error> for CallbackError {
     fn from(_: crate::Error) -> Self {
         Self::Storage
     }
@@ -299,37 +299,37 @@ impl From<crate::Error> for Mine {
 
 #[test]
 fn a_callback_error_stops_reading_a_checkpoint() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     state.write_checkpoint(1, b"", [vec![1], vec![2]].into_iter()).unwrap();
-    let stopped =
-        state.read_checkpoint(|chunk| if chunk == [2] { Err(Mine::Enough) } else { Ok(()) });
-    assert!(matches!(stopped, Err(Mine::Enough)), "{stopped:?}");
-    assert!(state.read_checkpoint(|_| Ok::<(), Mine>(())).is_ok());
+    let stopped = state
+        .read_checkpoint(|chunk| if chunk == [2] { Err(CallbackError::Enough) } else { Ok(()) });
+    assert!(matches!(stopped, Err(CallbackError::Enough)), "{stopped:?}");
+    assert!(state.read_checkpoint(|_| Ok::<(), CallbackError>(())).is_ok());
 }
 
 #[test]
 fn records_can_be_put_while_a_checkpoint_is_written() {
-    let (place, state) = fresh();
-    let record = any_record(&mut Dice::new(1));
+    let (temp, state) = fresh();
+    let record = any_record(&mut Rng::new(1));
     let chunks = (0..3_u8).map(|number| {
         state.put_records(std::slice::from_ref(&record)).unwrap();
         vec![number]
     });
     state.write_checkpoint(5, b"", chunks).unwrap();
     drop(state);
-    assert_eq!(open(&place).get(&record.id).unwrap(), Some(record.body));
+    assert_eq!(open(&temp).get(&record.id).unwrap(), Some(record.body));
 }
 
 #[test]
 fn a_failed_checkpoint_keeps_the_previous_one() {
-    let (place, state) = fresh();
+    let (temp, state) = fresh();
     state.write_checkpoint(1, b"one", [vec![1]].into_iter()).unwrap();
     let too_large = vec![0; crate::CHUNK_BYTES_MAX + 1];
     let refused = state.write_checkpoint(2, b"two", [vec![2], too_large].into_iter());
     assert!(matches!(refused, Err(crate::Error::TooLarge { .. })), "{refused:?}");
     assert_eq!(read(&state), Some((1, b"one".to_vec(), vec![vec![1]])));
     drop(state);
-    let state = open(&place);
+    let state = open(&temp);
     state.write_checkpoint(3, b"three", [vec![3]].into_iter()).unwrap();
     assert_eq!(read(&state), Some((3, b"three".to_vec(), vec![vec![3]])));
 }

@@ -15,38 +15,38 @@ use std::{
 use crate::{
     Disk, Error, Identity, Log, Store,
     directory::{DirLock, io_error, names, remove_dir, remove_file, sync_dir},
-    identity::{FORMAT, FORMAT_OF_REDB},
+    identity::{FORMAT, REDB_FORMAT},
     log::RedbFile,
 };
 
-use super::{LOG, LOG_OF_REDB};
+use super::{LOG, REDB_LOG};
 
 /// Opens the log, first converting the directory to the current format if necessary.
 pub(super) fn open_log(dir: &Path, lock: &Arc<DirLock>, disk: &Disk) -> Result<Log, Error> {
-    if Identity::format(dir)? == Some(FORMAT_OF_REDB) {
-        take_over(dir)?;
+    if Identity::format(dir)? == Some(REDB_FORMAT) {
+        upgrade_log(dir)?;
     }
-    let (path, lock, tap) = (dir.join(LOG), Arc::clone(lock), disk.tap.clone());
-    let log = match &disk.pace {
-        Some(pace) => Log::open_paced(&path, lock, tap, Arc::clone(pace))?,
-        None => Log::open(&path, lock, tap)?,
+    let (path, lock, hook) = (dir.join(LOG), Arc::clone(lock), disk.hook.clone());
+    let log = match &disk.scheduler {
+        Some(scheduler) => Log::open_scheduled(&path, lock, hook, Arc::clone(scheduler))?,
+        None => Log::open(&path, lock, hook)?,
     };
-    if dir.join(LOG_OF_REDB).exists() {
+    if dir.join(REDB_LOG).exists() {
         // The process that changed the format may have been killed before the change was durable.
         sync_dir(dir)?;
-        remove_file(&dir.join(LOG_OF_REDB))?;
+        remove_file(&dir.join(REDB_LOG))?;
         remove_file(&dir.join("log.redb.anew"))?;
         sync_dir(dir)?;
     }
     Ok(log)
 }
 
-fn take_over(dir: &Path) -> Result<(), Error> {
-    let (former, path) = (RedbFile::open(&dir.join(LOG_OF_REDB))?, dir.join(LOG));
+fn upgrade_log(dir: &Path) -> Result<(), Error> {
+    let (previous, path) = (RedbFile::open(&dir.join(REDB_LOG))?, dir.join(LOG));
     sync_dir(dir)?;
     remove_dir(&path)?;
     // Remove a partial copy, which would only use up space.
-    former.copy_to(&path).inspect_err(|_| drop(remove_dir(&path)))?;
+    previous.copy_to(&path).inspect_err(|_| drop(remove_dir(&path)))?;
     for name in names(&path)? {
         keep_owner(dir, &path.join(name))?;
     }
@@ -63,9 +63,9 @@ fn take_over(dir: &Path) -> Result<(), Error> {
 /// Gives a file that root created during a conversion to the owner of the old log.
 fn keep_owner(dir: &Path, made: &Path) -> Result<(), Error> {
     let give = || -> io::Result<()> {
-        let former = fs::metadata(dir.join(LOG_OF_REDB))?;
-        if fs::metadata(made)?.uid() == 0 && former.uid() != 0 {
-            lchown(made, Some(former.uid()), Some(former.gid()))?;
+        let previous = fs::metadata(dir.join(REDB_LOG))?;
+        if fs::metadata(made)?.uid() == 0 && previous.uid() != 0 {
+            lchown(made, Some(previous.uid()), Some(previous.gid()))?;
         }
         Ok(())
     };
@@ -83,14 +83,14 @@ impl Store {
         found.check(dir, identity)?;
         let _lock = DirLock::take(dir)?;
         sync_dir(dir)?;
-        if Identity::format(dir)? == Some(FORMAT_OF_REDB) {
+        if Identity::format(dir)? == Some(REDB_FORMAT) {
             return Ok(false);
         }
-        let (from, path) = (dir.join(LOG), dir.join(LOG_OF_REDB));
+        let (from, path) = (dir.join(LOG), dir.join(REDB_LOG));
         remove_file(&path)?;
         RedbFile::copy_from(&from, &path).inspect_err(|_| drop(remove_file(&path)))?;
         sync_dir(dir)?;
-        Identity::change_format(dir, FORMAT_OF_REDB)?;
+        Identity::change_format(dir, REDB_FORMAT)?;
         remove_dir(&from)?;
         Ok(true)
     }

@@ -10,9 +10,9 @@ use std::{
     thread,
 };
 
-use stint_storage::{Durable, Error, Gone, Log, Output, Record, StateStore, Store};
+use stint_storage::{Durable, Error, Log, Output, Record, Removed, StateStore, Store};
 
-use crate::run::{DIR, Dice, IDENTITY, SEED, TASK, content};
+use crate::run::{DIR, IDENTITY, Rng, SEED, TASK, content};
 
 /// Records per batch.
 pub(crate) const BATCH: u64 = 20;
@@ -58,13 +58,13 @@ fn write(dir: &Path, seed: u64) {
     let store = Store::open(dir, IDENTITY).unwrap();
     acknowledge("open");
     thread::scope(|scope| {
-        scope.spawn(|| write_log(&store.log, Dice::new(seed)).unwrap());
-        scope.spawn(|| write_state(&store.state, Dice::new(seed + 1)).unwrap());
-        scope.spawn(|| write_output(&store.output, Dice::new(seed + 2)).unwrap());
+        scope.spawn(|| write_log(&store.log, Rng::new(seed)).unwrap());
+        scope.spawn(|| write_state(&store.state, Rng::new(seed + 1)).unwrap());
+        scope.spawn(|| write_output(&store.output, Rng::new(seed + 2)).unwrap());
     });
 }
 
-fn write_log(log: &Log, mut dice: Dice) -> Result<(), Error> {
+fn write_log(log: &Log, mut rng: Rng) -> Result<(), Error> {
     let (sender, receiver) = mpsc::channel();
     let mut in_flight = 0;
     let mut vote = log.get("vote")?.map_or(0, |vote| u64::from_le_bytes(vote.try_into().unwrap()));
@@ -72,7 +72,7 @@ fn write_log(log: &Log, mut dice: Dice) -> Result<(), Error> {
         let purged = log.purged().map(|(index, _)| index);
         let next = log.last_index().or(purged).map_or(0, |last| last + 1);
         let first = log.first_index().unwrap_or(next);
-        let step = dice.below(20);
+        let step = rng.below(20);
         if step < 3 || in_flight > 8 {
             for _ in 0..in_flight {
                 receiver.recv().unwrap()?;
@@ -86,17 +86,17 @@ fn write_log(log: &Log, mut dice: Dice) -> Result<(), Error> {
                 acknowledge(&format!("vote {vote}"));
             }
             1 => {
-                let from = next.saturating_sub(dice.below(4)).max(first);
+                let from = next.saturating_sub(rng.below(4)).max(first);
                 acknowledge(&format!("truncate {from}"));
                 log.truncate_from(from)?;
             }
             2 if next > first => {
-                let upto = first + dice.below(next - first);
+                let upto = first + rng.below(next - first);
                 log.purge_to(upto, &upto.to_le_bytes())?;
                 acknowledge(&format!("purge {upto}"));
             }
             _ => {
-                let last = next + dice.below(10);
+                let last = next + rng.below(10);
                 let entries = (next..=last).map(|index| (index, content(index, 2000))).collect();
                 let sender = sender.clone();
                 log.append(entries, move |result| {
@@ -129,14 +129,14 @@ pub(crate) fn chunk(index: u64, number: u64) -> Vec<u8> {
     content(index * CHUNKS + number, 20_000)
 }
 
-fn write_state(state: &StateStore, mut dice: Dice) -> Result<(), Error> {
+fn write_state(state: &StateStore, mut rng: Rng) -> Result<(), Error> {
     let start = state.checkpoint()?.map_or(0, |checkpoint| checkpoint.index + 1);
     for batch in start.. {
         let records: Vec<Record> = (batch * BATCH..(batch + 1) * BATCH).map(record).collect();
         state.put_records(&records)?;
         let removed: Vec<_> = removed_by(batch).map(|number| record(number).id).collect();
         state.remove_records(&removed)?;
-        match dice.below(10) {
+        match rng.below(10) {
             0 | 1 => {
                 let chunks = (0..CHUNKS).map(|number| chunk(batch, number));
                 state.write_checkpoint(batch, &batch.to_le_bytes(), chunks)?;
@@ -169,7 +169,7 @@ fn replace_by_own_snapshot(state: &StateStore) -> Result<(), Error> {
 }
 
 /// Returns the ID of a job whose output the next sweep removes.
-pub(crate) fn passing(line: u64) -> [u8; 16] {
+pub(crate) fn transient_job(line: u64) -> [u8; 16] {
     u128::from(line).to_be_bytes()
 }
 
@@ -178,7 +178,7 @@ pub(crate) fn period(line: u64) -> u32 {
     u32::try_from(line / PERIOD).unwrap()
 }
 
-fn write_output(output: &Output, mut dice: Dice) -> Result<(), Error> {
+fn write_output(output: &Output, mut rng: Rng) -> Result<(), Error> {
     // Unsynced output from an earlier run may be missing, even in the middle.
     let mut first = 0;
     while let Some(batch) = output.read(period(first), &JOB, first, 1)?.first() {
@@ -187,14 +187,15 @@ fn write_output(output: &Output, mut dice: Dice) -> Result<(), Error> {
     acknowledge(&format!("from {first}"));
     for line in first.. {
         output.append(period(line), &JOB, line, 1, &content(line, 3000))?;
-        output.append(period(line), &passing(line), 0, 1, &content(line, 300))?;
-        if dice.below(100) == 0 {
-            let seen = Gone { period: period(line), unswept: 1, swept: PERIOD };
-            output
-                .sweep(seen, true, |jobs| Ok(Some(jobs.iter().map(|job| *job == JOB).collect())))?;
+        output.append(period(line), &transient_job(line), 0, 1, &content(line, 300))?;
+        if rng.below(100) == 0 {
+            let counts = Removed { period: period(line), unswept: 1, swept: PERIOD };
+            output.sweep(counts, true, |jobs| {
+                Ok(Some(jobs.iter().map(|job| *job == JOB).collect()))
+            })?;
             acknowledge(&format!("swept {line}"));
         }
-        if dice.below(20) == 0 {
+        if rng.below(20) == 0 {
             output.sync()?;
             acknowledge(&format!("lines {}", line + 1));
         }

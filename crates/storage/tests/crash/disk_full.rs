@@ -62,7 +62,7 @@ fn writes_resume_after_a_full_disk() {
     let mut number = 0;
     // Leave only the reserve at first, then nothing at all.
     for left in [12 << 20, 0] {
-        assert!(store.has_room().unwrap());
+        assert!(store.has_free_space().unwrap());
         for _ in 0..20 {
             for result in write_all(&store, number) {
                 result.unwrap();
@@ -75,7 +75,7 @@ fn writes_resume_after_a_full_disk() {
         // The log keeps accepting entries until its last segment is full.
         assert!((0..10_000).any(|_| append(&store).is_err()));
         let last = store.log.last_index();
-        assert!(!store.has_room().unwrap());
+        assert!(!store.has_free_space().unwrap());
         for _ in 0..3 {
             for result in write_all(&store, number) {
                 assert!(matches!(result, Err(Error::DiskFull { .. })), "{left} left: {result:?}");

@@ -6,7 +6,7 @@ use stint_storage::{Durable, Store};
 use tempfile::TempDir;
 
 use crate::{
-    run::{Dice, IDENTITY, Victim, rounds, wanted},
+    run::{ChildProcess, IDENTITY, Rng, rounds, wanted},
     verify::Acknowledged,
 };
 
@@ -14,11 +14,11 @@ use crate::{
 fn acknowledged_writes_survive_a_kill() {
     let dir = TempDir::new().unwrap();
     let mut acknowledged = Acknowledged::default();
-    let mut dice = Dice::new(1);
+    let mut rng = Rng::new(1);
     for round in 1..=rounds(25) {
-        let mut victim = Victim::start("write", dir.path(), round);
-        let mut lines = victim.acknowledged_until(wanted(round), 1 + dice.below(80));
-        lines.extend(victim.kill_after(Duration::from_micros(dice.below(10_000))));
+        let mut child = ChildProcess::start("write", dir.path(), round);
+        let mut lines = child.acknowledged_until(wanted(round), 1 + rng.below(80));
+        lines.extend(child.kill_after(Duration::from_micros(rng.below(10_000))));
         acknowledged.add(&lines);
         acknowledged.verify(dir.path(), &format!("round {round}"));
     }
@@ -28,19 +28,22 @@ fn acknowledged_writes_survive_a_kill() {
 
 #[test]
 fn a_killed_creation_leaves_a_new_or_complete_store() {
-    let mut dice = Dice::new(2);
+    let mut rng = Rng::new(2);
     for round in 1..=rounds(12) {
         let dir = TempDir::new().unwrap();
-        let mut victim = Victim::start("create", dir.path(), round);
-        let mut lines = victim.acknowledged(1 + dice.below(10));
-        lines.extend(victim.kill_after(Duration::from_micros(dice.below(30_000))));
+        let mut child = ChildProcess::start("create", dir.path(), round);
+        let mut lines = child.acknowledged(1 + rng.below(10));
+        lines.extend(child.kill_after(Duration::from_micros(rng.below(30_000))));
         for entry in fs::read_dir(dir.path()).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_str().unwrap().to_owned();
-            let is_whole = Store::identity_of(&path).unwrap().is_some();
-            assert!(is_whole || !lines.contains(&format!("end {name}")), "round {round}: {name}");
+            let is_complete = Store::identity_of(&path).unwrap().is_some();
+            assert!(
+                is_complete || !lines.contains(&format!("end {name}")),
+                "round {round}: {name}"
+            );
             let store = Store::open(&path, IDENTITY).unwrap();
-            assert_eq!(store.is_new(), !is_whole, "round {round}: {name}");
+            assert_eq!(store.is_new(), !is_complete, "round {round}: {name}");
             store.log.put("vote", b"1", Durable::Now).unwrap();
             drop(store);
             let store = Store::open(&path, IDENTITY).unwrap();

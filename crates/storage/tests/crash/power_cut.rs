@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::{
     disk::Disk,
-    run::{Dice, Victim, rounds, wanted},
+    run::{ChildProcess, Rng, rounds, wanted},
     verify::Acknowledged,
 };
 
@@ -23,15 +23,15 @@ fn acknowledged_writes_survive_a_power_cut() {
     let mut disk = Disk::new(dir.path(), DISK_BYTES);
     let data = disk.mount.join("data");
     let mut acknowledged = Acknowledged::default();
-    let mut dice = Dice::new(3);
+    let mut rng = Rng::new(3);
     for round in 1..=rounds(15) {
-        let mut victim = Victim::start("write", &data, round);
-        let mut lines = victim.acknowledged_until(wanted(round), 1 + dice.below(300));
+        let mut child = ChildProcess::start("write", &data, round);
+        let mut lines = child.acknowledged_until(wanted(round), 1 + rng.below(300));
         // Stop the child first, as a real power cut would. A sync in progress during the shutdown may report
         // success although its journal was discarded.
-        victim.stop_after(Duration::from_micros(dice.below(10_000)));
+        child.stop_after(Duration::from_micros(rng.below(10_000)));
         disk.cut_power();
-        lines.extend(victim.bury());
+        lines.extend(child.reap());
         disk.unmount();
         disk.mount();
         acknowledged.add(&lines);

@@ -36,9 +36,9 @@ pub(crate) fn wanted(round: u64) -> &'static str {
 pub(crate) const IDENTITY: Identity = Identity { replica: 0x0123_4567_89ab, cluster: [7; 16] };
 
 /// A seeded random generator (xorshift64*).
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
     }
@@ -53,20 +53,20 @@ impl Dice {
 
 /// Returns deterministic contents that identify their seed.
 pub(crate) fn content(of: u64, len_max: u64) -> Vec<u8> {
-    let mut dice = Dice::new(of);
-    let len = dice.below(len_max);
+    let mut rng = Rng::new(of);
+    let len = rng.below(len_max);
     let mut bytes = of.to_le_bytes().to_vec();
-    bytes.extend((0..len).map(|_| dice.below(256).to_le_bytes()[0]));
+    bytes.extend((0..len).map(|_| rng.below(256).to_le_bytes()[0]));
     bytes
 }
 
 /// This test binary, running as the child process.
-pub(crate) struct Victim {
+pub(crate) struct ChildProcess {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
-impl Victim {
+impl ChildProcess {
     pub(crate) fn start(task: &str, dir: &Path, seed: u64) -> Self {
         let mut process = Command::new(env::current_exe().unwrap())
             .args(["--exact", "child::child_process", "--ignored", "--nocapture"])
@@ -106,14 +106,14 @@ impl Victim {
 
     /// Sends `SIGSTOP` after `delay`. Only system calls already in progress continue.
     pub(crate) fn stop_after(&self, delay: Duration) {
-        pass(delay);
+        spin_for(delay);
         let pid = Pid::from_child(&self.process);
         kill_process(pid, Signal::STOP).unwrap();
     }
 
     /// Kills the child after `delay`, and returns its remaining acknowledgements.
     pub(crate) fn kill_after(mut self, delay: Duration) -> Vec<String> {
-        pass(delay);
+        spin_for(delay);
         self.process.kill().unwrap();
         let rest = self.acknowledged(u64::MAX);
         let output = self.process.wait_with_output().unwrap();
@@ -123,7 +123,7 @@ impl Victim {
     }
 
     /// Kills the child after its file system has failed, and accepts any exit status.
-    pub(crate) fn bury(mut self) -> Vec<String> {
+    pub(crate) fn reap(mut self) -> Vec<String> {
         let _ended_already = self.process.kill();
         let rest = self.acknowledged(u64::MAX);
         self.process.wait().unwrap();
@@ -132,7 +132,7 @@ impl Victim {
 }
 
 /// Spins for `delay`. This varies the moment of the crash, and does not wait for a condition.
-fn pass(delay: Duration) {
+fn spin_for(delay: Duration) {
     let start = Instant::now();
     while start.elapsed() < delay {
         std::hint::spin_loop();

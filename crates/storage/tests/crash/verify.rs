@@ -8,7 +8,7 @@ use std::{
 use stint_storage::{Error, Filter, Log, Output, StateStore, Store};
 
 use crate::{
-    child::{BATCH, CHUNKS, JOB, PERIOD, chunk, passing, period, record, removed_by},
+    child::{BATCH, CHUNKS, JOB, PERIOD, chunk, period, record, removed_by, transient_job},
     run::{IDENTITY, content},
 };
 
@@ -149,7 +149,7 @@ impl Acknowledged {
         }
         for (swept, end) in &self.swept {
             for line in u64::from(*swept) * PERIOD..*end {
-                let read = output.read(*swept, &passing(line), 0, 1).unwrap();
+                let read = output.read(*swept, &transient_job(line), 0, 1).unwrap();
                 assert!(read.is_empty(), "{round}: the job of line {line} was swept, and is back");
             }
         }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use stint_core::limits::REFUSED_ACTIONS_BYTES_MAX;
 use stint_core::{DeclaredOffer, SENDER_PREFIX};
 use stint_declare::{Action, Problem, Sender};
-use stint_work::{Catalog, Cluster, Listed};
+use stint_work::{Catalog, CatalogEntry, Cluster};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -62,7 +62,7 @@ pub(super) struct Declared {
 pub(super) struct Looked {
     number: u64,
     /// All that there are, if the cluster was asked.
-    all: Option<Vec<Listed>>,
+    all: Option<Vec<CatalogEntry>>,
     judged: Vec<(String, Result<Action, String>)>,
     /// Whether this worker can run the actions that were accepted or checked again.
     verdicts: Vec<(String, Verdict)>,
@@ -233,7 +233,7 @@ impl Declared {
     }
 
     /// Lets go of those of which there will be no job any more.
-    fn forget_removed(&mut self, all: &[Listed]) {
+    fn forget_removed(&mut self, all: &[CatalogEntry]) {
         let is_there = |name: &String| all.binary_search_by(|one| one.name.cmp(name)).is_ok();
         let others = all.iter().filter(|one| one.is_for_others);
         self.for_others = others.map(|one| one.name.clone()).collect();
@@ -330,7 +330,7 @@ impl Looked {
     /// Judges those that come with a definition, and once more the `senders` that are known.
     fn at(
         number: u64,
-        all: Option<Vec<Listed>>,
+        all: Option<Vec<CatalogEntry>>,
         mut senders: BTreeMap<String, Arc<Sender>>,
         rules: &Rules,
     ) -> Self {

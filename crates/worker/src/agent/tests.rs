@@ -38,7 +38,7 @@ async fn bench() -> Bench {
     let link = stint_dispatch::Dispatcher::start(replica).link();
     let context = Context::new(link.cluster, lease, notes, program, &config);
     let (_, configs) = watch::channel(config);
-    let mut agent = Agent::new(context, link.news, configs, asked);
+    let mut agent = Agent::new(context, link.updates, configs, asked);
     agent.life = Life::Living(Epoch(1));
     Bench { _dir: dir, agent, _shutdown: shutdown }
 }

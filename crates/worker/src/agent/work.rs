@@ -8,7 +8,7 @@ use stint_core::{
 };
 use stint_declare::{Action, OutputLimits};
 use stint_failpoint::failpoint;
-use stint_work::{News, Standing, Want};
+use stint_work::{Update, Want, WorkerState};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError};
 use tokio::time::Instant;
@@ -60,22 +60,22 @@ impl Agent {
         }
     }
 
-    pub(super) fn hear_news(&mut self, news: News) {
+    pub(super) fn hear_news(&mut self, news: Update) {
         match news {
-            News::Anew { epoch, leases } => self.reconcile(epoch, &leases),
-            News::Standing(standing) => self.hear_of_itself(standing),
-            News::Offered { max } => {
+            Update::Resync { epoch, leases } => self.reconcile(epoch, &leases),
+            Update::WorkerState(standing) => self.hear_of_itself(standing),
+            Update::Offered { max } => {
                 self.offered = self.wanted.take().map(|_| max).or(self.offered);
             }
-            News::Claimed { job, is_notification } => self.take(&job, is_notification),
-            News::Canceled(lease) => {
+            Update::Claimed { job, is_notification } => self.take(&job, is_notification),
+            Update::Canceled(lease) => {
                 self.inventory.order(lease, |orders| orders.is_canceled = true);
             }
-            News::Lost(lease) => self.inventory.order(lease, |orders| orders.is_lost = true),
-            News::Declared => self.declared.note(),
-            News::Upgraded => self.untold.add(),
-            News::ClockAhead(minutes) => self.hear_of_clock(minutes),
-            News::Stopped(error) => self.hear_stop(error),
+            Update::Lost(lease) => self.inventory.order(lease, |orders| orders.is_lost = true),
+            Update::Declared => self.declared.note(),
+            Update::Upgraded => self.untold.add(),
+            Update::ClockAhead(minutes) => self.hear_of_clock(minutes),
+            Update::Stopped(error) => self.hear_stop(error),
         }
     }
 
@@ -210,7 +210,7 @@ impl Agent {
         }
     }
 
-    fn hear_of_itself(&mut self, standing: Standing) {
+    fn hear_of_itself(&mut self, standing: WorkerState) {
         // An older epoch is old news, told again after some were missed.
         let Some(epoch) = self.life.epoch().filter(|epoch| standing.epoch >= *epoch) else {
             return;

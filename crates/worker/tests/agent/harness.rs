@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, test_kill_process};
-use stint_consensus::{Config as ReplicaConfig, Events, Happening, Member, Replica, Timing};
+use stint_consensus::{Config as ReplicaConfig, EntryEvents, Events, Member, Replica, Timing};
 use stint_core::{
     AttemptEnd, CapacityMap, Command, Job, JobId, JobSpec, Line, NewJob, Policy, State, Status,
     Stream, Timeout, WorkerId,
@@ -72,13 +72,13 @@ impl Site {
         let config = ReplicaConfig {
             id: self.id,
             cluster: CLUSTER,
-            founders: self.founders.clone(),
+            initial_members: self.founders.clone(),
             peer_listener: peer_listener.into(),
             wall_clock: stint_consensus::WallClock::default(),
             memory: stint_consensus::Memory::default(),
             peer_tls: None,
             timing: Timing { request: Duration::from_secs(2), ..Timing::default() },
-            keep: stint_consensus::Keep::default(),
+            retention: stint_consensus::LogRetention::default(),
         };
         Replica::start(config, store).await.expect("a replica")
     }
@@ -160,7 +160,7 @@ pub(crate) fn in_file(file: &Path, rest: &str) -> String {
 }
 
 /// The next of a replica's events, by their entries.
-pub(crate) async fn next(events: &mut Events) -> Vec<Happening> {
+pub(crate) async fn next(events: &mut Events) -> Vec<EntryEvents> {
     let next = tokio::time::timeout(PATIENCE, events.next()).await.expect("nothing happens");
     next.expect("none missed")
 }

@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use rustix::process::Pid;
-use stint_consensus::Happening;
+use stint_consensus::EntryEvents;
 use stint_core::{AttemptEnd, Event, JobId, Status, WorkerStatus};
 use stint_worker::Error;
 
@@ -117,7 +117,7 @@ async fn leftovers_of_a_former_life_are_gone_before_it_registers() {
     let mut events = bench.replica.events(None);
     let worker = bench.work(bench.site.config(&[]));
     let is_registered = |event: &Event| matches!(event, Event::WorkerChanged(_));
-    let is_it = |happening: &Happening| happening.events.iter().any(is_registered);
+    let is_it = |happening: &EntryEvents| happening.events.iter().any(is_registered);
     while !next(&mut events).await.iter().any(is_it) {}
     assert!(!runs(pid), "it registered while its leftover ran");
     assert!(!runs(escaped), "it registered while what had escaped ran");

@@ -12,7 +12,7 @@ use stint_core::{
 };
 use stint_dispatch::{Dispatcher, Identity, Route, connect, join};
 use stint_proto::work::v1::{JoinRequest, work_client::WorkClient};
-use stint_work::{Error, Link, News, Want};
+use stint_work::{Error, Link, Update, Want};
 use stint_worker::Worker;
 use tokio::task::JoinSet;
 use tonic::transport::Server;
@@ -103,18 +103,18 @@ impl Yard {
     }
 }
 
-fn heard(link: &mut Link) -> Vec<News> {
-    std::iter::from_fn(|| link.news.try_recv().ok()).collect()
+fn heard(link: &mut Link) -> Vec<Update> {
+    std::iter::from_fn(|| link.updates.try_recv().ok()).collect()
 }
 
 /// As a worker does: on a new stream it has lost its place in the line.
 async fn ask_until_offered(link: &mut Link) {
     link.cluster.want(Want::Jobs);
     loop {
-        let news = tokio::time::timeout(PATIENCE, link.news.recv()).await.expect("an offer");
+        let news = tokio::time::timeout(PATIENCE, link.updates.recv()).await.expect("an offer");
         match news {
-            Some(News::Offered { .. }) => return,
-            Some(News::Anew { .. }) => link.cluster.want(Want::Jobs),
+            Some(Update::Offered { .. }) => return,
+            Some(Update::Resync { .. }) => link.cluster.want(Want::Jobs),
             Some(_) => {}
             None => panic!("the link has ended"),
         }
@@ -157,12 +157,12 @@ async fn a_machine_neither_hears_of_nor_speaks_for_the_job_of_another() {
             matches!(&answer, Ok(Reply::Finished(each)) if each.iter().all(Result::is_err));
         assert!(answer.is_err() || is_void, "{answer:?}");
     }
-    assert!(matches!(other.cluster.background(job).await, Err(Error::Refused(_))));
+    assert!(matches!(other.cluster.notification_context(job).await, Err(Error::Refused(_))));
     assert!(matches!(other.cluster.compact(job).await, Err(Error::Refused(_))));
-    assert!(!heard(&mut other).iter().any(|news| matches!(news, News::Claimed { .. })));
+    assert!(!heard(&mut other).iter().any(|news| matches!(news, Update::Claimed { .. })));
     let mut posing = connect(yard.route.clone(), Identity { worker: id(10), ..yard.identity(11) });
-    let told = tokio::time::timeout(PATIENCE, posing.news.recv()).await.unwrap();
-    assert_eq!(told, Some(News::Stopped(Error::Forgotten)));
+    let told = tokio::time::timeout(PATIENCE, posing.updates.recv()).await.unwrap();
+    assert_eq!(told, Some(Update::Stopped(Error::Forgotten)));
     assert_eq!(replica.job(job).await.unwrap(), Some(before));
 }
 

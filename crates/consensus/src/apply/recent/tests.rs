@@ -7,8 +7,8 @@ use stint_core::{
 
 use super::*;
 
-fn at(index: u64) -> Mark {
-    Mark { index, at: Timestamp::from_ms(1_000 + index) }
+fn at(index: u64) -> Position {
+    Position { index, at: Timestamp::from_ms(1_000 + index) }
 }
 
 /// Returns the submission event of a job with `bytes` bytes of parameters.
@@ -47,7 +47,7 @@ fn output(event: &Event, lines: usize) -> Event {
 /// Returns the entry indexes of the batch that starts at `from`.
 fn indexes(recent: &Recent, from: u64, has_output: bool) -> Vec<u64> {
     let (batch, _) = recent.from(from, has_output).unwrap();
-    batch.iter().map(|happening| happening.index).collect()
+    batch.iter().map(|entry| entry.index).collect()
 }
 
 fn deleted() -> Event {
@@ -64,8 +64,8 @@ fn events_can_be_read_from_any_retained_index() {
     recent.add(at(13), vec![deleted(), deleted()]);
     assert_eq!(indexes(&recent, 11, false), [11, 13]);
     let (batch, next) = recent.from(12, false).unwrap();
-    let [happening] = batch.as_slice() else { panic!("{batch:?}") };
-    assert_eq!((happening.index, happening.at, happening.events.len()), (13, at(13).at, 2));
+    let [entry] = batch.as_slice() else { panic!("{batch:?}") };
+    assert_eq!((entry.index, entry.at, entry.events.len()), (13, at(13).at, 2));
     assert_eq!((next, recent.next(), recent.at()), (14, 14, at(13).at));
 }
 
@@ -100,7 +100,7 @@ fn output_events_do_not_evict_other_events() {
         let event = if index % 100 == 0 { deleted() } else { output(&job, 3) };
         recent.add(at(index), vec![event]);
     }
-    assert_eq!(recent.changes.kept.len(), 1_000, "all non-output events are retained");
+    assert_eq!(recent.changes.entries.len(), 1_000, "all non-output events are retained");
     let TooOld { oldest } = recent.from(1, true).unwrap_err();
     assert!((50_000..98_900).contains(&oldest), "output is kept from {oldest} on");
     let found = indexes(&recent, 98_990, true);
@@ -127,15 +127,15 @@ fn large_events_are_evicted_by_size() {
     for index in 1..=200 {
         recent.add(at(index), vec![large.clone()]);
     }
-    let latest = recent.changes.kept.len();
+    let latest = recent.changes.entries.len();
     assert!((60..=EVENTS_BYTES_MAX / (200 * 1024)).contains(&latest), "{latest} are kept");
     assert!(recent.changes.bytes <= EVENTS_BYTES_MAX, "{} bytes", recent.changes.bytes);
     for index in 201..20_000 {
         recent.add(at(index), vec![submitted(1)]);
     }
     assert!(recent.changes.bytes <= EVENTS_BYTES, "{} bytes", recent.changes.bytes);
-    assert!(recent.changes.kept.len() > EVENTS_LATEST, "{}", recent.changes.kept.len());
-    let sum: usize = recent.changes.kept.iter().map(|(_, bytes)| bytes).sum();
+    assert!(recent.changes.entries.len() > EVENTS_RETAINED_MIN, "{}", recent.changes.entries.len());
+    let sum: usize = recent.changes.entries.iter().map(|(_, bytes)| bytes).sum();
     assert_eq!(recent.changes.bytes, sum);
 }
 
@@ -150,7 +150,7 @@ fn a_batch_contains_only_whole_entries() {
     while next <= 5 {
         let (batch, after) = recent.from(next, true).unwrap();
         assert_eq!(batch.len(), 1, "{batch:?}");
-        seen.extend(batch.iter().map(|happening| (happening.index, happening.events.len())));
+        seen.extend(batch.iter().map(|entry| (entry.index, entry.events.len())));
         next = after;
     }
     assert_eq!(seen, [1, 2, 3, 4, 5].map(|index| (index, 2)));
@@ -182,6 +182,6 @@ fn compaction_events_count_their_job_ids() {
     for index in 0..1_000 {
         recent.add(at(index), vec![Event::Compacted(ids.clone())]);
     }
-    let retained = recent.changes.kept.len() * size_of_val(ids.as_slice());
+    let retained = recent.changes.entries.len() * size_of_val(ids.as_slice());
     assert!(retained <= EVENTS_BYTES_MAX, "{retained} bytes");
 }

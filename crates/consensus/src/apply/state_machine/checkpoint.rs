@@ -43,9 +43,9 @@ impl RaftSnapshotBuilder<Types> for Checkpointer {
         let applied = Arc::clone(&self.0);
         let build = blocking(move || {
             failpoint!("consensus::checkpoint::build")?;
-            let _alone = applied.checkpointing.lock();
+            let _exclusive = applied.checkpointing.lock();
             let (parts, last, membership, bytes) = {
-                let _whole = applied.insist("history", || applied.written())?;
+                let _buffer = applied.retry_while_full("history", || applied.flushed())?;
                 let bytes = applied.bytes.load(Ordering::Relaxed);
                 let view = applied.read();
                 (view.state.parts(), view.applied, view.membership.clone(), bytes)
@@ -55,8 +55,8 @@ impl RaftSnapshotBuilder<Types> for Checkpointer {
             let header = encode_header(&parts, last, stored_membership_to_wire(&membership));
             // The log may be purged after this, so everything must be durable. Sync output first; the
             // checkpoint's commit also syncs all earlier history writes.
-            applied.insist("output", || applied.store.output.sync())?;
-            applied.insist("the checkpoint", || {
+            applied.retry_while_full("output", || applied.store.output.sync())?;
+            applied.retry_while_full("the checkpoint", || {
                 applied.store.state.write_checkpoint(index, &header, encode_chunks(parts.clone()))
             })?;
             applied.bytes_checkpointed.store(bytes, Ordering::Relaxed);

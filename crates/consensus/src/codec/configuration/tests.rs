@@ -50,13 +50,14 @@ fn some_config(parameters: Option<Parameters>) -> ActionConfig {
     ActionConfig { id, action: "scan".to_owned(), parameters }
 }
 
-fn told() -> Parameters {
+fn sample_parameters() -> Parameters {
     Parameters::from([("depth".to_owned(), "1".to_owned())])
 }
 
 fn commands() -> Vec<Command> {
     let empty = spec_with(Some(Parameters::new()), Some(CapacityMap::default()));
-    let full = spec_with(Some(told()), Some([("scan".to_owned(), 1)].into_iter().collect()));
+    let full =
+        spec_with(Some(sample_parameters()), Some([("scan".to_owned(), 1)].into_iter().collect()));
     let crons = [
         some_cron(spec_with(None, None), None),
         some_cron(empty, Some("")),
@@ -64,7 +65,7 @@ fn commands() -> Vec<Command> {
     ];
     let mut commands: Vec<_> =
         crons.into_iter().map(|new| Command::PutCron(Box::new(new))).collect();
-    for parameters in [None, Some(Parameters::new()), Some(told())] {
+    for parameters in [None, Some(Parameters::new()), Some(sample_parameters())] {
         commands.push(Command::PutActionConfig(some_config(parameters)));
     }
     commands.push(Command::DeleteCron { cron: "scan".into(), undecided: None });
@@ -187,10 +188,10 @@ fn a_checkpoint_without_settings_still_loads() {
     let mut parts = State::default().parts();
     parts.sequence = 7;
     let header = encode_header(&parts, None, pb::StoredMembership::default());
-    let mut former = pb::Checkpoint::decode(header.as_slice()).unwrap();
-    former.settings = None;
+    let mut previous = pb::Checkpoint::decode(header.as_slice()).unwrap();
+    previous.settings = None;
 
-    let state = restored(&former.encode_to_vec(), std::iter::empty()).unwrap();
+    let state = restored(&previous.encode_to_vec(), std::iter::empty()).unwrap();
 
     assert_eq!(state.parts(), parts);
 }

@@ -16,7 +16,7 @@ use crate::limits::DECLARATIONS_BYTES_MAX;
 
 #[test]
 fn declarations_round_trip_and_need_level_three() {
-    for command in [samples::declarations(), samples::offer_of_one_that_looked()] {
+    for command in [samples::declarations(), samples::offer_with_declared()] {
         let encoded = encode_command(&command);
         assert_eq!(level_of(&encoded), Ok(Level::THIRD));
         let at = Timestamp::from_ms(5);
@@ -26,7 +26,7 @@ fn declarations_round_trip_and_need_level_three() {
 
 #[test]
 fn an_offer_without_declared_actions_needs_level_one() {
-    let Command::Offer(mut offer) = samples::offer_of_one_that_looked() else { panic!("an offer") };
+    let Command::Offer(mut offer) = samples::offer_with_declared() else { panic!("an offer") };
     offer.declared = None;
     assert_eq!(level_of(&encode_command(&Command::Offer(offer))), Ok(Level::FIRST));
 }
@@ -43,7 +43,7 @@ fn a_checkpoint_keeps_declared_actions_and_calendars() {
     };
     parts.workers.truncate(1);
     for worker in &mut parts.workers {
-        std::sync::Arc::make_mut(worker).declared = Some(samples::looked());
+        std::sync::Arc::make_mut(worker).declared = Some(samples::declared_offer());
     }
     let header = encode_header(&parts, None, pb::StoredMembership::default());
     let (mut restored, ..) = decode_header(&header).expect("a header");
@@ -71,8 +71,8 @@ fn a_checkpoint_keeps_retained_rules_and_exclusive_sets() {
 
 #[test]
 fn a_declared_offer_of_an_unknown_worker_is_rejected() {
-    let nobodys = pb::DeclaredOffer { worker: 5, ..pb::DeclaredOffer::default() };
-    let chunk = pb::CheckpointChunk { declared_offers: vec![nobodys], ..Default::default() };
+    let orphan = pb::DeclaredOffer { worker: 5, ..pb::DeclaredOffer::default() };
+    let chunk = pb::CheckpointChunk { declared_offers: vec![orphan], ..Default::default() };
     let header = encode_header(&Parts::default(), None, pb::StoredMembership::default());
     let (mut restored, ..) = decode_header(&header).expect("a header");
     assert!(restored.add(&chunk.encode_to_vec()).is_err());

@@ -8,7 +8,7 @@ use stint_core::{
 };
 
 use super::configuration::settings;
-use super::{actions, capacity, whole_offer, worker_id};
+use super::{actions, capacity, full_offer, worker_id};
 
 /// Returns a declaration with one change of each kind.
 pub(crate) fn declarations() -> Command {
@@ -16,7 +16,7 @@ pub(crate) fn declarations() -> Command {
         DeclaredChange::PutAction {
             name: "mix".to_owned(),
             definition: "command = [\"mix\"]\n".to_owned(),
-            offer: Box::new(whole_offer()),
+            offer: Box::new(full_offer()),
         },
         DeclaredChange::RemoveAction { name: "scan".to_owned() },
     ];
@@ -49,20 +49,20 @@ pub(crate) fn calendar() -> Calendar {
     Calendar { name: "feasts".to_owned(), set: "studio".to_owned(), days: days.into() }
 }
 
-pub(crate) fn looked() -> DeclaredOffer {
+pub(crate) fn declared_offer() -> DeclaredOffer {
     let refused = [("mix".to_owned(), "it runs as root".to_owned())];
     DeclaredOffer { number: 8, refused: Arc::new(refused.into()) }
 }
 
 /// Returns the offer of a worker that has evaluated the declared actions.
-pub(crate) fn offer_of_one_that_looked() -> Command {
+pub(crate) fn offer_with_declared() -> Command {
     Command::Offer(Box::new(Offer {
         worker: worker_id(),
         epoch: Epoch(3),
         number: 4,
         capacity: capacity(),
         actions: actions(),
-        declared: Some(looked()),
+        declared: Some(declared_offer()),
         profile: None,
     }))
 }
@@ -73,6 +73,6 @@ pub(crate) fn declared_action(name: &str) -> Arc<DeclaredAction> {
         set: "studio".to_owned(),
         number: 8,
         definition: "command = [\"mix\"]\n".to_owned(),
-        offer: whole_offer(),
+        offer: full_offer(),
     })
 }

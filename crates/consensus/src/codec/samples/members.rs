@@ -43,8 +43,8 @@ pub(crate) fn refusals() -> Vec<Refusal> {
     all.into_iter().map(Refusal::Members).collect()
 }
 
-pub(super) fn refusal_number(no: &MembersRefusal) -> usize {
-    match no {
+pub(super) fn refusal_number(refused: &MembersRefusal) -> usize {
+    match refused {
         MembersRefusal::NoSuchInvitation => 0,
         MembersRefusal::InvitationExpired(_) => 1,
         MembersRefusal::InvitationTaken(_) => 2,

@@ -51,12 +51,12 @@ pub(crate) fn refusal_number(refusal: &Refusal) -> usize {
         Refusal::NoSuchCalendar { .. } => 41,
         Refusal::CalendarInUse { .. } => 42,
         Refusal::Undeclared(_) => 43,
-        Refusal::Members(no) => 44 + members::refusal_number(no),
+        Refusal::Members(refused) => 44 + members::refusal_number(refused),
         Refusal::WorkerInUse(_) => 53,
         Refusal::BadLabels(_) => 54,
         Refusal::NoWorkerFor(_) => 55,
         Refusal::InBatch { .. } => 56,
-        Refusal::Machines(no) => 57 + machines::refusal_number(no),
+        Refusal::Machines(refused) => 57 + machines::refusal_number(refused),
         Refusal::WorkerAlive(_) => 67,
     }
 }

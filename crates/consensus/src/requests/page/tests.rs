@@ -45,14 +45,14 @@ fn a_page_scans_a_bounded_number_of_records() {
     let filter = Filter { text: Some("needle".to_owned()), ..Filter::default() };
     let all: Vec<_> = (0..count).filter(|number| number.is_multiple_of(rare)).collect();
     for order in [Order::NewestFirst, Order::OldestFirst] {
-        let (found, pages) = walked(&store.state, filter.clone(), order);
+        let (found, pages) = read_all_pages(&store.state, filter.clone(), order);
         let mut all: Vec<_> = all.iter().copied().map(u128::from).collect();
         if order == Order::NewestFirst {
             all.reverse();
         }
         assert_eq!(found, all[1..]);
-        let looked_into = usize::try_from(count).expect("a small number");
-        assert!(pages >= looked_into / LIST_RECORDS_MAX, "{pages} pages");
+        let scanned = usize::try_from(count).expect("a small number");
+        assert!(pages >= scanned / LIST_RECORDS_MAX, "{pages} pages");
     }
 }
 
@@ -68,23 +68,23 @@ fn both_orders_respect_the_time_range() {
         };
         // The helper skips the first match.
         let all: Vec<_> = (0..300_u64).filter(fits).map(u128::from).collect();
-        let (oldest_first, _) = walked(&store.state, filter.clone(), Order::OldestFirst);
+        let (oldest_first, _) = read_all_pages(&store.state, filter.clone(), Order::OldestFirst);
         assert_eq!(oldest_first, all[1..], "{filter:?}");
-        let (newest_first, _) = walked(&store.state, filter.clone(), Order::NewestFirst);
+        let (newest_first, _) = read_all_pages(&store.state, filter.clone(), Order::NewestFirst);
         let reversed: Vec<_> = all.iter().rev().skip(1).copied().collect();
         assert_eq!(newest_first, reversed, "{filter:?}");
     }
 }
 
 /// Reads all pages, skipping the first match. Returns the job IDs and the number of pages.
-fn walked(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128>, usize) {
+fn read_all_pages(state: &StateStore, filter: Filter, order: Order) -> (Vec<u128>, usize) {
     let mut list = List { filter, order, from: PageStart { after: None, skip: 1 }, limit: 100 };
     let (mut found, mut pages) = (Vec::new(), 0);
     loop {
         let (page, rest) = read(state, &list, Scan::default()).expect("a page");
         pages += 1;
         found.extend(page.into_iter().map(|found| match found {
-            Found::Over(id) => u128::from_be_bytes(id),
+            Found::Finished(id) => u128::from_be_bytes(id),
             Found::Live(job) => panic!("{} should be in history", job.id),
         }));
         let Some(rest) = rest else { return (found, pages) };

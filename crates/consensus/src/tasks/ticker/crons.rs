@@ -17,10 +17,10 @@ use tokio::time::Instant;
 use crate::blocking::blocking;
 use crate::inner::Inner;
 use crate::limits::{
-    FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_LOOK, SCHEDULE_PAUSE, TICKS_LOOKED_AT_MAX,
+    FIRE_BYTES_MAX, FIRING_TICKS_MAX, LEASE_CHECK_INTERVAL, SCHEDULE_RETRY_DELAY, TICKS_SCANNED_MAX,
 };
+use crate::requests::disk_space::SpaceClass;
 use crate::requests::memory::Source;
-use crate::requests::room::Need;
 
 mod days;
 
@@ -39,40 +39,40 @@ pub(super) async fn fire(
 ) -> Duration {
     invalid.retain(|_, until| *until > Instant::now());
     // When disk or memory is full, only the compaction cron may fire.
-    let has_room = inner.room_for(Need::Memory(Source::Schedules)).is_ok();
+    let has_space = inner.check_space(SpaceClass::Memory(Source::Schedules)).is_ok();
     let due: Vec<_> = {
         let view = inner.applied.read();
         let due = view.state.crons_due(now);
         let known = due.filter(|cron| !invalid.contains_key(&name(cron)));
-        let known = known.filter(|cron| has_room || cron.spec.action == COMPACTION_ACTION);
+        let known = known.filter(|cron| has_space || cron.spec.action == COMPACTION_ACTION);
         let with_days = |cron: &Arc<Cron>| (Arc::clone(cron), view.state.kept_days(&cron.policy));
         known.take(FIRINGS_PER_ENTRY_MAX).map(with_days).collect()
     };
     if due.is_empty() {
-        return LEASE_LOOK;
+        return LEASE_CHECK_INTERVAL;
     }
     let planned = blocking(move || plan_all(&due, now)).await;
-    let Ok(plan) = planned else { return LEASE_LOOK };
+    let Ok(plan) = planned else { return LEASE_CHECK_INTERVAL };
     for (cron, error) in plan.failed {
-        let CronKey { action, name: called } = cron.key();
-        tracing::error!(%error, action, called, "cannot parse a cron's schedule; it will not fire");
-        invalid.insert(name(&cron), Instant::now() + SCHEDULE_PAUSE);
+        let CronKey { action, name: cron_name } = cron.key();
+        tracing::error!(%error, action, cron_name, "cannot parse a cron's schedule; it will not fire");
+        invalid.insert(name(&cron), Instant::now() + SCHEDULE_RETRY_DELAY);
     }
     if plan.firings.is_empty() {
-        return LEASE_LOOK;
+        return LEASE_CHECK_INTERVAL;
     }
     if failpoint!("consensus::ticker::fire").is_err() {
-        return LEASE_LOOK;
+        return LEASE_CHECK_INTERVAL;
     }
     match inner.propose(Command::Fire(plan.firings), None).await {
         Ok(Ok(_)) => Duration::ZERO,
         Ok(Err(refusal)) => {
             tracing::error!(%refusal, "cron ticks were refused");
-            LEASE_LOOK
+            LEASE_CHECK_INTERVAL
         }
         Err(error) => {
             tracing::warn!(%error, "cannot propose cron ticks");
-            LEASE_LOOK
+            LEASE_CHECK_INTERVAL
         }
     }
 }
@@ -120,12 +120,12 @@ fn plan_one(
     if let Some(days) = days {
         return Ok(days::plan(cron, &schedule, days, now, ticks_max));
     }
-    let mark = cron.next_run.unwrap_or(now);
+    let cursor = cron.next_run.unwrap_or(now);
     let is_due = |tick: &Timestamp| cron.put_off(*tick) <= now;
     let mut latest = VecDeque::new();
     let mut passed = None;
-    let mut next = Some(mark);
-    for _ in 0..TICKS_LOOKED_AT_MAX {
+    let mut next = Some(cursor);
+    for _ in 0..TICKS_SCANNED_MAX {
         let Some(tick) = next.filter(is_due) else { break };
         latest.push_back(tick);
         if latest.len() > TICKS_CAUGHT_UP_MAX {
@@ -134,16 +134,16 @@ fn plan_one(
         }
         next = schedule.next_after(tick, cron.anchor);
     }
-    let are_more = next.is_some_and(|tick| is_due(&tick));
-    let taken = if are_more { 0 } else { ticks_max.min(latest.len()) };
+    let has_backlog = next.is_some_and(|tick| is_due(&tick));
+    let taken = if has_backlog { 0 } else { ticks_max.min(latest.len()) };
     let rest = latest.split_off(taken);
     Ok(Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark,
+        mark: cursor,
         passed,
         ticks: latest.into(),
-        has_more: are_more || !rest.is_empty(),
+        has_more: has_backlog || !rest.is_empty(),
         next_run: rest.front().copied().or(next),
         day: None,
     })

@@ -12,7 +12,7 @@ use stint_core::{Command, Disconnect, DisconnectedRun, State};
 use tokio::time::Instant;
 
 use crate::inner::Inner;
-use crate::limits::{DISCONNECT_MARGIN_PART, DISCONNECTED_EXPIRIES_MAX};
+use crate::limits::{DISCONNECT_MARGIN_DIVISOR, DISCONNECTED_EXPIRIES_MAX};
 
 /// When this replica first saw each disconnected run.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Timers {
                 let since = before.get(&run).copied().unwrap_or(now);
                 self.since.insert(run, since);
                 let timeout = Duration::from_millis(timeout.as_ms());
-                if since + timeout + timeout / DISCONNECT_MARGIN_PART <= now
+                if since + timeout + timeout / DISCONNECT_MARGIN_DIVISOR <= now
                     && led_for >= Duration::from_millis(worker.ttl.as_ms())
                 {
                     expired.push(run);

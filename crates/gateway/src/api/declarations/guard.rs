@@ -1,6 +1,6 @@
 //! Checks that do not depend on the differences: memory to parse a text, and the refusals of a dry run.
 
-use stint_consensus::Filling;
+use stint_consensus::MemoryUsage;
 use stint_core::{Command, Declare, Refusal, State};
 
 use crate::api::{Api, ApiError, Caller};
@@ -23,7 +23,7 @@ impl Api {
 }
 
 /// Refuses a text that would take this replica past its memory limit while it is parsed.
-pub(super) fn check_memory(text: &str, memory: Filling) -> Result<(), ApiError> {
+pub(super) fn check_memory(text: &str, memory: MemoryUsage) -> Result<(), ApiError> {
     let needed = stint_declare::memory_to_read(text)
         .map_err(|why| ApiError::InvalidParameters(format!("text: {why}")))?;
     if needed <= memory.limit_bytes.saturating_sub(memory.used_bytes) {

@@ -39,7 +39,7 @@ pub(in crate::api) fn cluster(voters: u64) -> ClusterStatus {
     ClusterStatus {
         id: id(1),
         leader: Some(id(1)),
-        silence: None,
+        outage: None,
         term: 3,
         level: Level::FIRST,
         level_warnings: Vec::new(),

@@ -3,26 +3,26 @@
 use std::sync::{Arc, Mutex};
 
 use crate::{
-    Durable, Error, Log, Pace, Turn,
-    directory::held,
+    Durable, Error, Log, Scheduler, WritePermit,
+    directory::lock_mutex,
     limits::GROUP_BYTES_MAX,
-    testing::{Recorder, Scratch},
+    testing::{Recorder, TestDir},
 };
 
-use super::{append, entry, files, indexes, open, place_with};
+use super::{append, dir_with, entry, files, indexes, open};
 
-fn on_recorder() -> (Scratch, Arc<Recorder<()>>, Log) {
-    let place = Scratch::new();
-    let path = place.file("log");
+fn on_recorder() -> (TestDir, Arc<Recorder<()>>, Log) {
+    let temp = TestDir::new();
+    let path = temp.file("log");
     Log::create(&path).unwrap();
     let recorder = Recorder::new(&path.join("0000000001.seg"));
-    let log = Log::open(&path, Arc::clone(&place.lock), Some(recorder.tap())).unwrap();
-    (place, recorder, log)
+    let log = Log::open(&path, Arc::clone(&temp.lock), Some(recorder.hook())).unwrap();
+    (temp, recorder, log)
 }
 
 #[test]
 fn appends_resume_after_a_full_disk() {
-    let (place, recorder, log) = on_recorder();
+    let (temp, recorder, log) = on_recorder();
     append(&log, 0..100).unwrap();
     log.put("vote", b"1", Durable::Now).unwrap();
 
@@ -41,14 +41,14 @@ fn appends_resume_after_a_full_disk() {
     log.put("vote", b"3", Durable::Now).unwrap();
     drop(log);
 
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!(indexes(&log, 0, 200), (0..150).collect::<Vec<_>>());
     assert_eq!(log.get("vote").unwrap().unwrap(), b"3");
 }
 
 #[test]
 fn appends_queued_after_a_failed_one_fail_too() {
-    let (_place, recorder, log) = on_recorder();
+    let (_temp, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     recorder.set_full(true);
     let (sender, receiver) = std::sync::mpsc::channel();
@@ -72,27 +72,27 @@ fn appends_queued_after_a_failed_one_fail_too() {
 
 #[test]
 fn a_failed_sync_is_permanent() {
-    let (place, recorder, log) = on_recorder();
+    let (temp, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     recorder.set_sync_fails(true);
-    assert!(append(&log, 10..20).unwrap_err().is_final());
+    assert!(append(&log, 10..20).unwrap_err().is_permanent());
     recorder.set_sync_fails(false);
 
-    assert!(append(&log, 10..20).unwrap_err().is_final());
-    assert!(log.put("vote", b"1", Durable::Now).unwrap_err().is_final());
-    assert!(log.put("committed", b"1", Durable::Later).unwrap_err().is_final());
-    assert!(log.get("vote").unwrap_err().is_final());
-    assert!(log.truncate_from(5).unwrap_err().is_final());
-    assert!(log.purge_to(5, b"").unwrap_err().is_final());
-    assert!(log.read(0, 5, 100).unwrap_err().is_final());
+    assert!(append(&log, 10..20).unwrap_err().is_permanent());
+    assert!(log.put("vote", b"1", Durable::Now).unwrap_err().is_permanent());
+    assert!(log.put("committed", b"1", Durable::Later).unwrap_err().is_permanent());
+    assert!(log.get("vote").unwrap_err().is_permanent());
+    assert!(log.truncate_from(5).unwrap_err().is_permanent());
+    assert!(log.purge_to(5, b"").unwrap_err().is_permanent());
+    assert!(log.read(0, 5, 100).unwrap_err().is_permanent());
     drop(log);
 
-    assert_eq!(indexes(&open(&place), 0, 10), (0..10).collect::<Vec<_>>());
+    assert_eq!(indexes(&open(&temp), 0, 10), (0..10).collect::<Vec<_>>());
 }
 
 #[test]
 fn a_deferred_value_costs_no_sync() {
-    let (_place, recorder, log) = on_recorder();
+    let (_temp, recorder, log) = on_recorder();
     append(&log, 0..10).unwrap();
     let syncs = recorder.syncs();
     for number in 0_u64..100 {
@@ -105,17 +105,17 @@ fn a_deferred_value_costs_no_sync() {
 
 /// Collects write requests until the test runs them.
 #[derive(Debug, Default)]
-struct Turns(Mutex<Vec<Turn>>);
+struct Permits(Mutex<Vec<WritePermit>>);
 
-impl Pace for Turns {
-    fn queued(&self, turn: Turn) {
-        held(&self.0).push(turn);
+impl Scheduler for Permits {
+    fn queued(&self, permit: WritePermit) {
+        lock_mutex(&self.0).push(permit);
     }
 }
 
 /// Returns a copy of the log as a kill would leave it now.
-fn after_a_kill(place: &Scratch) -> (Scratch, Log) {
-    let copy = place_with(&files(&place.file("log")));
+fn reopen_copy(temp: &TestDir) -> (TestDir, Log) {
+    let copy = dir_with(&files(&temp.file("log")));
     let log = open(&copy);
     (copy, log)
 }
@@ -124,11 +124,11 @@ fn after_a_kill(place: &Scratch) -> (Scratch, Log) {
 /// that ends before its commit index.
 #[test]
 fn a_deferred_value_is_never_durable_before_its_entries() {
-    let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
-    let path = place.file("log");
+    let (temp, permits) = (TestDir::new(), Arc::new(Permits::default()));
+    let path = temp.file("log");
     Log::create(&path).unwrap();
-    let held_up: Arc<dyn Pace> = Arc::<Turns>::clone(&turns);
-    let log = Log::open_paced(&path, Arc::clone(&place.lock), None, held_up).unwrap();
+    let scheduler: Arc<dyn Scheduler> = Arc::<Permits>::clone(&permits);
+    let log = Log::open_scheduled(&path, Arc::clone(&temp.lock), None, scheduler).unwrap();
     for index in 0..3_u64 {
         let entry = vec![7; GROUP_BYTES_MAX / 2 + 1];
         log.append(vec![(index, entry)], |result| result.unwrap());
@@ -136,9 +136,9 @@ fn a_deferred_value_is_never_durable_before_its_entries() {
     log.put("committed", b"2", Durable::Later).unwrap();
 
     for last in 0..3 {
-        let turn = held(&turns.0).pop().expect("there is more to write");
-        turn.write();
-        let (_copy, left) = after_a_kill(&place);
+        let permit = lock_mutex(&permits.0).pop().expect("there is more to write");
+        permit.write();
+        let (_copy, left) = reopen_copy(&temp);
         assert_eq!(left.last_index(), Some(last), "a commit takes one such entry");
         let committed = (last == 2).then(|| b"2".to_vec());
         assert_eq!(left.get("committed").unwrap(), committed, "with the log up to {last}");
@@ -147,19 +147,19 @@ fn a_deferred_value_is_never_durable_before_its_entries() {
 
 #[test]
 fn a_deferred_value_is_dropped_after_a_failed_commit() {
-    let (place, turns) = (Scratch::new(), Arc::new(Turns::default()));
-    let path = place.file("log");
+    let (temp, permits) = (TestDir::new(), Arc::new(Permits::default()));
+    let path = temp.file("log");
     Log::create(&path).unwrap();
     let recorder = Recorder::<()>::new(&path.join("0000000001.seg"));
-    let held_up: Arc<dyn Pace> = Arc::<Turns>::clone(&turns);
-    let log =
-        Log::open_paced(&path, Arc::clone(&place.lock), Some(recorder.tap()), held_up).unwrap();
+    let scheduler: Arc<dyn Scheduler> = Arc::<Permits>::clone(&permits);
+    let log = Log::open_scheduled(&path, Arc::clone(&temp.lock), Some(recorder.hook()), scheduler)
+        .unwrap();
     let queued = |index| {
         let (sender, receiver) = std::sync::mpsc::channel();
         log.append(vec![(index, entry(index))], move |result| sender.send(result).unwrap());
         receiver
     };
-    let write = || held(&turns.0).pop().expect("there is something to write").write();
+    let write = || lock_mutex(&permits.0).pop().expect("there is something to write").write();
     let first = queued(0);
     log.put("committed", b"0", Durable::Later).unwrap();
     write();
@@ -177,7 +177,7 @@ fn a_deferred_value_is_dropped_after_a_failed_commit() {
     assert_eq!(log.get("committed").unwrap().unwrap(), b"0");
     drop(log);
 
-    let log = open(&place);
+    let log = open(&temp);
     assert_eq!(log.last_index(), Some(0));
     assert_eq!(log.get("committed").unwrap().unwrap(), b"0");
 }

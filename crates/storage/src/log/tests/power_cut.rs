@@ -10,9 +10,9 @@ use std::{
     sync::{Arc, Mutex, mpsc},
 };
 
-use crate::{Durable, Error, Log, Tap, directory::held, testing::Dice};
+use crate::{Durable, Error, FileHook, Log, directory::lock_mutex, testing::Rng};
 
-use super::{Files, files, fresh, open, place_with};
+use super::{Files, dir_with, files, fresh, open};
 
 /// The expected contents of the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,27 +40,27 @@ impl Model {
 
 /// A simulated disk that records the states that a power cut could leave.
 #[derive(Debug)]
-struct Platter {
+struct SimulatedDisk {
     dir: PathBuf,
-    dice: Dice,
+    rng: Rng,
     /// The contents of each file at its last sync, including removed files.
     synced: Files,
     cuts: Vec<Files>,
     may_be_full: bool,
 }
 
-impl Platter {
+impl SimulatedDisk {
     /// Records one crash state. Each unsynced sector is kept, lost or torn, and removed files may reappear.
     fn cut(&mut self) {
-        let (mut left, dice) = (files(&self.dir), &mut self.dice);
-        let mood = dice.below(4);
+        let (mut left, rng) = (files(&self.dir), &mut self.rng);
+        let mode = rng.below(4);
         for (name, bytes) in &mut left {
             let mut before = self.synced.get(name).cloned().unwrap_or_default();
             before.resize(bytes.len(), 0);
             for (now, before) in bytes.chunks_mut(512).zip(before.chunks(512)) {
-                let kept = match (mood, dice.below(8)) {
+                let kept = match (mode, rng.below(8)) {
                     (0, _) | (1, 0..4) | (2, 0) => 0,
-                    (2, 1) => dice.index(512),
+                    (2, 1) => rng.index(512),
                     _ => 512,
                 };
                 let kept = kept.min(now.len());
@@ -68,7 +68,7 @@ impl Platter {
             }
         }
         for (name, bytes) in &self.synced {
-            if left.keys().all(|other| name < other) && dice.below(2) == 0 {
+            if left.keys().all(|other| name < other) && rng.below(2) == 0 {
                 left.insert(name.clone(), bytes.clone());
             }
         }
@@ -78,9 +78,9 @@ impl Platter {
 
 /// One file on the simulated disk, identified by its final name.
 #[derive(Debug)]
-struct Watched(Arc<Mutex<Platter>>, String);
+struct SimulatedFile(Arc<Mutex<SimulatedDisk>>, String);
 
-impl Watched {
+impl SimulatedFile {
     fn path(&self, dir: &Path) -> PathBuf {
         Some(dir.join(format!("{}.new", self.1)))
             .filter(|new| new.exists())
@@ -88,13 +88,13 @@ impl Watched {
     }
 }
 
-impl Tap for Watched {
+impl FileHook for SimulatedFile {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let mut platter = held(&self.0);
-        let path = self.path(&platter.dir);
+        let mut disk = lock_mutex(&self.0);
+        let path = self.path(&disk.dir);
         let odds = if path.ends_with(&self.1) { 10 } else { 200 };
-        if platter.may_be_full && platter.dice.below(odds) == 0 {
-            let part = &data[..platter.dice.index(data.len())];
+        if disk.may_be_full && disk.rng.below(odds) == 0 {
+            let part = &data[..disk.rng.index(data.len())];
             File::options().write(true).open(path)?.write_all_at(part, offset)?;
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -106,38 +106,38 @@ impl Tap for Watched {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut platter = held(&self.0);
-        platter.cut();
-        let bytes = fs::read(self.path(&platter.dir))?;
-        platter.synced.insert(self.1.clone(), bytes);
+        let mut disk = lock_mutex(&self.0);
+        disk.cut();
+        let bytes = fs::read(self.path(&disk.dir))?;
+        disk.synced.insert(self.1.clone(), bytes);
         Ok(())
     }
 
-    fn of(&self, path: &Path) -> Option<Arc<dyn Tap>> {
+    fn of(&self, path: &Path) -> Option<Arc<dyn FileHook>> {
         let name = path.file_name()?.to_str()?.trim_end_matches(".new");
         Some(Arc::new(Self(Arc::clone(&self.0), name.to_owned())))
     }
 }
 
 /// Applies one random change to both the log and the model.
-fn change(log: &Log, model: &mut Model, dice: &mut Dice) -> Result<(), Error> {
+fn change(log: &Log, model: &mut Model, rng: &mut Rng) -> Result<(), Error> {
     let next = model.next();
     let first = model.entries.first_key_value().map_or(next, |(index, _)| *index);
-    match dice.below(8) {
-        0 => log.put("vote", model.vote.insert(dice.bytes(8)), Durable::Now),
+    match rng.below(8) {
+        0 => log.put("vote", model.vote.insert(rng.bytes(8)), Durable::Now),
         1 => {
-            let from = next.saturating_sub(dice.below(20)).max(first);
+            let from = next.saturating_sub(rng.below(20)).max(first);
             model.entries.split_off(&from);
             log.truncate_from(from)
         }
         2 => {
-            let upto = first + dice.below(next - first + 3);
+            let upto = first + rng.below(next - first + 3);
             model.entries = model.entries.split_off(&(upto + 1));
-            log.purge_to(upto, &model.purged.insert((upto, dice.bytes(8))).1)
+            log.purge_to(upto, &model.purged.insert((upto, rng.bytes(8))).1)
         }
         _ => {
-            let (last, len) = (next + dice.below(8), [0, 100, 479, 3_000, 9_000][dice.index(5)]);
-            let entries: Vec<_> = (next..=last).map(|index| (index, dice.bytes(len))).collect();
+            let (last, len) = (next + rng.below(8), [0, 100, 479, 3_000, 9_000][rng.index(5)]);
+            let entries: Vec<_> = (next..=last).map(|index| (index, rng.bytes(len))).collect();
             model.entries.extend(entries.iter().cloned());
             let (sender, receiver) = mpsc::channel();
             log.append(entries, move |result| sender.send(result).unwrap());
@@ -147,45 +147,45 @@ fn change(log: &Log, model: &mut Model, dice: &mut Dice) -> Result<(), Error> {
 }
 
 /// Opens these files, makes some changes and checks every crash state. Returns a late one for the next round.
-fn life(start: Files, dice: &mut Dice, seed: u64) -> Files {
-    let place = place_with(&start);
-    let (dir, own) = (place.file("log"), Dice::new(dice.next()));
-    let platter = Platter { dir, dice: own, synced: start, cuts: Vec::new(), may_be_full: false };
-    let platter = Arc::new(Mutex::new(platter));
-    let tap = Arc::new(Watched(Arc::clone(&platter), String::new()));
-    let log = Log::open(&place.file("log"), Arc::clone(&place.lock), Some(tap)).unwrap();
-    let tried = |models: &[&Model]| {
-        let cuts = std::mem::take(&mut held(&platter).cuts);
+fn run_until_cut(start: Files, rng: &mut Rng, seed: u64) -> Files {
+    let temp = dir_with(&start);
+    let (dir, own) = (temp.file("log"), Rng::new(rng.next()));
+    let disk = SimulatedDisk { dir, rng: own, synced: start, cuts: Vec::new(), may_be_full: false };
+    let disk = Arc::new(Mutex::new(disk));
+    let hook = Arc::new(SimulatedFile(Arc::clone(&disk), String::new()));
+    let log = Log::open(&temp.file("log"), Arc::clone(&temp.lock), Some(hook)).unwrap();
+    let verify_cuts = |models: &[&Model]| {
+        let cuts = std::mem::take(&mut lock_mutex(&disk).cuts);
         for cut in &cuts {
-            let found = Model::of(&open(&place_with(cut)));
+            let found = Model::of(&open(&dir_with(cut)));
             assert!(models.contains(&&found), "seed {seed}: {:?}", found.entries.keys());
         }
         cuts
     };
     let mut model = Model::of(&log);
-    let mut cuts = tried(&[&model]);
-    held(&platter).may_be_full = true;
+    let mut cuts = verify_cuts(&[&model]);
+    lock_mutex(&disk).may_be_full = true;
     for _ in 0..5 {
         let mut changed = model.clone();
-        let result = change(&log, &mut changed, dice);
-        let during = tried(&[&model, &changed]);
+        let result = change(&log, &mut changed, rng);
+        let during = verify_cuts(&[&model, &changed]);
         match result {
             Ok(()) => model = changed,
             Err(error) => assert!(matches!(error, Error::DiskFull { .. }), "seed {seed}: {error}"),
         }
         assert!(Model::of(&log) == model, "seed {seed}");
-        held(&platter).cut();
-        let after = tried(&[&model]);
+        lock_mutex(&disk).cut();
+        let after = verify_cuts(&[&model]);
         cuts = if during.is_empty() { after } else { during };
     }
-    cuts.swap_remove(dice.index(cuts.len()))
+    cuts.swap_remove(rng.index(cuts.len()))
 }
 
 #[test]
 fn a_power_cut_keeps_every_acknowledged_change() {
     let seeds = std::env::var("STINT_LOG_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
     for seed in 1..=seeds {
-        let (mut dice, (place, _)) = (Dice::new(seed), fresh());
-        (0..8).fold(files(&place.file("log")), |left, _| life(left, &mut dice, seed));
+        let (mut rng, (temp, _)) = (Rng::new(seed), fresh());
+        (0..8).fold(files(&temp.file("log")), |left, _| run_until_cut(left, &mut rng, seed));
     }
 }

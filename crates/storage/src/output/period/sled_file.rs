@@ -20,7 +20,7 @@ use crate::{
 
 /// A failure of a period's database.
 #[derive(Debug)]
-pub(in crate::output) enum Harm {
+pub(in crate::output) enum PeriodError {
     /// The database is corrupt or has lost data. It can be quarantined and replaced.
     Damaged(String),
     /// The disk is full.
@@ -31,13 +31,13 @@ pub(in crate::output) enum Harm {
     Replaced,
 }
 
-impl Harm {
+impl PeriodError {
     pub(in crate::output) fn of_io(what: &str, error: &io::Error) -> Self {
         if is_full(error) { Self::Full } else { Self::Broken(format!("{what}: {error}")) }
     }
 }
 
-impl From<sled::Error> for Harm {
+impl From<sled::Error> for PeriodError {
     fn from(error: sled::Error) -> Self {
         match error {
             sled::Error::Io(error) if is_full(&error) => Self::Full,
@@ -57,10 +57,10 @@ impl From<sled::Error> for Harm {
 }
 
 /// Opens a database. Retries the lock, which a dropped handle's threads may hold for a while.
-pub(super) fn open(dir: &Path) -> Result<Db, Harm> {
+pub(super) fn open(dir: &Path) -> Result<Db, PeriodError> {
     let mut tries = 0;
     loop {
-        let opened = caught(|| {
+        let opened = catch_panic(|| {
             let config = sled::Config::new()
                 .path(dir)
                 .cache_capacity(PERIOD_CACHE_BYTES)
@@ -68,10 +68,10 @@ pub(super) fn open(dir: &Path) -> Result<Db, Harm> {
             Ok(config.open()?)
         });
         match opened {
-            Err(Harm::Damaged(detail)) if detail.contains("could not acquire lock") => {
+            Err(PeriodError::Damaged(detail)) if detail.contains("could not acquire lock") => {
                 tries += 1;
                 if tries >= LOCK_TRIES {
-                    return Err(Harm::Broken(detail));
+                    return Err(PeriodError::Broken(detail));
                 }
                 thread::sleep(Duration::from_millis(LOCK_WAIT_MS));
             }
@@ -91,7 +91,7 @@ pub(in crate::output) fn lose_piece(dir: &Path) {
 /// Iterates over a key range with a separate lookup for each entry. sled only evicts on every 64th access to
 /// one of its 256 cache shards, and an iterator accesses each page once, so a plain scan of many pages would
 /// keep them all in memory.
-pub(super) fn one_by_one<K: AsRef<[u8]>>(
+pub(super) fn range_lazily<K: AsRef<[u8]>>(
     db: &Db,
     first: K,
     last: K,
@@ -113,8 +113,10 @@ pub(super) fn is_unfinished_snapshot(name: &str) -> bool {
 }
 
 /// Runs `work`, and converts a panic to corruption. sled panics on some kinds of corruption.
-pub(super) fn caught<T>(work: impl FnOnce() -> Result<T, Harm>) -> Result<T, Harm> {
+pub(super) fn catch_panic<T>(
+    work: impl FnOnce() -> Result<T, PeriodError>,
+) -> Result<T, PeriodError> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        Err(Harm::Damaged(format!("sled panicked: {}", panic_text(panic.as_ref()))))
+        Err(PeriodError::Damaged(format!("sled panicked: {}", panic_text(panic.as_ref()))))
     })
 }

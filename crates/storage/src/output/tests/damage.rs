@@ -6,7 +6,7 @@ use crate::{
     Error, Output,
     checked::seal,
     output::period::lose_piece,
-    testing::{Dice, Scratch},
+    testing::{Rng, TestDir},
 };
 
 use super::{DAY, JOB, append, batch, fresh, open};
@@ -14,15 +14,15 @@ use super::{DAY, JOB, append, batch, fresh, open};
 const BATCHES: u64 = 200;
 
 /// Returns a cleanly closed store with synced batches.
-fn closed() -> Scratch {
-    let (place, output) = fresh();
+fn closed() -> TestDir {
+    let (temp, output) = fresh();
     for first in (0..BATCHES * 10).step_by(10) {
         append(&output, &JOB, first, 10);
     }
     output.sync().unwrap();
     assert_eq!(output.losses(), []);
     drop(output);
-    place
+    temp
 }
 
 /// Counts the stored batches, and asserts that each is intact.
@@ -39,8 +39,8 @@ fn count(output: &Output) -> usize {
 }
 
 /// Asserts that the store opens and works, and that any loss is reported. Returns whether there was a loss.
-fn opens_and_works(place: &Scratch, what: &str) -> bool {
-    let output = open(place);
+fn opens_and_works(temp: &TestDir, what: &str) -> bool {
+    let output = open(temp);
     let count = count(&output);
     let losses = output.losses();
     let is_lost = !losses.is_empty();
@@ -53,52 +53,54 @@ fn opens_and_works(place: &Scratch, what: &str) -> bool {
     output.sync().unwrap();
     drop(output);
 
-    let output = open(place);
+    let output = open(temp);
     assert_eq!(output.read(DAY, &JOB, far, 1).unwrap(), [batch(far, 10)], "{what}");
     assert_eq!(output.losses(), losses, "{what}: a loss is remembered");
     if let Some(loss) = losses.first() {
         assert_eq!(loss.period, DAY, "{what}");
         output.recovered(DAY).unwrap();
         assert_eq!(output.losses(), []);
-        assert!(loss.set_aside.as_ref().is_none_or(|aside| !aside.exists()), "{what}");
+        assert!(
+            loss.quarantine_dir.as_ref().is_none_or(|quarantine_dir| !quarantine_dir.exists()),
+            "{what}"
+        );
         drop(output);
-        assert_eq!(open(place).losses(), [], "{what}");
+        assert_eq!(open(temp).losses(), [], "{what}");
     }
     is_lost
 }
 
-fn lost(place: &Scratch, what: &str) {
-    assert!(opens_and_works(place, what), "{what}: not reported");
+fn lost(temp: &TestDir, what: &str) {
+    assert!(opens_and_works(temp, what), "{what}: not reported");
 }
 
 #[test]
 fn a_newer_manifest_is_rejected_and_left_unchanged() {
-    let place = closed();
-    let path = place.file("periods").join(format!("{DAY}.synced"));
+    let temp = closed();
+    let path = temp.file("periods").join(format!("{DAY}.synced"));
     let sealed = fs::read(&path).unwrap();
     let body = [&sealed[4..], b"more"].concat();
     let newer = seal(b"period", &body);
     fs::write(&path, &newer).unwrap();
-    let error =
-        Output::open(place.dir.path(), Arc::clone(&place.lock)).err().expect("opening fails");
+    let error = Output::open(temp.dir.path(), Arc::clone(&temp.lock)).err().expect("opening fails");
     assert!(matches!(error, Error::NewerFormat { .. }), "{error}");
     assert!(error.to_string().contains("run the version that wrote it"), "{error}");
     assert_eq!(fs::read(&path).unwrap(), newer);
     fs::write(&path, sealed).unwrap();
-    assert!(!opens_and_works(&place, "a current manifest"));
+    assert!(!opens_and_works(&temp, "a current manifest"));
 }
 
-fn db(place: &Scratch) -> std::path::PathBuf {
-    place.file("output").join(DAY.to_string()).join("db")
+fn db(temp: &TestDir) -> std::path::PathBuf {
+    temp.file("output").join(DAY.to_string()).join("db")
 }
 
-fn flip(path: &Path, dice: &mut Dice, count: usize) {
+fn flip(path: &Path, rng: &mut Rng, count: usize) {
     let mut bytes = fs::read(path).unwrap();
     // The tail of the file is unused, so corruption there would have no effect.
     let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     for _ in 0..count {
-        let at = dice.index(used);
-        bytes[at] ^= 1 << dice.below(8);
+        let at = rng.index(used);
+        bytes[at] ^= 1 << rng.below(8);
     }
     fs::write(path, bytes).unwrap();
 }
@@ -107,11 +109,11 @@ fn flip(path: &Path, dice: &mut Dice, count: usize) {
 fn flipped_bytes_are_never_read_as_lines() {
     let mut losses = 0;
     for seed in 1..=12 {
-        let place = closed();
-        let mut dice = Dice::new(seed);
-        let count = [1, 10, 100][dice.index(3)];
-        flip(&db(&place), &mut dice, count);
-        losses += usize::from(opens_and_works(&place, &format!("seed {seed}, {count} flips")));
+        let temp = closed();
+        let mut rng = Rng::new(seed);
+        let count = [1, 10, 100][rng.index(3)];
+        flip(&db(&temp), &mut rng, count);
+        losses += usize::from(opens_and_works(&temp, &format!("seed {seed}, {count} flips")));
     }
     assert!(losses > 0, "no flip caused a loss");
 }
@@ -119,42 +121,42 @@ fn flipped_bytes_are_never_read_as_lines() {
 #[test]
 fn a_truncated_database_is_reported() {
     for part in [1, 2, 3] {
-        let place = closed();
-        let file = fs::File::options().write(true).open(db(&place)).unwrap();
+        let temp = closed();
+        let file = fs::File::options().write(true).open(db(&temp)).unwrap();
         file.set_len(file.metadata().unwrap().len() * part / 4).unwrap();
         drop(file);
         // sled also keeps data in its startup snapshot, so the truncation may lose nothing.
-        opens_and_works(&place, &format!("{part} of 4 parts left"));
+        opens_and_works(&temp, &format!("{part} of 4 parts left"));
     }
-    let place = closed();
-    fs::File::options().write(true).open(db(&place)).unwrap().set_len(0).unwrap();
-    lost(&place, "an empty file");
+    let temp = closed();
+    fs::File::options().write(true).open(db(&temp)).unwrap().set_len(0).unwrap();
+    lost(&temp, "an empty file");
 }
 
 #[test]
 fn a_missing_or_empty_directory_is_reported() {
-    let place = closed();
-    let dir = place.file("output").join(DAY.to_string());
+    let temp = closed();
+    let dir = temp.file("output").join(DAY.to_string());
     fs::remove_dir_all(&dir).unwrap();
-    lost(&place, "no directory");
-    let place = closed();
-    let dir = place.file("output").join(DAY.to_string());
+    lost(&temp, "no directory");
+    let temp = closed();
+    let dir = temp.file("output").join(DAY.to_string());
     fs::remove_dir_all(&dir).unwrap();
     fs::create_dir(&dir).unwrap();
-    lost(&place, "an empty directory");
-    let place = closed();
-    fs::remove_dir_all(place.file("output")).unwrap();
-    lost(&place, "no output at all");
+    lost(&temp, "an empty directory");
+    let temp = closed();
+    fs::remove_dir_all(temp.file("output")).unwrap();
+    lost(&temp, "no output at all");
 }
 
 #[test]
 fn an_older_copy_of_a_database_is_reported() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     append(&output, &JOB, 0, 10);
     output.sync().unwrap();
     drop(output);
-    let dir = place.file("output").join(DAY.to_string());
-    let copy = place.file("copy");
+    let dir = temp.file("output").join(DAY.to_string());
+    let copy = temp.file("copy");
     let copy_all = |from: &Path, to: &Path| {
         fs::create_dir_all(to).unwrap();
         for name in crate::directory::names(from).unwrap() {
@@ -164,7 +166,7 @@ fn an_older_copy_of_a_database_is_reported() {
         }
     };
     copy_all(&dir, &copy);
-    let output = open(&place);
+    let output = open(&temp);
     for first in (0..BATCHES * 10).step_by(10) {
         append(&output, &JOB, first, 10);
     }
@@ -172,11 +174,11 @@ fn an_older_copy_of_a_database_is_reported() {
     drop(output);
     fs::remove_dir_all(&dir).unwrap();
     copy_all(&copy, &dir);
-    lost(&place, "an older copy");
+    lost(&temp, "an older copy");
 }
 
 /// Returns a store with synced batches as a kill would leave it, without the closed flag.
-fn killed() -> Scratch {
+fn killed() -> TestDir {
     fn copy(from: &Path, to: &Path) {
         fs::create_dir_all(to).unwrap();
         for name in crate::directory::names(from).unwrap() {
@@ -188,14 +190,14 @@ fn killed() -> Scratch {
             }
         }
     }
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     for first in (0..BATCHES * 10).step_by(10) {
         append(&output, &JOB, first, 10);
     }
     output.sync().unwrap();
-    let killed = Scratch::new();
+    let killed = TestDir::new();
     for dir in ["output", "periods"] {
-        copy(&place.file(dir), &killed.file(dir));
+        copy(&temp.file(dir), &killed.file(dir));
     }
     killed
 }
@@ -203,38 +205,38 @@ fn killed() -> Scratch {
 #[test]
 fn a_synced_batch_missing_after_a_kill_is_reported() {
     assert!(!opens_and_works(&killed(), "a kill"), "nothing is missing");
-    let place = killed();
-    lose_piece(&place.file("output").join(DAY.to_string()));
-    lost(&place, "a missing batch");
+    let temp = killed();
+    lose_piece(&temp.file("output").join(DAY.to_string()));
+    lost(&temp, "a missing batch");
 }
 
 #[test]
 fn a_corrupt_manifest_is_reported_as_a_loss() {
-    let place = closed();
-    fs::write(place.file("periods").join(format!("{DAY}.synced")), b"").unwrap();
-    lost(&place, "an empty manifest");
+    let temp = closed();
+    fs::write(temp.file("periods").join(format!("{DAY}.synced")), b"").unwrap();
+    lost(&temp, "an empty manifest");
 }
 
 #[test]
 fn an_unfinished_startup_snapshot_is_removed() {
-    let place = closed();
-    let left = db(&place).with_file_name("snap.0000000000000042.generating");
+    let temp = closed();
+    let left = db(&temp).with_file_name("snap.0000000000000042.generating");
     fs::write(&left, b"half").unwrap();
-    assert!(!opens_and_works(&place, "snap.generating"), "no output was lost");
+    assert!(!opens_and_works(&temp, "snap.generating"), "no output was lost");
     assert!(!left.exists());
 }
 
 #[test]
 fn an_interrupted_period_creation_is_discarded() {
-    let (place, output) = fresh();
+    let (temp, output) = fresh();
     drop(output);
-    let dir = place.file("output").join(DAY.to_string());
+    let dir = temp.file("output").join(DAY.to_string());
     fs::create_dir(&dir).unwrap();
     fs::write(dir.join("db"), b"half").unwrap();
-    fs::create_dir(place.file("output/19000.dropped")).unwrap();
-    let output = open(&place);
+    fs::create_dir(temp.file("output/19000.dropped")).unwrap();
+    let output = open(&temp);
     assert_eq!(output.losses(), []);
     append(&output, &JOB, 0, 10);
     assert_eq!(output.read(DAY, &JOB, 0, 1).unwrap(), [batch(0, 10)]);
-    assert!(!place.file("output/19000.dropped").exists());
+    assert!(!temp.file("output/19000.dropped").exists());
 }

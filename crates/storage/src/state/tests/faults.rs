@@ -7,24 +7,24 @@ use crate::{
     database::Database,
     limits::{STATE_CACHE_BYTES, UNSYNCED_BYTES_MAX},
     state::{checkpoint, history},
-    testing::{Dice, Recorder, Scratch},
+    testing::{Recorder, Rng, TestDir},
 };
 
 use super::{any_record, fresh, id, open, read};
 
-fn on_recorder() -> (Scratch, Arc<Recorder<()>>, StateStore) {
-    let place = Scratch::new();
-    let path = place.file("state.redb");
+fn on_recorder() -> (TestDir, Arc<Recorder<()>>, StateStore) {
+    let temp = TestDir::new();
+    let path = temp.file("state.redb");
     StateStore::create(&path).unwrap();
     let recorder = Recorder::new(&path);
-    let state = StateStore::open(&path, Arc::clone(&place.lock), Some(recorder.tap())).unwrap();
-    (place, recorder, state)
+    let state = StateStore::open(&path, Arc::clone(&temp.lock), Some(recorder.hook())).unwrap();
+    (temp, recorder, state)
 }
 
 #[test]
 fn checkpoints_resume_after_a_full_disk() {
-    let (place, recorder, state) = on_recorder();
-    let record = any_record(&mut Dice::new(1));
+    let (temp, recorder, state) = on_recorder();
+    let record = any_record(&mut Rng::new(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     state.write_checkpoint(1, b"", [vec![1; 100_000]].into_iter()).unwrap();
     recorder.set_full(true);
@@ -35,41 +35,41 @@ fn checkpoints_resume_after_a_full_disk() {
     assert_eq!(state.checkpoint().unwrap().unwrap().index, 1);
     state.write_checkpoint(3, b"", [vec![3]].into_iter()).unwrap();
     drop(state);
-    let state = open(&place);
+    let state = open(&temp);
     assert_eq!(read(&state), Some((3, vec![], vec![vec![3]])));
     assert_eq!(state.get(&record.id).unwrap(), Some(record.body));
 }
 
 #[test]
 fn losing_visible_records_to_a_full_disk_is_permanent() {
-    let (place, recorder, state) = on_recorder();
+    let (temp, recorder, state) = on_recorder();
     state.write_checkpoint(1, b"", std::iter::empty()).unwrap();
-    let record = any_record(&mut Dice::new(1));
+    let record = any_record(&mut Rng::new(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     recorder.set_full(true);
-    assert!(state.make_durable().unwrap_err().is_final());
+    assert!(state.make_durable().unwrap_err().is_permanent());
     recorder.set_full(false);
-    assert!(state.get(&record.id).unwrap_err().is_final(), "a lost record is an error");
+    assert!(state.get(&record.id).unwrap_err().is_permanent(), "a lost record is an error");
     drop(state);
-    assert_eq!(open(&place).checkpoint().unwrap().unwrap().index, 1);
+    assert_eq!(open(&temp).checkpoint().unwrap().unwrap().index, 1);
 }
 
 #[test]
 fn a_failed_sync_is_permanent() {
-    let (_place, recorder, state) = on_recorder();
+    let (_temp, recorder, state) = on_recorder();
     recorder.set_sync_fails(true);
-    assert!(state.make_durable().unwrap_err().is_final());
+    assert!(state.make_durable().unwrap_err().is_permanent());
     recorder.set_sync_fails(false);
-    assert!(state.put_records(&[]).unwrap_err().is_final());
-    assert!(state.list(&Filter::default(), None, 1).unwrap_err().is_final());
-    assert!(state.write_checkpoint(1, b"", std::iter::empty()).unwrap_err().is_final());
-    assert!(state.snapshot().map(drop).unwrap_err().is_final());
+    assert!(state.put_records(&[]).unwrap_err().is_permanent());
+    assert!(state.list(&Filter::default(), None, 1).unwrap_err().is_permanent());
+    assert!(state.write_checkpoint(1, b"", std::iter::empty()).unwrap_err().is_permanent());
+    assert!(state.snapshot().map(drop).unwrap_err().is_permanent());
 }
 
 #[test]
 fn records_are_synced_only_above_the_unsynced_limit() {
-    let (_place, recorder, state) = on_recorder();
-    let mut record = any_record(&mut Dice::new(1));
+    let (_temp, recorder, state) = on_recorder();
+    let mut record = any_record(&mut Rng::new(1));
     record.body = vec![1; 4096];
     let put_all = |record: &mut Record| {
         for number in 0..100 {
@@ -93,17 +93,17 @@ fn records_are_synced_only_above_the_unsynced_limit() {
 
 #[test]
 fn corrupt_records_and_chunks_are_errors() {
-    let (place, state) = fresh();
-    let record = any_record(&mut Dice::new(1));
+    let (temp, state) = fresh();
+    let record = any_record(&mut Rng::new(1));
     state.put_records(std::slice::from_ref(&record)).unwrap();
     state.write_checkpoint(1, b"", [vec![1], vec![2]].into_iter()).unwrap();
     drop(state);
-    let database = Database::open(&place.file("state.redb"), STATE_CACHE_BYTES, None).unwrap();
+    let database = Database::open(&temp.file("state.redb"), STATE_CACHE_BYTES, None).unwrap();
     history::damage::flip(&database, record.id).unwrap();
     checkpoint::damage::flip(&database, 1).unwrap();
     drop(database);
 
-    let state = open(&place);
+    let state = open(&temp);
     let error = state.get(&record.id).unwrap_err();
     assert!(matches!(&error, Error::Damaged { .. }), "{error}");
     assert!(error.to_string().contains("does not match its checksum"), "{error}");

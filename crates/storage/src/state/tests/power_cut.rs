@@ -5,7 +5,7 @@ use std::{fs, sync::Arc};
 use crate::{
     Record, StateStore,
     state::history,
-    testing::{Dice, Recorder, Scratch},
+    testing::{Recorder, Rng, TestDir},
 };
 
 use super::{Checkpoint, IDS, Model, any_record, id, kind, opened, read};
@@ -22,21 +22,21 @@ enum Note {
 /// The expected history and checkpoint.
 type Expected = (Model, Option<Checkpoint>);
 
-fn played(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected>) {
-    let place = Scratch::new();
-    let path = place.file("state.redb");
+fn run_changes(rng: &mut Rng, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected>) {
+    let temp = TestDir::new();
+    let path = temp.file("state.redb");
     StateStore::create(&path).unwrap();
     let recorder = Recorder::new(&path);
-    let state = StateStore::open(&path, Arc::clone(&place.lock), Some(recorder.tap())).unwrap();
+    let state = StateStore::open(&path, Arc::clone(&temp.lock), Some(recorder.hook())).unwrap();
     state.count_by(kind).unwrap();
     let mut expected = vec![Expected::default()];
     for change in 1..=changes {
         let (mut model, mut checkpoint) = expected.last().unwrap().clone();
         recorder.note(Note::Asked(change));
-        match dice.below(10) {
+        match rng.below(10) {
             0 => {
-                let count = dice.index(20);
-                let chunks: Vec<Vec<u8>> = (0..count).map(|_| dice.bytes(2000)).collect();
+                let count = rng.index(20);
+                let chunks: Vec<Vec<u8>> = (0..count).map(|_| rng.bytes(2000)).collect();
                 let index = u64::try_from(change).unwrap();
                 state.write_checkpoint(index, b"header", chunks.clone().into_iter()).unwrap();
                 recorder.note(Note::Durable(change));
@@ -47,13 +47,13 @@ fn played(dice: &mut Dice, changes: usize) -> (Arc<Recorder<Note>>, Vec<Expected
                 recorder.note(Note::Durable(change));
             }
             2 => {
-                let ids: Vec<[u8; 16]> = (0..9).map(|_| id(dice.below(IDS))).collect();
+                let ids: Vec<[u8; 16]> = (0..9).map(|_| id(rng.below(IDS))).collect();
                 state.remove_records(&ids).unwrap();
                 model.remove(&ids);
             }
             _ => {
-                let count = dice.index(10);
-                let records: Vec<Record> = (0..count).map(|_| any_record(dice)).collect();
+                let count = rng.index(10);
+                let records: Vec<Record> = (0..count).map(|_| any_record(rng)).collect();
                 state.put_records(&records).unwrap();
                 model.put(&records);
             }
@@ -69,11 +69,11 @@ fn a_power_cut_keeps_every_durable_change() {
     const SEEDS: u64 = 4;
     const CUTS: usize = 50;
     for seed in 1..=SEEDS {
-        let mut dice = Dice::new(seed);
-        let (recorder, expected) = played(&mut dice, 60);
+        let mut rng = Rng::new(seed);
+        let (recorder, expected) = run_changes(&mut rng, 60);
         for _ in 0..CUTS {
-            let at = dice.index(recorder.len() + 1);
-            let (image, notes) = recorder.cut(at, &mut dice);
+            let at = rng.index(recorder.len() + 1);
+            let (image, notes) = recorder.cut(at, &mut rng);
             let (mut asked, mut durable) = (0, 0);
             for note in notes {
                 match note {
@@ -81,9 +81,9 @@ fn a_power_cut_keeps_every_durable_change() {
                     Note::Durable(change) => durable = change,
                 }
             }
-            let place = Scratch::new();
-            fs::write(place.file("state.redb"), image).unwrap();
-            let state = opened(&place);
+            let temp = TestDir::new();
+            fs::write(temp.file("state.redb"), image).unwrap();
+            let state = opened(&temp);
             let counted = state.database().read(history::counted).unwrap();
             assert!(counted.is_some(), "seed {seed}, cut at {at}: the counts are stale");
             state.count_by(kind).unwrap();

@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, thread};
 
-use super::{Dice, IDS, Model, any_record, fresh, id, open};
+use super::{IDS, Model, Rng, any_record, fresh, id, open};
 use crate::{
-    Filter, Gone, Record, StateStore,
+    Filter, Record, Removed, StateStore,
     database::{Commit, Database, TableDefinition},
     limits::STATE_CACHE_BYTES,
-    testing::Scratch,
+    testing::TestDir,
 };
 
 fn numbered(number: u64) -> Record {
@@ -33,23 +33,23 @@ fn remove(state: &StateStore, numbers: std::ops::Range<u64>) {
     ids.chunks(256).for_each(|ids| state.remove_records(ids).unwrap());
 }
 
-fn bytes_of(place: &Scratch) -> u64 {
+fn bytes_of(temp: &TestDir) -> u64 {
     use std::os::unix::fs::MetadataExt as _;
-    512 * place.file("state.redb").metadata().unwrap().blocks()
+    512 * temp.file("state.redb").metadata().unwrap().blocks()
 }
 
 #[test]
 fn a_rewrite_reclaims_the_space_of_removed_records() {
-    let (place, state) = fresh();
+    let (temp, state) = fresh();
     fill(&state, 0..20_000);
     state.write_checkpoint(9, b"nine", [vec![1; 3_000], vec![2; 3_000]].into_iter()).unwrap();
-    let before = bytes_of(&place);
+    let before = bytes_of(&temp);
     remove(&state, 0..19_900);
     assert_eq!(state.slack().unwrap(), (100, 19_900));
     state.make_durable().unwrap();
-    assert!(bytes_of(&place) > before / 2, "removal alone frees no space");
+    assert!(bytes_of(&temp) > before / 2, "removal alone frees no space");
     assert!(state.shrink(|| true).unwrap());
-    let after = bytes_of(&place);
+    let after = bytes_of(&temp);
     assert!(after < before / 20, "{after} bytes of {before}");
     assert_eq!(state.slack().unwrap(), (100, 0));
     for state in [&state, &{
@@ -69,7 +69,7 @@ fn a_rewrite_reclaims_the_space_of_removed_records() {
         assert_eq!(chunks, [vec![1; 3_000], vec![2; 3_000]]);
     }
     drop(state);
-    let state = open(&place);
+    let state = open(&temp);
     assert_eq!(state.count().unwrap(), 100, "after a restart");
     state.write_checkpoint(10, b"ten", [vec![3; 30]].into_iter()).unwrap();
     assert_eq!(state.checkpoint().unwrap().map(|header| header.index), Some(10));
@@ -77,7 +77,7 @@ fn a_rewrite_reclaims_the_space_of_removed_records() {
 
 #[test]
 fn new_records_reuse_the_space_of_removed_ones() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     fill(&state, 0..100);
     remove(&state, 0..60);
     assert_eq!(state.slack().unwrap(), (40, 60));
@@ -91,18 +91,18 @@ fn new_records_reuse_the_space_of_removed_ones() {
 #[test]
 fn writes_during_a_rewrite_are_kept() {
     for seed in 1..=4 {
-        let (place, state) = fresh();
+        let (temp, state) = fresh();
         fill(&state, 1_000..6_000);
         remove(&state, 1_000..6_000);
         let model = thread::scope(|scope| {
             let writer = scope.spawn(|| {
-                let mut dice = Dice::new(seed);
+                let mut rng = Rng::new(seed);
                 let mut model = Model::default();
                 for _ in 0..300 {
-                    let records: Vec<Record> = (0..3).map(|_| any_record(&mut dice)).collect();
+                    let records: Vec<Record> = (0..3).map(|_| any_record(&mut rng)).collect();
                     state.put_records(&records).unwrap();
                     model.put(&records);
-                    let ids = [id(dice.below(IDS))];
+                    let ids = [id(rng.below(IDS))];
                     state.remove_records(&ids).unwrap();
                     model.remove(&ids);
                 }
@@ -115,47 +115,47 @@ fn writes_during_a_rewrite_are_kept() {
         });
         assert!(model.is_in(&state), "seed {seed}");
         drop(state);
-        assert!(model.is_in(&open(&place)), "seed {seed}, after a restart");
+        assert!(model.is_in(&open(&temp)), "seed {seed}, after a restart");
     }
 }
 
 #[test]
 fn removed_jobs_are_counted_by_period() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     fill(&state, 0..10);
-    assert_eq!(state.gone().unwrap(), []);
+    assert_eq!(state.removed_by_period().unwrap(), []);
     remove(&state, 0..4);
     // A job's output counts as removed when it becomes a tombstone, and not again after that.
     let tombstone = Record { listed: false, output: None, ..numbered(4) };
     state.put_records(&[tombstone]).unwrap();
     remove(&state, 0..5);
-    let gone = |period, unswept, swept| Gone { period, unswept, swept };
-    assert_eq!(state.gone().unwrap(), [gone(20_000, 3, 0), gone(20_001, 2, 0)]);
+    let removed = |period, unswept, swept| Removed { period, unswept, swept };
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3, 0), removed(20_001, 2, 0)]);
     assert!(state.shrink(|| true).unwrap());
-    assert_eq!(state.gone().unwrap(), [gone(20_000, 3, 0), gone(20_001, 2, 0)]);
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 3, 0), removed(20_001, 2, 0)]);
     // Another job is removed during the sweep.
     remove(&state, 6..7);
-    state.swept(gone(20_000, 3, 0), false).unwrap();
-    state.swept(gone(20_001, 2, 0), true).unwrap();
-    assert_eq!(state.gone().unwrap(), [gone(20_000, 1, 3)]);
-    state.suspect(&[20_001]).unwrap();
-    state.swept(gone(20_000, 1, 3), true).unwrap();
-    assert_eq!(state.gone().unwrap(), [gone(20_001, 1, 0)]);
+    state.swept(removed(20_000, 3, 0), false).unwrap();
+    state.swept(removed(20_001, 2, 0), true).unwrap();
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_000, 1, 3)]);
+    state.mark_for_sweep(&[20_001]).unwrap();
+    state.swept(removed(20_000, 1, 3), true).unwrap();
+    assert_eq!(state.removed_by_period().unwrap(), [removed(20_001, 1, 0)]);
 }
 
 #[test]
 fn missing_end_time_indexes_are_rebuilt() {
-    let (place, state) = fresh();
-    let mut dice = Dice::new(3);
+    let (temp, state) = fresh();
+    let mut rng = Rng::new(3);
     let mut model = Model::default();
     for _ in 0..20 {
-        let records = [any_record(&mut dice)];
+        let records = [any_record(&mut rng)];
         state.put_records(&records).unwrap();
         model.put(&records);
     }
     drop(state);
     {
-        let database = Database::open(&place.file("state.redb"), STATE_CACHE_BYTES, None).unwrap();
+        let database = Database::open(&temp.file("state.redb"), STATE_CACHE_BYTES, None).unwrap();
         for name in ["by end", "tombstones by end"] {
             let delete = database.write(Commit::Durable, |txn| {
                 let table: TableDefinition<'_, &[u8], ()> = TableDefinition::new(name);
@@ -164,12 +164,12 @@ fn missing_end_time_indexes_are_rebuilt() {
             assert!(delete.unwrap(), "{name}");
         }
     }
-    assert!(model.is_in(&open(&place)));
+    assert!(model.is_in(&open(&temp)));
 }
 
 #[test]
 fn a_snapshot_installed_during_a_rewrite_is_kept() {
-    let (_place, state) = fresh();
+    let (_temp, state) = fresh();
     fill(&state, 0..5_000);
     state.write_checkpoint(1, b"", [vec![1]].into_iter()).unwrap();
     let received = |state: &StateStore| {

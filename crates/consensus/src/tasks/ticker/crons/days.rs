@@ -8,7 +8,7 @@ use stint_core::limits::TICKS_CAUGHT_UP_MAX;
 use stint_core::{Cron, Firing, KeptDays, Passed, Timestamp};
 use stint_schedule::Schedule;
 
-use crate::limits::TICKS_LOOKED_AT_MAX;
+use crate::limits::TICKS_SCANNED_MAX;
 
 /// Plans the due ticks on the day of the cron's next tick, taking up to `ticks_max` within the catch-up
 /// limit.
@@ -19,13 +19,13 @@ pub(super) fn plan(
     now: Timestamp,
     ticks_max: usize,
 ) -> Firing {
-    let mark = cron.next_run.unwrap_or(now);
-    let day = schedule.day(mark);
+    let cursor = cron.next_run.unwrap_or(now);
+    let day = schedule.day(cursor);
     let is_due = |tick: &Timestamp| cron.put_off(*tick) <= now;
     let next_after = |tick: &Timestamp| schedule.next_after(*tick, cron.anchor);
     let next_kept = |tick: &Timestamp| schedule.next_on(days, *tick, cron.anchor);
-    let mut ticks: Vec<_> = successors(Some(mark), next_after)
-        .take(TICKS_LOOKED_AT_MAX)
+    let mut ticks: Vec<_> = successors(Some(cursor), next_after)
+        .take(TICKS_SCANNED_MAX)
         .take_while(|tick| is_due(tick) && schedule.day(*tick) == day)
         .collect();
     let next = ticks.last().and_then(next_after);
@@ -41,7 +41,7 @@ pub(super) fn plan(
     Firing {
         cron: cron.key(),
         generation: cron.generation,
-        mark,
+        mark: cursor,
         passed,
         ticks,
         has_more: later > 0 || !rest.is_empty(),

@@ -162,9 +162,9 @@ fn large_jobs_limit_the_firings_per_entry() {
 fn an_invalid_schedule_does_not_block_others() {
     let state = with_cron("* * * * * *", CronPolicy::default());
     let cron = state.cron("sleep").unwrap();
-    let mut strange = Cron::clone(cron);
-    strange.time_zone = Some("Mars/Olympus".to_owned());
-    let plan = plan_all(&[(Arc::new(strange), None), (Arc::clone(cron), None)], at(START + SECOND));
+    let mut invalid = Cron::clone(cron);
+    invalid.time_zone = Some("Mars/Olympus".to_owned());
+    let plan = plan_all(&[(Arc::new(invalid), None), (Arc::clone(cron), None)], at(START + SECOND));
     assert_eq!((plan.failed.len(), plan.firings.len()), (1, 1));
 }
 
@@ -188,7 +188,7 @@ const MIDNIGHT: u64 = (START / DAY + 1) * DAY;
 
 fn counts(state: &State) -> (u64, Vec<(&'static str, u64)>) {
     let counts = &state.cron("sleep").unwrap().history.counts;
-    (counts.fired, counts.skipped.iter().map(|(why, count)| (why.name(), *count)).collect())
+    (counts.fired, counts.skipped.iter().map(|(reason, count)| (reason.name(), *count)).collect())
 }
 
 #[test]

@@ -1,0 +1,21 @@
+//! A persistent flag that output may be missing. It stays set until `tasks/refill.rs` has fetched all output.
+
+use stint_storage::{Durable, Log};
+
+/// The flag's key in the log's metadata.
+const KEY: &str = "output to fetch";
+
+/// Durably records that any output line may be missing.
+pub(crate) fn set_flag(log: &Log) -> Result<(), stint_storage::Error> {
+    log.put(KEY, b"all", Durable::Now)
+}
+
+/// Returns whether the flag is set.
+pub(crate) fn is_set(log: &Log) -> Result<bool, stint_storage::Error> {
+    Ok(log.get(KEY)?.is_some_and(|value| !value.is_empty()))
+}
+
+/// Clears the flag without a sync. If a crash loses this write, the refill scan only runs once more.
+pub(crate) fn clear(log: &Log) -> Result<(), stint_storage::Error> {
+    log.put(KEY, b"", Durable::Later)
+}

@@ -1,0 +1,244 @@
+//! Persists the effects of applied entries: history records and output lines.
+//!
+//! Finished jobs are written in batches, because one transaction costs as much as dozens of records. Until a
+//! batch is written, readers find its jobs in memory. After a crash they are recovered by replaying the log,
+//! like any other unsynced write.
+
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::MutexGuard;
+use stint_core::{Event, Job, JobId, Status};
+use stint_storage::{Audited, Record};
+
+use crate::apply::state_machine::Applied;
+use crate::codec::{decode_job, encode_job, encode_lines};
+use crate::error::Error;
+use crate::inner::Inner;
+use crate::limits::{HISTORY_BUFFER_BYTES_MAX, HISTORY_BUFFER_MAX, OUTPUT_BATCH_LINES_MAX};
+
+/// The write buffer for history. Readers find the buffered jobs and audit records in the view.
+#[derive(Default)]
+pub(crate) struct HistoryBuffer {
+    records: Vec<Record>,
+    audited: usize,
+    bytes: usize,
+}
+
+impl HistoryBuffer {
+    fn push(&mut self, record: Record) {
+        self.bytes += record.body.len();
+        self.records.push(record);
+    }
+
+    /// Counts audit records that were added to the view.
+    pub(crate) fn count_audited(&mut self, audited: &[Audited]) {
+        self.audited += audited.len();
+        self.bytes += audited.iter().map(|audited| audited.body.len()).sum::<usize>();
+    }
+
+    /// Returns whether the buffer has reached its record or byte limit.
+    pub(crate) fn is_full(&self) -> bool {
+        self.records.len() + self.audited >= HISTORY_BUFFER_MAX
+            || self.bytes >= HISTORY_BUFFER_BYTES_MAX
+    }
+
+    /// Empties the buffer, after a write or after a snapshot has replaced the state.
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+/// Returns whether an event modifies existing history or deletes output. Such an event must be written
+/// immediately, or readers would see stale data. Other finished jobs only add records.
+pub(crate) fn changes_history(event: &Event) -> bool {
+    if let Event::Ended(job) = event {
+        return job.status == Status::Deleted;
+    }
+    matches!(event, Event::Deleted(_) | Event::Retried { .. } | Event::Compacted(_))
+}
+
+impl Applied {
+    /// Buffers or writes the effects of `events`. Readers find buffered jobs in `View::leaving`.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect storage")]
+    pub(crate) fn persist(
+        &self,
+        events: &[Event],
+        buffer: &mut HistoryBuffer,
+    ) -> Result<(), io::Error> {
+        for event in events {
+            match event {
+                Event::Ended(job) => {
+                    if job.status == Status::Deleted {
+                        self.delete_output(job)?;
+                    }
+                    buffer.push(record(job));
+                }
+                Event::Deleted(id) => self.delete_from_history(*id, buffer)?,
+                Event::Retried { job, by } => self.record_retry(*job, *by, buffer)?,
+                Event::Compacted(ids) => self.compact(ids, buffer)?,
+                Event::LinesAppended { job, first, lines } => {
+                    let mut first = *first;
+                    for lines in lines.chunks(OUTPUT_BATCH_LINES_MAX) {
+                        let count = u32::try_from(lines.len()).unwrap_or(u32::MAX);
+                        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+                        let bytes = encode_lines(lines);
+                        let output = &self.store().output;
+                        self.retry_while_full("output", || {
+                            output.append(period, &id, first, count, &bytes)
+                        })?;
+                        first += u64::from(count);
+                    }
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn delete_output(&self, job: &Job) -> Result<(), io::Error> {
+        if job.line_count == 0 {
+            return Ok(());
+        }
+        let (period, id) = (job.created_at.day(), job.id.to_bytes());
+        self.retry_while_full("output", || self.store().output.delete(period, &id))
+    }
+
+    /// Removes history records. Their output is unreachable from then on, and is swept later.
+    fn compact(&self, ids: &[JobId], buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+        self.put(buffer)?;
+        let today = self.read().state.now().day();
+        for id in ids.iter().filter(|id| is_reusable_id(**id)) {
+            let found = self.store().state.get(&id.to_bytes());
+            let Some(body) = found.map_err(|error| self.fail("history", &error))? else { continue };
+            let job = decode_job(&body)?;
+            if job.created_at.day() >= today {
+                self.delete_output(&job)?;
+            }
+        }
+        let ids: Vec<_> = ids.iter().map(|id| id.to_bytes()).collect();
+        self.retry_while_full("history", || self.store().state.remove_records(&ids))?;
+        self.compacted.notify_one();
+        Ok(())
+    }
+
+    /// Reads a finished job from history, first flushing the buffer if it contains the job.
+    fn read_from_history(
+        &self,
+        id: JobId,
+        buffer: &mut HistoryBuffer,
+    ) -> Result<Option<Job>, io::Error> {
+        if buffer.records.iter().any(|record| record.id == id.to_bytes()) {
+            self.put(buffer)?;
+        }
+        let found = self.store().state.get(&id.to_bytes());
+        let found = found.map_err(|error| self.fail("history", &error))?;
+        Ok(found.map(|body| decode_job(&body)).transpose()?)
+    }
+
+    /// Links a finished job to its retry. A job that was deleted in the meantime stays deleted.
+    fn record_retry(
+        &self,
+        id: JobId,
+        by: JobId,
+        buffer: &mut HistoryBuffer,
+    ) -> Result<(), io::Error> {
+        let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
+        job.retried_by = Some(by);
+        buffer.push(record(&job));
+        Ok(())
+    }
+
+    fn delete_from_history(&self, id: JobId, buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+        let Some(mut job) = self.read_from_history(id, buffer)? else { return Ok(()) };
+        self.delete_output(&job)?;
+        job.status = Status::Deleted;
+        buffer.push(record(&job));
+        Ok(())
+    }
+
+    /// Flushes the buffer, so that history and state are at the same entry. Waits while the disk is full.
+    pub(crate) fn flush_history(&self, buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+        self.retry_while_full("history", || self.try_flush_history(buffer))
+    }
+
+    /// Flushes the buffer for a caller that reads only history, and fails if the disk is full. No entry is
+    /// applied while the returned guard is held.
+    pub(crate) fn flushed(&self) -> Result<MutexGuard<'_, HistoryBuffer>, stint_storage::Error> {
+        let mut history_buffer = self.history_buffer();
+        self.try_flush_history(&mut history_buffer)?;
+        Ok(history_buffer)
+    }
+
+    fn try_flush_history(&self, buffer: &mut HistoryBuffer) -> Result<(), stint_storage::Error> {
+        self.try_put(buffer)?;
+        let mut view = self.write();
+        view.leaving.clear();
+        view.audited.clear();
+        Ok(())
+    }
+
+    fn put(&self, buffer: &mut HistoryBuffer) -> Result<(), io::Error> {
+        self.retry_while_full("history", || self.try_put(buffer))
+    }
+
+    /// Writes the buffered records. Only the holder of the buffer's lock modifies the view.
+    fn try_put(&self, buffer: &mut HistoryBuffer) -> Result<(), stint_storage::Error> {
+        let view = self.read();
+        if !buffer.records.is_empty() || !view.audited.is_empty() {
+            self.store().state.put_batch(&buffer.records, &view.audited)?;
+            buffer.clear();
+        }
+        Ok(())
+    }
+}
+
+impl Inner {
+    /// Flushes applied entries to history, for a caller that reads only history. Does nothing on a full disk.
+    pub(crate) async fn flush_history(&self) -> Result<(), Error> {
+        let applied = Arc::clone(&self.applied);
+        let write = move || match applied.flushed() {
+            Ok(_) | Err(stint_storage::Error::DiskFull { .. }) => Ok(()),
+            Err(error) => Err(error),
+        };
+        self.blocking(write).await
+    }
+
+    /// Flushes history at shutdown. Anything that cannot be written is still in the log.
+    pub(crate) async fn flush_on_shutdown(&self) {
+        if let Err(error) = self.flush_history().await {
+            tracing::debug!(%error, "cannot flush finished jobs to history");
+        }
+    }
+}
+
+/// Returns whether this job ID can be reused because it is derived from an idempotency key (UUID version 8).
+/// A job resubmitted on the same day would store its output under the same key as the old one.
+fn is_reusable_id(id: JobId) -> bool {
+    let [_, _, _, _, _, _, version, ..] = id.to_bytes();
+    version >> 4 == 8
+}
+
+/// Converts a job to a history record. A deleted job becomes a tombstone.
+fn record(job: &Job) -> Record {
+    let is_deleted = job.status == Status::Deleted;
+    let body = if is_deleted {
+        let mut tombstone = job.clone();
+        tombstone.spec.parameters = None;
+        tombstone.line_count = 0;
+        tombstone.result = None;
+        encode_job(&tombstone)
+    } else {
+        encode_job(job)
+    };
+    Record {
+        id: job.id.to_bytes(),
+        scheduled_at: job.scheduled_at.as_ms(),
+        action: job.spec.action.clone(),
+        worker: job.worker.map(stint_core::WorkerId::get),
+        ended_at: job.last_updated.as_ms(),
+        output: (!is_deleted && job.line_count > 0).then(|| job.created_at.day()),
+        listed: !is_deleted,
+        body,
+    }
+}

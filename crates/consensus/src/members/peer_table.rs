@@ -1,0 +1,77 @@
+//! Caches the latest status of each peer, so that any replica, not only the leader, can report on all
+//! members.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::members::condition::{Condition, REPORT_AGE_MAX};
+use crate::members::disks::Disks;
+use crate::members::poll::PeerStatus;
+use crate::requests::memory::MemoryUsage;
+use crate::version::Build;
+
+/// Everything that this replica knows about its peers.
+pub(crate) struct PeerTable {
+    /// The initial members from the configuration, possibly including this replica.
+    pub(crate) initial_members: Vec<u64>,
+    /// The disk IDs of this replica and its peers.
+    pub(crate) disks: Disks,
+    /// When this leader first saw each learner.
+    pub(crate) learners: Mutex<BTreeMap<u64, Instant>>,
+    /// The newest membership that a peer has reported, with its log index. The local log may not have it yet.
+    newest_members: Mutex<(u64, Vec<u64>)>,
+    reports: Mutex<BTreeMap<u64, Report>>,
+}
+
+/// A peer's last reported status, and when it arrived.
+#[derive(Debug, Clone)]
+pub(crate) struct Report {
+    pub(crate) build: Build,
+    /// `None` if the peer's version reports no condition.
+    pub(crate) condition: Option<Condition>,
+    pub(crate) at: Instant,
+}
+
+impl PeerTable {
+    pub(crate) fn new(initial_members: Vec<u64>, disks: Disks) -> Self {
+        let (learners, newest_members, reports) =
+            (Mutex::default(), Mutex::default(), Mutex::default());
+        Self { initial_members, disks, learners, newest_members, reports }
+    }
+
+    /// Records a peer's status and its view of the membership.
+    pub(crate) fn handle_status(&self, answer: &PeerStatus) {
+        let (build, condition) = (answer.build.clone(), answer.condition.clone());
+        self.reports.lock().insert(answer.peer, Report { build, condition, at: Instant::now() });
+        let mut newest_members = self.newest_members.lock();
+        if answer.membership_index > newest_members.0 {
+            *newest_members = (answer.membership_index, answer.members.clone());
+        }
+    }
+
+    /// Returns whether a peer has reported `id` as a member in a membership newer than index `after`.
+    pub(crate) fn is_reported_member(&self, id: u64, after: u64) -> bool {
+        let newest_members = self.newest_members.lock();
+        newest_members.0 > after && newest_members.1.contains(&id)
+    }
+
+    /// Drops the reports of replicas that are no longer members.
+    pub(crate) fn retain(&self, members: &[u64]) {
+        self.reports.lock().retain(|peer, _| members.contains(peer));
+    }
+
+    pub(crate) fn report(&self, peer: u64) -> Option<Report> {
+        self.reports.lock().get(&peer).cloned()
+    }
+
+    /// Returns a peer that recently reported using at least `percent` of its memory limit.
+    pub(crate) fn find_memory_above(&self, percent: u64) -> Option<(u64, MemoryUsage)> {
+        self.reports.lock().iter().find_map(|(peer, report)| {
+            let usage = report.condition.as_ref()?.memory;
+            let usage = usage.filter(|usage| usage.is_at(percent))?;
+            (report.at.elapsed() < REPORT_AGE_MAX).then_some((*peer, usage))
+        })
+    }
+}

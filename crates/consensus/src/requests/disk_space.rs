@@ -1,0 +1,152 @@
+//! Admits proposals according to free disk space. New work is rejected first. Accepted work, and commands
+//! that free space, continue until only the reserve is left.
+
+use bytes::Bytes;
+use stint_core::{Bulk, COMPACTION_ACTION, Command, Line, SENDER_PREFIX, State, Stream};
+use stint_storage::Error as StorageError;
+use tonic::Status;
+
+use crate::error::Error;
+use crate::inner::Inner;
+use crate::limits::FULL_DISK_TAIL_BYTES_MAX;
+use crate::requests::memory::Source;
+
+/// The resources that a command needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SpaceClass {
+    /// New data that also stays in every replica's memory. Rejected when memory is low or the disk is full.
+    Memory(Source),
+    /// New data on disk. Rejected when the disk is full.
+    Work,
+    /// Continues accepted work or frees space. Rejected only when the disk is down to the reserve, which is
+    /// kept for votes and log purges.
+    Essential,
+}
+
+impl SpaceClass {
+    pub(crate) fn of(command: &Command, state: &State) -> Self {
+        let is_compaction = |action: &str| action == COMPACTION_ACTION;
+        let when = |is_essential| if is_essential { Self::Essential } else { Self::Work };
+        let unless = |source, is_essential| {
+            if is_essential { Self::Essential } else { Self::Memory(source) }
+        };
+        match command {
+            Command::Submit(new) => unless(Source::Clients, is_compaction(&new.spec.action)),
+            Command::RunCron { cron, .. } => unless(Source::Clients, is_compaction(&cron.action)),
+            Command::Fire(firings) => {
+                let is_essential = firings.iter().all(|one| is_compaction(&one.cron.action));
+                unless(Source::Schedules, is_essential)
+            }
+            // Compactions and notifications keep their output. Workers buffer that of other jobs.
+            Command::AppendLines { job, lines, .. } => {
+                let action = state.job(*job).map_or("", |job| &job.spec.action);
+                when(is_compaction(action) || action.starts_with(SENDER_PREFIX) || is_tail(lines))
+            }
+            Command::Bulk(bulk) => unless(Source::Clients, !matches!(**bulk, Bulk::Retry(_))),
+            Command::SubmitAll(_)
+            | Command::PutCron(_)
+            | Command::PutActionConfig(_)
+            | Command::Declare(_) => Self::Memory(Source::Clients),
+            Command::TestNotifier { .. } | Command::CreateToken(_) => Self::Work,
+            Command::Tick
+            | Command::Cancel { .. }
+            | Command::PauseQueue { .. }
+            | Command::ResumeQueue { .. }
+            | Command::Delete { .. }
+            | Command::SetCapacity { .. }
+            | Command::Drain { .. }
+            | Command::Resume { .. }
+            | Command::Register(_)
+            | Command::Offer(_)
+            | Command::Confirm { .. }
+            | Command::Heartbeat { .. }
+            | Command::Renew(_)
+            | Command::ReportSaturation { .. }
+            | Command::Claim { .. }
+            | Command::GiveToken { .. }
+            | Command::Finish { .. }
+            | Command::Leave { .. }
+            | Command::Expire { .. }
+            | Command::Disconnect(_)
+            | Command::DeleteCron { .. }
+            | Command::PauseCron { .. }
+            | Command::ResumeCron { .. }
+            | Command::DeleteActionConfig { .. }
+            | Command::PutSettings(_)
+            | Command::Report { .. }
+            | Command::ReportConditions(_)
+            | Command::SetCheckSecret { .. }
+            | Command::Compact(_)
+            | Command::Close { .. }
+            | Command::ResetAdmin { .. }
+            | Command::Refound
+            | Command::Members(_)
+            | Command::Machines(_)
+            | Command::RevokeToken { .. }
+            | Command::RaiseLevel { .. } => Self::Essential,
+            #[cfg(feature = "next-level")]
+            Command::Notch => Self::Work,
+        }
+    }
+}
+
+/// Returns whether this is the short batch with a final note that a worker sends for a finished run when a full disk
+/// refuses the rest. The failure's notification quotes these lines.
+fn is_tail(lines: &[Line]) -> bool {
+    lines.last().is_some_and(|line| line.stream == Stream::Note)
+        && lines.iter().map(|line| line.text.len() + 1).sum::<usize>() <= FULL_DISK_TAIL_BYTES_MAX
+}
+
+impl Inner {
+    /// Checks that the resources are available. The error tells the operator what to do.
+    pub(crate) fn check_space(&self, class: SpaceClass) -> Result<(), Error> {
+        if let SpaceClass::Memory(source) = class {
+            self.check_memory_for(source)?;
+        }
+        let store = self.applied.store();
+        let found = match class {
+            SpaceClass::Memory(_) | SpaceClass::Work => store.has_free_space(),
+            SpaceClass::Essential => store.has_reserve(),
+        };
+        match found {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                let dir = store.dir().display();
+                Err(Error::DiskFull(format!(
+                    "{dir}; free some space, and work resumes automatically. Deleting jobs and compacting \
+                     history still work"
+                )))
+            }
+            Err(error) => Err(of_storage(&error)),
+        }
+    }
+
+    /// Checks a local proposal. Only the leader rejects output on a full disk: a follower stores all other
+    /// workers' output anyway, and rejecting its own would only stall its runs.
+    pub(crate) fn check_space_to_propose(&self, command: &Command) -> Result<(), Error> {
+        if matches!(command, Command::AppendLines { .. }) && !self.raft.is_leader() {
+            return self.check_space(SpaceClass::Essential);
+        }
+        let class = SpaceClass::of(command, &self.applied.read().state);
+        self.check_space(class)
+    }
+
+    /// Fails if the disk is too full for new work.
+    pub(crate) fn check_disk_space(&self) -> Result<(), Error> {
+        self.check_space(SpaceClass::Work)
+    }
+
+    /// Rejects the leader's entries when only the reserve is left. Heartbeats are still accepted, because
+    /// this replica could not serve reads without them.
+    pub(crate) fn check_reserve_for(&self, entries: &[Bytes]) -> Result<(), Status> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.check_space(SpaceClass::Essential)
+            .map_err(|error| Status::resource_exhausted(error.to_string()))
+    }
+}
+
+fn of_storage(error: &StorageError) -> Error {
+    Error::Failed(error.to_string())
+}

@@ -1,0 +1,166 @@
+//! The remote worker's side: access to the cluster over the network.
+
+mod route;
+mod search;
+mod stream;
+
+use std::sync::Arc;
+
+use stint_consensus::wire::{decode_answer, encode_command};
+use stint_core::{Command, JobId, Refusal, Reply, WorkerId};
+use stint_proto::work::v1::{self as pb, from_worker, to_worker};
+use stint_work::{
+    Call, Catalog, ClusterClient, Compacted, Error, Host, Link, NotificationContext, Want,
+};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::limits::{
+    CALL_TIMEOUT, CALLS_MAX, FIRST_HEAD_START, OUTPUT_BYTES_PER_WORKER_MAX, UPDATES_MAX,
+};
+use crate::wire::{self, Identity};
+
+pub use route::{Route, Tls};
+use stream::{Connection, PendingCall};
+
+/// Joins the cluster as `identity`, using an invitation secret. This is idempotent.
+///
+/// # Errors
+/// [`Error::Refused`] with the cluster's reason, or [`Error::Unavailable`] if no replica answers in time.
+pub async fn join(route: &Route, invitation: &str, identity: &Identity) -> Result<(), Error> {
+    let joining = search::first(
+        route,
+        &route.addresses,
+        FIRST_HEAD_START,
+        Some(CALL_TIMEOUT),
+        |mut client| {
+            let request = identity.sign(pb::JoinRequest { invitation: invitation.to_owned() });
+            async move { client.join(request).await }
+        },
+    );
+    joining.await.map(drop)
+}
+
+/// Connects a remote worker that has joined. The link finds a replica, and fails over to another until it is
+/// dropped. Must be called within a Tokio runtime.
+pub fn connect(route: Route, identity: Identity) -> Link {
+    let (updates_tx, updates) = mpsc::channel(UPDATES_MAX);
+    let (calls, requests) = mpsc::channel(CALLS_MAX);
+    let (wants, wanted) = watch::channel(Want::Jobs);
+    let (addresses_tx, addresses) = watch::channel(route.addresses.clone());
+    let me = identity.worker;
+    let connection = Connection {
+        route,
+        identity,
+        requests,
+        wanted,
+        updates_tx,
+        addresses_tx,
+        clock_ahead: 0,
+        misses: 0,
+    };
+    let connection = AbortOnDropHandle::new(tokio::spawn(connection.run()));
+    let output = Semaphore::new(OUTPUT_BYTES_PER_WORKER_MAX);
+    Link {
+        cluster: Arc::new(Remote { me, calls, wants, addresses, output, _connection: connection }),
+        updates,
+    }
+}
+
+struct Remote {
+    me: WorkerId,
+    calls: mpsc::Sender<PendingCall>,
+    wants: watch::Sender<Want>,
+    addresses: watch::Receiver<Vec<String>>,
+    output: Semaphore,
+    _connection: AbortOnDropHandle<()>,
+}
+
+impl Remote {
+    async fn call(
+        &self,
+        kind: from_worker::Kind,
+        is_critical: bool,
+    ) -> Result<to_worker::Kind, Error> {
+        let (answer, answered) = oneshot::channel();
+        let pending = async {
+            self.calls.send(PendingCall { kind, is_critical, answer }).await.ok()?;
+            answered.await.ok()
+        };
+        match timeout(CALL_TIMEOUT, pending).await {
+            Ok(Some(to_worker::Kind::Unavailable(reason))) => Err(Error::Unavailable(reason)),
+            Ok(Some(to_worker::Kind::Refused(reason))) => Err(Error::Refused(reason)),
+            Ok(Some(answer)) => Ok(answer),
+            Ok(None) | Err(_) => Err(Error::Unavailable("no replica answered in time".to_owned())),
+        }
+    }
+}
+
+impl ClusterClient for Remote {
+    fn me(&self) -> WorkerId {
+        self.me
+    }
+
+    fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>> {
+        let (proposal, has_lines) = (encode_command(&command), command.line_count() > 0);
+        let is_critical = matches!(
+            command,
+            Command::Heartbeat { .. } | Command::Register(_) | Command::Disconnect(_)
+        );
+        Box::pin(async move {
+            let _permit = if has_lines {
+                self.output.acquire_many(wire::weight(&proposal)).await.ok()
+            } else {
+                None
+            };
+            let answer = self.call(from_worker::Kind::Propose(proposal), is_critical).await?;
+            let to_worker::Kind::Answer(answer) = answer else { return Err(unexpected()) };
+            decode_answer(&answer).map_err(Error::Unavailable)
+        })
+    }
+
+    fn want(&self, want: Want) {
+        self.wants.send_replace(want);
+    }
+
+    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog> {
+        Box::pin(async move {
+            let request = from_worker::Kind::Catalog(pb::CatalogRequest { known, after });
+            let answer = self.call(request, false).await?;
+            let to_worker::Kind::Catalog(page) = answer else { return Err(unexpected()) };
+            Ok(wire::catalog_of(page))
+        })
+    }
+
+    fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext> {
+        Box::pin(async move {
+            let answer =
+                self.call(from_worker::Kind::Background(job.to_bytes().into()), false).await?;
+            let to_worker::Kind::Background(answer) = answer else { return Err(unexpected()) };
+            let pb::Background { last_note, is_failing, output, cluster } = answer;
+            Ok(NotificationContext { last_note, is_failing, output, cluster })
+        })
+    }
+
+    fn compact(&self, job: JobId) -> Call<'_, Compacted> {
+        Box::pin(async move {
+            let answer =
+                self.call(from_worker::Kind::Compact(job.to_bytes().into()), false).await?;
+            let to_worker::Kind::Compacted(step) = answer else { return Err(unexpected()) };
+            Ok(wire::compacted_of(step))
+        })
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.addresses.borrow().clone()
+    }
+
+    fn host(&self) -> Option<&dyn Host> {
+        None
+    }
+}
+
+fn unexpected() -> Error {
+    Error::Unavailable("the replica sent an unexpected kind of answer".to_owned())
+}

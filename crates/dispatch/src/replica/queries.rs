@@ -1,0 +1,100 @@
+//! The read-only queries that a worker can make.
+
+use std::sync::Arc;
+
+use stint_consensus::Replica;
+use stint_core::{Job, JobId, Level, State, Stream, Subject, WorkerId};
+use stint_work::{Catalog, CatalogEntry, Error, NotificationContext};
+
+use super::failed;
+use crate::limits::{BACKGROUND_LINE_CHARS_MAX, BACKGROUND_LINES_MAX, CATALOG_BYTES_MAX};
+
+/// Returns the replicas' client addresses. This replica comes first, since a local process is most likely to
+/// reach it.
+pub(super) fn addresses(replica: &Replica) -> Vec<String> {
+    let mut members = replica.status().members;
+    members.sort_by_key(|member| member.id != replica.id());
+    members.into_iter().map(|member| member.member.client_address).collect()
+}
+
+pub(super) fn catalog(replica: &Replica, worker: WorkerId, known: u64, after: &str) -> Catalog {
+    replica.with_state(|state| {
+        let declared = state.declared_actions().map(|action| (action, false));
+        let all = declared.chain(state.leaving_actions().map(|action| (action, true)));
+        let mut rest: Vec<_> = all.filter(|(action, _)| action.name.as_str() > after).collect();
+        rest.sort_by_key(|&(action, _)| &action.name);
+        let mut page = Catalog { number: state.declared_number(), ..Catalog::default() };
+        let mut bytes = 0;
+        for (action, is_leaving) in rest {
+            if bytes > CATALOG_BYTES_MAX {
+                page.has_more = true;
+                break;
+            }
+            let definition = (action.number > known).then(|| action.definition.clone());
+            bytes += action.name.len() + definition.as_ref().map_or(0, String::len);
+            let both = action.offer.placement.as_ref().zip(state.worker(worker));
+            let is_for_others = both.is_some_and(|(placement, worker)| !placement.allows(worker));
+            page.actions.push(CatalogEntry {
+                name: action.name.clone(),
+                definition,
+                is_leaving,
+                is_for_others,
+            });
+        }
+        page
+    })
+}
+
+/// Returns the context for a notification job that the worker holds. This is the only way for a worker to
+/// read output, and it covers only the job that the notification is about.
+pub(super) async fn notification_context(
+    replica: &Replica,
+    worker: WorkerId,
+    id: JobId,
+) -> Result<NotificationContext, Error> {
+    let held = replica.with_state(|state| {
+        let job = state.job(id).filter(|job| job.run().is_some_and(|run| run.worker == worker))?;
+        let what = state.notification_of(job)?;
+        let is_failing = state.health(&what.subject).map(|health| health.is_failing());
+        // A condition that has ended leaves no record.
+        let is_failing =
+            is_failing.or(matches!(what.subject, Subject::Condition(_)).then_some(false));
+        Some((Arc::clone(job), what.job, is_failing))
+    });
+    let Some((job, about, is_failing)) = held else {
+        return Err(Error::Refused(format!(
+            "job {id} is not a notification job held by worker {worker}"
+        )));
+    };
+    let output = match about {
+        Some(about) => last_lines(replica, about).await.ok().map(|lines| lines.join("\n")),
+        None => Some(String::new()),
+    };
+    let cluster = (replica.with_state(State::level) >= Level::SIXTH)
+        .then(|| format!("{:032x}", u128::from_be_bytes(replica.cluster())));
+    Ok(NotificationContext {
+        last_note: last_note(replica, &job).await,
+        is_failing,
+        output,
+        cluster,
+    })
+}
+
+async fn last_note(replica: &Replica, job: &Job) -> Option<String> {
+    let (_, line) = replica.lines(job, job.line_count.checked_sub(1)?, 1).await.ok()?.pop()?;
+    (line.stream == Stream::Note).then_some(line.text)
+}
+
+async fn last_lines(replica: &Replica, id: JobId) -> Result<Vec<String>, Error> {
+    let mut texts = Vec::new();
+    let Some(job) = replica.job(id).await.map_err(failed)? else { return Ok(texts) };
+    let mut next = job.line_count.saturating_sub(BACKGROUND_LINES_MAX.into());
+    loop {
+        let wanted = usize::from(BACKGROUND_LINES_MAX) - texts.len();
+        let lines = replica.lines(&job, next, wanted).await.map_err(failed)?;
+        let Some((last, _)) = lines.last() else { return Ok(texts) };
+        next = last + 1;
+        let short = |text: &str| text.chars().take(BACKGROUND_LINE_CHARS_MAX).collect::<String>();
+        texts.extend(lines.iter().map(|(_, line)| short(&line.text)));
+    }
+}

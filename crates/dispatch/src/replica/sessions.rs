@@ -1,0 +1,252 @@
+//! Tracks the workers attached to one replica, and routes updates to them.
+//!
+//! A worker may have several sessions. An abandoned stream can linger, and a copy of the worker's identity
+//! must not evict the original. Epochs in the log tell them apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use stint_consensus::Replica;
+use stint_core::{
+    Event, Job, LeaseId, Level, State, Status, Timestamp, Worker, WorkerId, WorkerStatus,
+};
+use stint_work::{Error, Update, Want, WorkerState};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::offers::{OfferQueue, SessionId};
+use super::races::Races;
+use crate::limits::SESSIONS_PER_WORKER_MAX;
+
+#[derive(Default)]
+pub(super) struct Sessions {
+    listeners: BTreeMap<SessionId, Listener>,
+    last_number: u64,
+    /// The sessions that missed an update. They get nothing until they are resynchronized.
+    behind: BTreeSet<SessionId>,
+    queue: OfferQueue,
+    is_closed: bool,
+}
+
+struct Listener {
+    updates: mpsc::Sender<Update>,
+    /// The highest lease sent to this session.
+    last_notified: LeaseId,
+}
+
+impl Sessions {
+    pub(super) fn attach(
+        &mut self,
+        replica: &Replica,
+        worker: WorkerId,
+        updates: mpsc::Sender<Update>,
+    ) -> SessionId {
+        for old in self.of(worker).into_iter().rev().skip(SESSIONS_PER_WORKER_MAX - 1) {
+            self.detach(old);
+        }
+        self.last_number += 1;
+        let session = SessionId { worker, number: self.last_number };
+        if !self.is_closed {
+            self.listeners.insert(session, Listener { updates, last_notified: LeaseId::default() });
+            let time = replica.now();
+            replica.with_state(|state| self.resync(state, time, session));
+        }
+        session
+    }
+
+    pub(super) fn detach(&mut self, session: SessionId) {
+        self.listeners.remove(&session);
+        self.behind.remove(&session);
+        self.queue.remove(session);
+    }
+
+    /// Closes all current sessions, and rejects future ones.
+    pub(super) fn close(&mut self) {
+        *self = Self { is_closed: true, ..Self::default() };
+    }
+
+    pub(super) fn want(&mut self, session: SessionId, want: Want) {
+        if self.listeners.contains_key(&session) {
+            self.queue.join(session, want);
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other events do not affect workers")]
+    pub(super) fn handle_event(&mut self, state: &State, time: Timestamp, event: &Event) {
+        match event {
+            Event::Claimed(job) => {
+                self.notify_holder(job, |_| claimed(state, job));
+                self.end_race(job);
+                if has_preference(state, job) {
+                    // The action's next job may now prefer a different worker.
+                    self.queue.open(&job.spec.action);
+                }
+            }
+            Event::CancelRequested(job) => self.notify_holder(job, Update::Canceled),
+            Event::WorkerLost(job) | Event::AwaitsChildren(job) | Event::Ended(job) => {
+                self.notify_holder(job, Update::Lost);
+            }
+            Event::WorkerChanged(worker) => {
+                self.notify(worker.id, &worker_state(worker, time));
+                if has_outdated_offer(state, worker) {
+                    self.notify(worker.id, &Update::Upgraded);
+                }
+            }
+            Event::WorkerRemoved(worker) if worker.machine.is_some() => {
+                // Close its streams. The worker learns the reason when it reconnects.
+                self.of(worker.id).into_iter().for_each(|session| self.detach(session));
+            }
+            Event::Due(job) => {
+                if let Some(worker) = job.policy.pinned_to() {
+                    self.of(worker)
+                        .into_iter()
+                        .for_each(|session| self.queue.mark_changed(session));
+                } else {
+                    self.queue.races.due(job.id, &job.spec.action, Instant::now());
+                    self.queue.open(&job.spec.action);
+                }
+            }
+            Event::QueueResumed(action) => self.queue.open(action),
+            Event::LimitFreed | Event::RulesDeclared => self.queue.open_all(),
+            Event::ActionsDeclared { .. } => self.notify_all(&Update::Declared),
+            _ => {}
+        }
+    }
+
+    fn end_race(&mut self, job: &Job) {
+        self.queue.races.claimed(job.id);
+        let is_elsewhere = || job.run().is_some_and(|run| self.of(run.worker).is_empty());
+        if self.queue.is_first_in_offer(job.id) && is_elsewhere() {
+            self.queue.races.lose(&job.spec.action);
+        }
+    }
+
+    /// Stops ceding jobs. The leader never cedes, because its workers have the lowest latency.
+    pub(super) fn reset_races(&mut self) {
+        self.queue.races = Races::default();
+    }
+
+    /// Marks all sessions for resynchronization, after the replica has missed events.
+    pub(super) fn fall_behind(&mut self) {
+        self.behind.extend(self.listeners.keys());
+    }
+
+    /// Resynchronizes the sessions that fell behind, once they have drained most of their queue.
+    pub(super) fn catch_up(&mut self, state: &State, time: Timestamp) {
+        for session in self.behind.clone() {
+            let has_capacity = |Listener { updates, .. }: &Listener| {
+                updates.capacity() > updates.max_capacity() / 10 * 9
+            };
+            if self.listeners.get(&session).is_some_and(has_capacity) {
+                self.behind.remove(&session);
+                self.resync(state, time, session);
+            }
+        }
+    }
+
+    /// Offers claims to workers that would get a job. Returns when the first open offer expires.
+    pub(super) fn offer(&mut self, state: &State, now: Instant) -> Option<Instant> {
+        // A worker computes its free capacity from the claims that it has been sent, so wait until it has
+        // all.
+        let is_ready = |session: SessionId| {
+            let both = self.listeners.get(&session).zip(state.worker(session.worker));
+            both.is_some_and(|(listener, worker)| {
+                let has_labels = worker.profile.is_some() || state.level() < Level::FIFTH;
+                has_labels && worker.runs.values().all(|lease| *lease <= listener.last_notified)
+            })
+        };
+        for (session, max) in self.queue.offer(state, now, is_ready) {
+            self.send(session, Update::Offered { max });
+        }
+        self.queue.expires_at()
+    }
+
+    pub(super) fn notify_all(&mut self, update: &Update) {
+        for session in self.listeners.keys().copied().collect::<Vec<_>>() {
+            self.send(session, update.clone());
+        }
+    }
+
+    fn notify(&mut self, worker: WorkerId, update: &Update) {
+        for session in self.of(worker) {
+            self.send(session, update.clone());
+        }
+    }
+
+    fn notify_holder(&mut self, job: &Job, update: impl Fn(LeaseId) -> Update) {
+        let Some(attempt) = job.attempts.last() else { return };
+        for session in self.of(attempt.worker) {
+            self.send(session, update(attempt.lease));
+        }
+    }
+
+    fn resync(&mut self, state: &State, time: Timestamp, session: SessionId) {
+        let Some(worker) = state.worker(session.worker) else {
+            return self.send(session, Update::Declared);
+        };
+        self.send(session, worker_state(worker, time));
+        if has_outdated_offer(state, worker) {
+            self.send(session, Update::Upgraded);
+        }
+        // Send the oldest lease first, because a worker ignores leases below the last one that it received.
+        let runs: BTreeMap<_, _> = worker.runs.iter().map(|(job, lease)| (*lease, *job)).collect();
+        self.send(
+            session,
+            Update::Resync { epoch: worker.epoch, leases: runs.keys().copied().collect() },
+        );
+        for (lease, job) in runs {
+            let job = state.job(job).expect("a running job is in the state");
+            self.send(session, claimed(state, job));
+            if job.status == Status::CancelRequest {
+                self.send(session, Update::Canceled(lease));
+            }
+        }
+    }
+
+    /// Queues an update. Any update may change which jobs the worker would get, so it is checked again.
+    fn send(&mut self, session: SessionId, update: Update) {
+        let Some(listener) = self.listeners.get_mut(&session) else { return };
+        if let Update::Claimed { job, .. } = &update {
+            listener.last_notified = listener.last_notified.max(job.lease().unwrap_or_default());
+        }
+        if !self.behind.contains(&session)
+            && let Err(mpsc::error::TrySendError::Full(_)) = listener.updates.try_send(update)
+        {
+            self.behind.insert(session);
+        }
+        self.queue.mark_changed(session);
+    }
+
+    fn of(&self, worker: WorkerId) -> Vec<SessionId> {
+        let all = SessionId { worker, number: 0 }..=SessionId { worker, number: u64::MAX };
+        self.listeners.range(all).map(|(session, _)| *session).collect()
+    }
+}
+
+fn claimed(state: &State, job: &Arc<Job>) -> Update {
+    Update::Claimed { job: Arc::clone(job), is_notification: state.notification_of(job).is_some() }
+}
+
+fn worker_state(worker: &Worker, time: Timestamp) -> Update {
+    if worker.is_revoked() {
+        return Update::Stopped(Error::Revoked);
+    }
+    let stops_at = worker.draining.and_then(|draining| draining.stops_at);
+    let stops_in =
+        stops_at.map(|at| Duration::from_millis(at.as_ms().saturating_sub(time.as_ms())));
+    Update::WorkerState(WorkerState { epoch: worker.epoch, status: worker.status, stops_in })
+}
+
+/// Returns whether the worker's offer may have been downgraded for a lower level. An older worker ignores the
+/// update.
+fn has_outdated_offer(state: &State, worker: &Worker) -> bool {
+    state.level() >= Level::SIXTH
+        && worker.status == WorkerStatus::Running
+        && worker.profile.as_ref().is_some_and(|profile| !profile.keeps_runs)
+}
+
+fn has_preference(state: &State, job: &Job) -> bool {
+    let of_action = state.offer(&job.spec.action).and_then(|offer| offer.placement.as_ref());
+    job.policy.placement.iter().chain(of_action).any(|placement| placement.prefer.is_some())
+}

@@ -1,0 +1,140 @@
+//! A period's manifest, stored outside its database. It records that the period exists and what its last sync
+//! covered, which shows whether the database survived a crash intact.
+
+use std::{fs::File, os::unix::fs::FileExt as _, path::Path};
+
+use crate::{
+    Error,
+    checked::{Fields, seal, unseal},
+    directory::{io_error, write_file},
+};
+
+use super::period::PeriodError;
+
+/// The checksum context, which distinguishes a manifest from other checksummed values.
+const CONTEXT: &[u8] = b"period";
+
+/// The manifest format. Format 2 added the generation.
+const FORMAT: u32 = 2;
+
+/// A summary of a set of pieces: their count and an order-independent hash.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Digest {
+    count: u64,
+    sum: u64,
+}
+
+impl Digest {
+    pub(super) fn add(&mut self, key: &[u8], value: &[u8]) {
+        self.count = self.count.wrapping_add(1);
+        self.sum ^= digest(key, value);
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8], value: &[u8]) {
+        self.count = self.count.wrapping_sub(1);
+        self.sum ^= digest(key, value);
+    }
+}
+
+fn digest(key: &[u8], value: &[u8]) -> u64 {
+    let crc = |first: &[u8], second: &[u8]| {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(first);
+        hasher.update(second);
+        u64::from(hasher.finalize())
+    };
+    crc(key, value) << 32 | crc(value, key)
+}
+
+/// The contents of a manifest: the state of the database at its last sync.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Synced {
+    /// The sync number. Each piece carries the number of the sync that covers it.
+    pub(super) number: u64,
+    /// The tally of all pieces up to this sync.
+    pub(super) contents: Digest,
+    /// Whether the database was closed cleanly after this sync, so that it needs no verification.
+    pub(super) is_closed: bool,
+    /// The number of rewrites of the period, which determines the database's directory.
+    pub(super) generation: u32,
+}
+
+impl Synced {
+    fn encode(&self) -> Vec<u8> {
+        let mut body = self.number.to_le_bytes().to_vec();
+        body.extend_from_slice(&self.contents.count.to_le_bytes());
+        body.extend_from_slice(&self.contents.sum.to_le_bytes());
+        body.push(u8::from(self.is_closed));
+        body.extend_from_slice(&self.generation.to_le_bytes());
+        seal(CONTEXT, &body)
+    }
+
+    /// Decodes a manifest, and returns whether it has extra fields from a newer version.
+    fn decode(sealed: &[u8]) -> Option<(Self, bool)> {
+        let mut fields = Fields(unseal(CONTEXT, sealed)?);
+        let number = fields.u64()?;
+        let contents = Digest { count: fields.u64()?, sum: fields.u64()? };
+        let is_closed = fields.u8()? == 1;
+        // Format 1 has no generation.
+        let generation = fields.u32().unwrap_or(0);
+        let is_newer = !fields.rest().is_empty();
+        Some((Self { number, contents, is_closed, generation }, is_newer))
+    }
+}
+
+/// An open manifest file.
+pub(super) struct Manifest {
+    file: File,
+}
+
+impl Manifest {
+    /// Durably creates the manifest. From then on a missing database counts as a loss.
+    pub(super) fn create(path: &Path, synced: Synced) -> Result<Self, Error> {
+        write_file(path, &synced.encode())?;
+        Self::open_file(path)
+    }
+
+    /// Returns the generation in a manifest, or `None` if the manifest is corrupt.
+    pub(super) fn generation(path: &Path) -> Result<Option<u32>, Error> {
+        Ok(Self::read(path)?.map(|synced| synced.generation))
+    }
+
+    /// Reads a manifest. One from a newer version is an error, and must not be treated as corrupt or
+    /// overwritten.
+    fn read(path: &Path) -> Result<Option<Synced>, Error> {
+        let sealed = std::fs::read(path).map_err(|error| io_error("read", path, error))?;
+        match Synced::decode(&sealed) {
+            Some((_, true)) => {
+                let (found, known) = (FORMAT + 1, FORMAT);
+                Err(Error::NewerFormat { path: path.to_owned(), found, known })
+            }
+            other => Ok(other.map(|(synced, _)| synced)),
+        }
+    }
+
+    /// Opens a manifest. The returned contents are `None` if it is corrupt.
+    pub(super) fn open(path: &Path) -> Result<(Self, Option<Synced>), Error> {
+        let synced = Self::read(path)?;
+        Ok((Self::open_file(path)?, synced))
+    }
+
+    fn open_file(path: &Path) -> Result<Self, Error> {
+        let file = File::options().write(true).open(path);
+        Ok(Self { file: file.map_err(|error| io_error("open", path, error))? })
+    }
+
+    /// Durably overwrites the manifest.
+    pub(super) fn write(&self, synced: Synced) -> Result<(), PeriodError> {
+        // The write fits one sector, so a power cut leaves either the old or the new contents.
+        self.file
+            .write_all_at(&synced.encode(), 0)
+            .map_err(|error| PeriodError::of_io("cannot write the manifest", &error))?;
+        self.file
+            .sync_data()
+            .map_err(|error| PeriodError::Broken(format!("cannot sync the manifest: {error}")))
+    }
+}

@@ -1,0 +1,118 @@
+//! The calls that a worker can make to its cluster.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use stint_core::{Command, JobId, Refusal, Reply, Retention, WorkerId};
+
+use crate::Error;
+
+/// A pending call. It completes within a bounded time, and can be canceled by dropping it.
+pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
+/// One worker's client for its cluster.
+pub trait ClusterClient: Send + Sync {
+    /// Returns the worker's ID.
+    fn me(&self) -> WorkerId;
+
+    /// Proposes a command as this worker, and returns its answer.
+    fn propose(&self, command: Command) -> Call<'_, Result<Reply, Refusal>>;
+
+    /// Requests one [`Update::Offered`](crate::Update::Offered) as soon as a job is available.
+    fn want(&self, want: Want);
+
+    /// Returns a page of the declared actions with names after `after`. Definitions that are not newer than
+    /// `known` are omitted.
+    fn declared(&self, known: u64, after: String) -> Call<'_, Catalog>;
+
+    /// Returns the context for the message of a notification job that this worker holds.
+    fn notification_context(&self, job: JobId) -> Call<'_, NotificationContext>;
+
+    /// Removes one batch of history beyond the retention settings, for a compaction job that this worker
+    /// holds.
+    fn compact(&self, job: JobId) -> Call<'_, Compacted>;
+
+    /// Returns the replicas' client addresses, the preferred one first.
+    fn addresses(&self) -> Vec<String>;
+
+    /// Returns the replica that hosts this worker, or `None` for a remote worker.
+    fn host(&self) -> Option<&dyn Host>;
+}
+
+/// A local worker's access to its hosting replica, whose disk it shares.
+pub trait Host: Send + Sync {
+    /// Returns the age of the oldest pending write, if the disk appears to hang.
+    fn disk_hangs_for(&self) -> Option<Duration>;
+
+    /// Sets or clears this worker's warning in the replica's status.
+    fn warn(&self, warning: Option<String>);
+}
+
+/// The kinds of jobs that a worker can accept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Want {
+    /// Any job.
+    Jobs,
+    /// Only notification jobs. A full worker still takes these, since that is when alerts about late jobs are
+    /// needed.
+    Notifications,
+}
+
+/// A page of declared actions, sorted by name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Catalog {
+    /// The declaration number that this page is current as of.
+    pub number: u64,
+    /// The actions.
+    pub actions: Vec<CatalogEntry>,
+    /// Whether more pages follow.
+    pub has_more: bool,
+}
+
+/// One declared action.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CatalogEntry {
+    /// The action's name.
+    pub name: String,
+    /// The action's definition, unless the worker already has it.
+    pub definition: Option<String>,
+    /// Whether the action is no longer declared but still has unfinished jobs.
+    pub is_leaving: bool,
+    /// Whether the action's `where` excludes this worker.
+    pub is_for_others: bool,
+}
+
+/// The context for a notification that its job's parameters do not contain.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct NotificationContext {
+    /// The final note in the output of the notification's earlier attempts.
+    pub last_note: Option<String>,
+    /// Whether the notification's subject is failing now, if known.
+    pub is_failing: Option<bool>,
+    /// The last output lines of the job that the notification is about, or `None` if they cannot be read now.
+    pub output: Option<String>,
+    /// The cluster ID in hexadecimal. `None` below feature level 6, where older workers may still send notifications.
+    pub cluster: Option<String>,
+}
+
+/// The result of one compaction step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Compacted {
+    /// The retention policy, or `None` if compaction is disabled.
+    pub rule: Option<Retention>,
+    /// The amounts removed, which are all zero when the compaction is complete.
+    pub removed: Removed,
+}
+
+/// The amounts removed from history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Removed {
+    /// The number of jobs.
+    pub jobs: u64,
+    /// The number of tombstones of deleted jobs.
+    pub tombstones: u64,
+    /// The number of output lines.
+    pub lines: u64,
+    /// The total size of the records.
+    pub bytes: u64,
+}
