@@ -122,6 +122,7 @@ impl Cli {
                     | Command::Completion { .. }
                     | Command::Man(_)
                     | Command::Import(_)
+                    | Command::Worker(worker::Command::RemoveContainers { .. })
                     | Command::Cluster(cluster::Command::Join(_))
                     | Command::Token(token::Command::ResetAdmin(_))
             );

@@ -110,6 +110,16 @@ async fn check_connection(config: &Machine) -> anyhow::Result<()> {
     }
 }
 
+/// Runs `stint worker remove-containers`.
+pub(crate) fn remove_containers(data_dir: &Path) -> anyhow::Result<Exit> {
+    if !data_dir.is_dir() {
+        bail!(Usage(format!("{}: there is no such data directory", data_dir.display())));
+    }
+    stint_worker::Containers::remove_leftovers(data_dir)
+        .with_context(|| format!("cannot remove the containers of {}", data_dir.display()))?;
+    Ok(Exit::Done)
+}
+
 fn start(args: &Run, layers: &Layers, config: &Machine) -> anyhow::Result<Exit> {
     let resumed = Resumed::inherit()?;
     for note in config::misspelled_variables() {

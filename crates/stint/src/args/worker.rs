@@ -13,6 +13,13 @@ pub(crate) enum Command {
     ///
     /// The first start needs an invitation from `stint worker invite`.
     Run(crate::machine::Run),
+    /// Remove the containers that a stopped worker or replica has left running.
+    ///
+    /// The packaged units run this whenever they stop. If the worker still runs, its container jobs fail.
+    RemoveContainers {
+        /// The data directory of the worker or replica.
+        data_dir: std::path::PathBuf,
+    },
 }
 
 /// The subcommands that call a cluster's API.
