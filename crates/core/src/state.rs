@@ -36,8 +36,8 @@ mod wait;
 
 use alarms::Alarms;
 use crons::Crons;
-pub(crate) use declared::Both;
 use declared::Declared;
+pub(crate) use declared::Entries;
 use family::Family;
 use gates::Gates;
 use healths::Healths;

@@ -1,7 +1,7 @@
-//! An action's command line: parsed once from the configuration, filled in for each job.
+//! An action's command line, which is parsed once and expanded for each job.
 //!
-//! The operator writes the elements, a client only values. A value never becomes an element of its
-//! own, never a program, and never an option that the operator did not write. No shell reads it.
+//! The operator writes the arguments, and clients supply only parameter values. A value can never add an
+//! argument, choose the program or inject an option. No shell interprets it.
 
 use stint_core::limits::VARIABLE_BYTES_MAX;
 use stint_core::{KeyPart, Parameters};
@@ -9,22 +9,22 @@ use thiserror::Error;
 
 use crate::limits;
 
-/// A command line that is none.
+/// An error from parsing a command line.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct BadCommand(String);
 
 /// A program and its arguments, with placeholders for a job's parameters.
 ///
-/// `{param:NAME}` stands for the value of the parameter `NAME`, `{secret:NAME}` for a secret of the machine that
-/// it runs on, `{{` and `}}` for one brace.
+/// `{param:NAME}` expands to the parameter `NAME`, and `{secret:NAME}` to a secret on the worker. `{{` and
+/// `}}` are literal braces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandLine {
     program: String,
     arguments: Vec<Element>,
 }
 
-/// One element of the command line: text and placeholders, joined.
+/// One argument: a concatenation of literal text and placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Element(Vec<Part>);
 
@@ -36,11 +36,11 @@ enum Part {
 }
 
 impl CommandLine {
-    /// Reads the elements as an operator writes them: the program first.
+    /// Parses a command whose first element is the program.
     ///
     /// # Errors
-    /// [`BadCommand`] if there is no program, if a placeholder is malformed or in the
-    /// program's place, or if an element holds a NUL byte, which no process can be given.
+    /// Returns [`BadCommand`] if the program is missing or contains a placeholder, if a placeholder is
+    /// malformed, or if an element contains NUL.
     pub fn parse(elements: &[String]) -> Result<Self, BadCommand> {
         let wrong = |what: String| Err(BadCommand(what));
         if elements.len() > limits::ARGUMENTS_MAX {
@@ -72,11 +72,11 @@ impl CommandLine {
         Ok(Self { program, arguments: parsed.collect::<Result<_, _>>()? })
     }
 
-    /// One that has `interpreter` read this text as a script. Braces are the script's own: it gets parameters
-    /// as variables alone, so that no value becomes code.
+    /// Builds a command that runs `text` with `interpreter`. Braces are not placeholders here: the script
+    /// gets parameters only as environment variables, so a value cannot become code.
     ///
     /// # Errors
-    /// [`BadCommand`] if one of the two is empty, holds a NUL byte or is too long.
+    /// Returns [`BadCommand`] if either string is empty, contains NUL or is too long.
     pub fn script(interpreter: &str, text: &str) -> Result<Self, BadCommand> {
         if text.trim().is_empty() {
             return Err(BadCommand("the script is empty".to_owned()));
@@ -85,17 +85,17 @@ impl CommandLine {
         Self::parse(&[literal(interpreter), "-c".to_owned(), literal(text)])
     }
 
-    /// That of a container without a command: what its image says. It has no program and no arguments.
+    /// Returns the empty command line, with which a container runs its image's default command.
     pub const fn of_image() -> Self {
         Self { program: String::new(), arguments: Vec::new() }
     }
 
-    /// Whether it is [`of_image`](Self::of_image).
+    /// Checks whether this is the empty command line from [`of_image`](Self::of_image).
     pub const fn is_of_image(&self) -> bool {
         self.program.is_empty()
     }
 
-    /// Its elements as an operator writes them.
+    /// Returns the elements in their source form, with placeholders and escaped braces.
     pub(crate) fn elements(&self) -> Vec<String> {
         let literal = |text: &str| text.replace('{', "{{").replace('}', "}}");
         let written = |part: &Part| match part {
@@ -108,7 +108,7 @@ impl CommandLine {
         std::iter::once(literal(&self.program)).chain(arguments).collect()
     }
 
-    /// The interpreter and the text that [`script`](Self::script) would make it of.
+    /// Returns the interpreter and text if [`script`](Self::script) could have built this command.
     pub(crate) fn as_script(&self) -> Option<(&str, &str)> {
         let [Element(flag), Element(script)] = self.arguments.as_slice() else { return None };
         match (flag.as_slice(), script.as_slice()) {
@@ -134,7 +134,7 @@ impl CommandLine {
         })
     }
 
-    /// The parameters that it cannot do without.
+    /// Returns the names of the parameters in its placeholders.
     pub fn parameters(&self) -> impl Iterator<Item = &str> {
         self.arguments.iter().flat_map(|element| &element.0).filter_map(|part| match part {
             Part::Text(_) | Part::Secret(_) => None,
@@ -142,15 +142,14 @@ impl CommandLine {
         })
     }
 
-    /// The program, as the operator wrote it.
     pub fn program(&self) -> &str {
         &self.program
     }
 
-    /// The arguments of the program for a job with these parameters. `secret` finds the secret of a name.
+    /// Expands the arguments with a job's parameters. `secret` looks up a secret by name.
     ///
     /// # Errors
-    /// Why there are none.
+    /// Fails if a parameter or secret is missing, or a value would be an option or an invalid argument.
     pub fn arguments(
         &self,
         parameters: &Parameters,
@@ -174,7 +173,7 @@ impl CommandLine {
     }
 }
 
-/// Reads a concurrency key, which has the placeholders of a command line.
+/// Parses a concurrency key, which uses the placeholder syntax of a command line.
 pub(crate) fn key_parts(text: &str) -> Result<Vec<KeyPart>, String> {
     let Element(parts) = Element::parse(text).map_err(|error| error.0)?;
     let each = parts.into_iter().map(|part| match part {
@@ -250,7 +249,7 @@ impl Element {
         if filled.contains('\0') {
             return Err(format!("{}: its value holds a NUL byte", self.names()));
         }
-        // The NUL at its end counts.
+        // The limit includes the terminating NUL.
         if filled.len() >= VARIABLE_BYTES_MAX {
             let (names, bytes, most) = (self.names(), filled.len(), VARIABLE_BYTES_MAX - 1);
             return Err(format!(
@@ -260,7 +259,7 @@ impl Element {
         Ok(filled)
     }
 
-    /// The parameters that the element is made of, for a message.
+    /// Lists the element's placeholders for an error message.
     fn names(&self) -> String {
         let names = self.0.iter().filter_map(|part| match part {
             Part::Text(_) => None,
@@ -270,7 +269,7 @@ impl Element {
     }
 }
 
-/// Whether the placeholder that begins here is a secret's, and what comes after its colon.
+/// If `text` starts with a placeholder, returns whether it is a secret, and the text after its colon.
 fn placeholder(text: &str) -> Option<(bool, &str)> {
     let parameter = text.strip_prefix("{param:").map(|after| (false, after));
     parameter.or_else(|| Some((true, text.strip_prefix("{secret:")?)))

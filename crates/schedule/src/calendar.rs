@@ -4,7 +4,7 @@ use std::str::FromStr as _;
 
 use chrono::{Datelike as _, NaiveDate, NaiveDateTime};
 
-use crate::error::{ScheduleError, shown};
+use crate::error::{ScheduleError, truncated};
 use crate::field::{Dialect, Field, Values};
 
 /// The wall-clock times that a cron expression matches, without a time zone.
@@ -70,8 +70,9 @@ impl Calendar {
             all.map(|dates| Branch::new(&time, &months, dates)).collect::<Result<Vec<_>, _>>()?;
         if branches.is_empty() {
             let is_any = matches!(day_of_week, "*" | "?");
-            let weekdays = if is_any { String::new() } else { format!(" {}", shown(day_of_week)) };
-            let (days, months) = (shown(day_of_month) + &weekdays, shown(month));
+            let weekdays =
+                if is_any { String::new() } else { format!(" {}", truncated(day_of_week)) };
+            let (days, months) = (truncated(day_of_month) + &weekdays, truncated(month));
             return Err(ScheduleError::NeverFires { days, months });
         }
         Ok(Self { branches, is_interval, needs_newer_level })

@@ -54,7 +54,7 @@ pub(crate) fn complete(
     let mut given = Given { parameters, left_out: AllLeftOut::default() };
     // A retained notifier creates jobs of a removed action, and they need its retries and deadline.
     let removed = || {
-        let action = state.declared.of_jobs(&spec.action).map(|action| &action.offer);
+        let action = state.declared.for_jobs(&spec.action).map(|action| &action.offer);
         action.filter(|_| state.retained.sends_with(&spec.action))
     };
     if let Some(offer) = state.offer(&spec.action).or_else(removed) {

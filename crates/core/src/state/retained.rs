@@ -156,7 +156,7 @@ impl State {
 
     /// Returns whether the action is no longer declared, but its definition is still kept.
     pub(crate) fn is_leaving(&self, action: &str) -> bool {
-        self.declared.get(action).is_none() && self.declared.of_jobs(action).is_some()
+        self.declared.get(action).is_none() && self.declared.for_jobs(action).is_some()
     }
 
     /// Checks that each retained rule is needed, and that the rules it names exist.

@@ -128,7 +128,7 @@ impl State {
         let of_rule = |key: RuleKey| self.rule(&key).map(|rule| rule.set.as_str());
         let own = match subject {
             Subject::Schedule(cron) => self.crons.get(cron).and_then(|cron| cron.set.as_deref()),
-            Subject::Action(name) => self.declared.of_jobs(name).map(|action| action.set.as_str()),
+            Subject::Action(name) => self.declared.for_jobs(name).map(|action| action.set.as_str()),
             Subject::Check(_) | Subject::Condition(_) => None,
         };
         own.or_else(|| of_rule(RuleKey::Alerts(subject.clone()))).or_else(|| {

@@ -240,7 +240,7 @@ impl State {
 
     /// Returns the refusal of a worker that has the labels for these jobs, or else `fallback`.
     fn refusal_or(&self, action: &str, shape: &Shape, fallback: WaitReason) -> WaitReason {
-        let Some(declared) = self.declared.of_jobs(action) else { return fallback };
+        let Some(declared) = self.declared.for_jobs(action) else { return fallback };
         let mut candidates = self.workers.values().filter(|worker| {
             worker.is_ready()
                 && shape.worker.is_none_or(|id| id == worker.id)

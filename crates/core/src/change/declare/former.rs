@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use crate::record::{ActionConfig, Calendar, Cron, CronKey, DeclaredChange, DeclaredRule, RuleKey};
-use crate::state::{Both, State};
+use crate::state::{Entries, State};
 
 /// The value of an item before one change, or `None` if the item did not exist.
 pub(super) enum Undo {
-    Action(String, Both),
+    Action(String, Entries),
     Cron(CronKey, Option<Arc<Cron>>),
     Config(String, Option<Arc<ActionConfig>>),
     Calendar(String, Option<Arc<Calendar>>),
@@ -19,7 +19,7 @@ impl Undo {
     pub(super) fn of(state: &State, change: &DeclaredChange) -> Self {
         match change {
             DeclaredChange::PutAction { name, .. } | DeclaredChange::RemoveAction { name } => {
-                Self::Action(name.clone(), state.declared.both(name))
+                Self::Action(name.clone(), state.declared.entries(name))
             }
             DeclaredChange::PutRule(rule) => Self::of_rule(state, rule.key()),
             DeclaredChange::RemoveRule(key) => Self::of_rule(state, key.clone()),

@@ -71,7 +71,7 @@ impl State {
                 continue;
             }
             let has_room = keyed.is_none_or(|keyed| {
-                let room = rooms.entry((action, key)).or_insert_with(|| keyed.room(key));
+                let room = rooms.entry((action, key)).or_insert_with(|| keyed.free_slots(key));
                 std::mem::replace(room, room.saturating_sub(1)) > 0
             });
             if has_room {
